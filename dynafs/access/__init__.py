@@ -17,7 +17,7 @@ from dynafs.access.actions import Action
 from dynafs.access.credential import Credential, read_credential
 from dynafs.access.key import ANONYMOUS_ID, AccessKey, check_key_id, check_secret
 from dynafs.access.rights import BucketRight, ClusterRight, Right
-from dynafs.access.signed_url import SIGNATURE_FIELDS, SignedUrl, sign_url
+from dynafs.access.signed_url import SIGNATURE_FIELDS, SignedUrlClaims, sign_url
 
 __all__ = [
     "ANONYMOUS_ID",
@@ -28,7 +28,7 @@ __all__ = [
     "ClusterRight",
     "Credential",
     "Right",
-    "SignedUrl",
+    "SignedUrlClaims",
     "check_key_id",
     "check_secret",
     "read_credential",

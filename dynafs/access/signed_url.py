@@ -26,7 +26,7 @@ PURPOSE = b"dynafs: signed URLs, 1"
 METHODS = ("GET", "PUT")
 
 
-class SignedUrl(NamedTuple):
+class SignedUrlClaims(NamedTuple):
     """What a signed URL claims. expires_unix_s: seconds since 1970."""
 
     key_id: str
@@ -34,7 +34,7 @@ class SignedUrl(NamedTuple):
     signature: str
 
     @classmethod
-    def of(cls, query: Mapping[str, str]) -> "SignedUrl | None":
+    def of(cls, query: Mapping[str, str]) -> "SignedUrlClaims | None":
         """Return the claim in decoded query fields, None when there is no signature. Raises RequestInvalid."""
         if "signature" not in query:
             return None

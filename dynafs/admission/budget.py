@@ -27,7 +27,7 @@ import asyncio
 
 from dynafs.admission.delay import DELAY_S, on_delay
 from dynafs.admission.reservation import Client, Reservation
-from dynafs.admission.sharing import Claim, is_safe
+from dynafs.admission.sharing import Demand, is_safe
 from dynafs.errors import Overloaded
 from dynafs.observe import metrics
 
@@ -189,7 +189,7 @@ class ByteBudget:
             one.claim for one in self._reservations if one is not reservation and one.held_bytes and one.is_progressing
         ]
         if reservation.is_progressing or not reservation.held_bytes:
-            claims.append(Claim(reservation.size_class_bytes, reservation.held_bytes + size_bytes))
+            claims.append(Demand(reservation.size_class_bytes, reservation.held_bytes + size_bytes))
         return is_safe(free_bytes, claims)
 
     def _grant(self, reservation: Reservation, size_bytes: int) -> None:

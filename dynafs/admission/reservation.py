@@ -4,7 +4,7 @@ from collections.abc import Container
 from types import TracebackType
 from typing import Protocol, Self
 
-from dynafs.admission.sharing import Claim
+from dynafs.admission.sharing import Demand
 
 #: A client this far behind the minimum rate may be disconnected while other requests wait.
 LAG_S_MAX = 5.0
@@ -143,9 +143,9 @@ class Reservation:
             self._waited_before_s = self.client.waited_s()
 
     @property
-    def claim(self) -> Claim:
+    def claim(self) -> Demand:
         """Its size class and its reserved bytes."""
-        return Claim(self.size_class_bytes, self.held_bytes)
+        return Demand(self.size_class_bytes, self.held_bytes)
 
     @property
     def is_progressing(self) -> bool:

@@ -4,14 +4,14 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 
-class Claim(NamedTuple):
+class Demand(NamedTuple):
     """The largest size that a request needs at once, and what it has reserved of that."""
 
     declared_bytes: int
     held_bytes: int
 
 
-def is_safe(free_bytes: int, claims: Iterable[Claim]) -> bool:
+def is_safe(free_bytes: int, claims: Iterable[Demand]) -> bool:
     """Return whether all requests can complete, one after another, with the free bytes.
 
     Of several claims with the same declared size, only the one that lacks least is checked: once it completes, more

@@ -11,11 +11,11 @@ from typing import NamedTuple, Self
 import msgspec
 
 from dynafs.catalog.quotas import Quotas
-from dynafs.contents.claims import Claim, Claims
+from dynafs.contents.claims import ChunkClaim, Claims
 from dynafs.contents.files import FileReader
 from dynafs.contents.lease import Lease, LeaseTerms
 from dynafs.contents.outcomes import Outcomes
-from dynafs.contents.publish import Held, Publisher, Target
+from dynafs.contents.publish import Held, Publisher, WriteTarget
 from dynafs.contents.references import RELEASED_IDS_MAX, ReferenceNotifier, all_chunk_ids
 from dynafs.coordinator.backdated_delete import BackdatedDeleter
 from dynafs.coordinator.chunks import ReplicatedChunks
@@ -46,8 +46,8 @@ class AssemblyServices(NamedTuple):
 class Assembly:
     """One new version. Leaving its context without a commit releases the chunks."""
 
-    def __init__(self, services: AssemblyServices, target: Target, *, is_copy: bool = False) -> None:
-        """is_copy: see `Claim`."""
+    def __init__(self, services: AssemblyServices, target: WriteTarget, *, is_copy: bool = False) -> None:
+        """is_copy: see `ChunkClaim`."""
         self._services, self._target, self._is_copy = services, target, is_copy
         self._upload_id = services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
         self._ids: list[bytes] = []
@@ -78,7 +78,7 @@ class Assembly:
 
     async def _secure(self, ids: Sequence[bytes], chunk_size_bytes: int, *, is_renewal: bool) -> None:
         key, policy = self._target.name.key, self._target.policy
-        claim = Claim(key, self._upload_id, policy, ids, chunk_size_bytes, is_renewal, self._is_copy)
+        claim = ChunkClaim(key, self._upload_id, policy, ids, chunk_size_bytes, is_renewal, self._is_copy)
         await self._services.claims.secure(claim)
 
     async def store(self, chunk_id: bytes, body: bytes) -> None:

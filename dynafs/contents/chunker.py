@@ -7,11 +7,11 @@ from typing import NamedTuple, Self
 from dynafs.admission.budget import ByteBudget
 from dynafs.admission.chunk_buffer import ChunkBuffer, Piece
 from dynafs.admission.reservation import Client, Reservation
-from dynafs.contents.claims import Claim, Claims
+from dynafs.contents.claims import ChunkClaim, Claims
 from dynafs.contents.digests import BodyDigests, ExpectedDigest
 from dynafs.contents.lease import Lease, LeaseTerms
 from dynafs.contents.open_chunk import OpenChunk
-from dynafs.contents.publish import Target
+from dynafs.contents.publish import WriteTarget
 from dynafs.contents.references import ReferenceNotifier
 from dynafs.coordinator.chunk_reads import ChunkBytes
 from dynafs.coordinator.chunks import ReplicatedChunks
@@ -54,7 +54,7 @@ class Sealing(NamedTuple):
 class UploadPlan(NamedTuple):
     """Where a body goes, and how it is stored. describe: turns the draft of the stored bytes into that of the file."""
 
-    target: Target
+    target: WriteTarget
     chunk_size_bytes: int
     body: BodyInfo = BodyInfo()
     sealing: Sealing | None = None
@@ -274,7 +274,7 @@ class Chunker:
         plan, ids = self._plan, tuple(self._all_ids)
         if self._sends:
             await asyncio.wait(self._sends)
-        claim = Claim(self._key, self._upload_id, plan.target.policy, ids, plan.chunk_size_bytes, is_renewal=True)
+        claim = ChunkClaim(self._key, self._upload_id, plan.target.policy, ids, plan.chunk_size_bytes, is_renewal=True)
         await self._services.claims.secure(claim)
 
     def abandon(self) -> None:

@@ -32,7 +32,7 @@ BATCH_BYTES, BATCH_CHUNKS_MAX = 8 << 20, 4
 RETRY_S = 1.0
 
 
-class Claim(NamedTuple):
+class ChunkClaim(NamedTuple):
     """Chunks that an upload needs. key: of its file. chunk_size_bytes: of the largest one. is_renewal: the upload had
     them before, so a missing one means that it took too long. is_copy: of another file, whose redundancy is
     enough."""
@@ -60,7 +60,7 @@ class Claims:
         self._cluster, self._references, self._chunks = cluster, references, chunks
         self._sending, self._terms = sending, terms
 
-    async def secure(self, claim: Claim) -> None:
+    async def secure(self, claim: ChunkClaim) -> None:
         """Return when each chunk has the upload's reference at W owners or at all holders. Raises WriteQuorumLost, and
         ChunkUnavailable unless it is a renewal."""
         confirm = partial(
@@ -89,7 +89,7 @@ class Claims:
             else:
                 await self._move_some(claim, lacking)
 
-    async def _move_some(self, claim: Claim, lacking: dict[bytes, WriteFold]) -> None:
+    async def _move_some(self, claim: ChunkClaim, lacking: dict[bytes, WriteFold]) -> None:
         """Store the first few chunks again, and take them out of `lacking`."""
         count = min(max(BATCH_BYTES // claim.chunk_size_bytes, 1), BATCH_CHUNKS_MAX)
         moves = [self._move(claim, one, lacking.pop(one)) for one in list(islice(lacking, count))]
@@ -97,7 +97,7 @@ class Claims:
             if error is not None:
                 raise error
 
-    async def _move(self, claim: Claim, chunk_id: bytes, fold: WriteFold) -> None:
+    async def _move(self, claim: ChunkClaim, chunk_id: bytes, fold: WriteFold) -> None:
         # For the fragments and the decoded chunk. No client can hold up this budget, so the turn comes.
         reservation = await self._sending.take(2 * claim.chunk_size_bytes, may_cut=False, timeout_s=math.inf)
         try:

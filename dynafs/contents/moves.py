@@ -20,7 +20,7 @@ from dynafs.causality import Context
 from dynafs.contents.assembly import Assembly, AssemblyServices
 from dynafs.contents.files import SEEN_SIZE_BYTES_MAX
 from dynafs.contents.outcomes import MoveSource
-from dynafs.contents.publish import Target
+from dynafs.contents.publish import WriteTarget
 from dynafs.contents.references import all_chunk_ids
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import FileChanged, NotFound, PreconditionFailed, RequestInvalid
@@ -88,11 +88,11 @@ CopyAttributes = Attributes | Callable[[Version], Awaitable[Attributes]]
 
 async def copy_file(
     services: AssemblyServices,
-    source: Target,
-    target: Target,
+    source: WriteTarget,
+    target: WriteTarget,
     read: Callable[[], Awaitable[Record]],
     attributes: CopyAttributes,
-    store: Callable[[Version, Target], Awaitable[Receipt]],
+    store: Callable[[Version, WriteTarget], Awaitable[Receipt]],
     *,
     is_move: bool = False,
     is_by_id: bool = False,
@@ -135,7 +135,7 @@ async def copy_file(
     return receipt
 
 
-def _replacing_only(record: Record, target: Target) -> Target:
+def _replacing_only(record: Record, target: WriteTarget) -> WriteTarget:
     """Return the target of a copy onto itself, which must not overwrite a concurrent write with the old contents. A
     last-writer-wins bucket cannot prevent that."""
     if target.keeps_both:
@@ -160,7 +160,9 @@ async def _with_attributes(version: Version, attributes: CopyAttributes) -> Vers
     return (attributes if isinstance(attributes, Attributes) else await attributes(version)).of(version)
 
 
-async def share_contents(services: AssemblyServices, source: FileName, version: Version, target: Target) -> Receipt:
+async def share_contents(
+    services: AssemblyServices, source: FileName, version: Version, target: WriteTarget
+) -> Receipt:
     """Commit a version with the chunks that its source has."""
     async with Assembly(services, target, is_copy=True) as assembly:
         if version.manifest is not None:
@@ -170,7 +172,7 @@ async def share_contents(services: AssemblyServices, source: FileName, version: 
 
 
 async def _delete_copied(
-    services: AssemblyServices, source: Target, moved: MoveSource | None, copy: Version, attributes: CopyAttributes
+    services: AssemblyServices, source: WriteTarget, moved: MoveSource | None, copy: Version, attributes: CopyAttributes
 ) -> None:
     """Delete the source of a move if it is still the version that was copied. moved: None if that is unknown."""
     try:
@@ -189,7 +191,9 @@ async def _delete_copied(
         await services.publisher.announce_again(source)
 
 
-def _delete_only(services: AssemblyServices, source: Target, version: Version, seen: Context) -> Awaitable[Receipt]:
+def _delete_only(
+    services: AssemblyServices, source: WriteTarget, version: Version, seen: Context
+) -> Awaitable[Receipt]:
     """Delete a version, but none that is written meanwhile."""
     if source.keeps_both:
         return services.publisher.delete(source._replace(replaces=seen))

@@ -38,7 +38,7 @@ from dynafs.quorum import QuorumPolicy
 Recheck = Callable[[], Awaitable[None]]
 
 
-class Target(NamedTuple):
+class WriteTarget(NamedTuple):
     """The file that gets a new version.
 
     keeps_both: whether its bucket keeps concurrent versions. condition: on the file that is replaced. request: the
@@ -86,7 +86,7 @@ class Publisher:
         self._committer, self._files, self._outcomes = committer, files, outcomes
         self._quotas, self._clock, self.events = quotas, clock, events
 
-    async def precheck(self, target: Target, size_bytes: int) -> None:
+    async def precheck(self, target: WriteTarget, size_bytes: int) -> None:
         """Refuse a write that cannot succeed, before the client sends its body. Raises QuotaExceeded,
         PreconditionFailed, NotSupported, QuorumError."""
         if target.request is not None:
@@ -97,7 +97,7 @@ class Publisher:
 
     async def publish(
         self,
-        target: Target,
+        target: WriteTarget,
         draft: Version,
         held: Held | None = None,
         context: Awaitable[Context] | None = None,
@@ -124,7 +124,7 @@ class Publisher:
             held.release()
         return receipt
 
-    async def delete(self, target: Target) -> Receipt:
+    async def delete(self, target: WriteTarget) -> Receipt:
         """Write a tombstone over a file, whatever the quota. Raises NotFound, and otherwise like `publish`."""
         if target.recheck is not None:
             await target.recheck()
@@ -132,7 +132,7 @@ class Publisher:
         tombstone = Version(UNSTAMPED, VersionKind.TOMBSTONE, upload_id)
         return await self.once(target, tombstone, partial(self._delete, target, upload_id))
 
-    def once(self, target: Target, draft: Version, commit: Commit) -> Awaitable[Receipt]:
+    def once(self, target: WriteTarget, draft: Version, commit: Commit) -> Awaitable[Receipt]:
         """Commit a draft and store its event, unless the request was carried out before."""
         cause = None
         if target.event and self.events.is_wanted(target.name.bucket):
@@ -142,30 +142,30 @@ class Publisher:
             return commit()
         return self._outcomes.write_once(target.request._replace(cause=cause), target.name, draft, commit)
 
-    async def announce_again(self, target: Target, upload_id: bytes = b"") -> None:
+    async def announce_again(self, target: WriteTarget, upload_id: bytes = b"") -> None:
         """See `Announcement.repeat`."""
         if self.events.is_wanted(target.name.bucket):
             announcement = await self.events.prepare(target.name, Cause(target.event, target.actor()), target.policy)
             await announcement.repeat(upload_id)
 
-    async def _announced(self, target: Target, cause: Cause, draft: Version, commit: Commit) -> Receipt:
+    async def _announced(self, target: WriteTarget, cause: Cause, draft: Version, commit: Commit) -> Receipt:
         announcement = await self.events.prepare(target.name, cause, target.policy)
         return await announcement.of_write(commit, draft.upload_id if draft.is_file else b"")
 
     async def _commit(
-        self, target: Target, draft: Version, lease: Lease | None, context: Awaitable[Context] | None
+        self, target: WriteTarget, draft: Version, lease: Lease | None, context: Awaitable[Context] | None
     ) -> Receipt:
         await self._check_quota(target, draft.size_bytes)
         if lease is None:
             return await self._offer(target, draft, context)
         return await lease.commit(partial(self._offer, target, draft, context), target.policy)
 
-    def _offer(self, target: Target, draft: Version, context: Awaitable[Context] | None) -> Awaitable[Receipt]:
+    def _offer(self, target: WriteTarget, draft: Version, context: Awaitable[Context] | None) -> Awaitable[Receipt]:
         if target.condition is not None:
             return self._committer.commit_if(target.name.key, draft, target.condition, target.policy)
         return self._committer.commit(target.name.key, draft, target.policy, context, seen=target.replaces)
 
-    async def _delete(self, target: Target, upload_id: bytes = b"") -> Receipt:
+    async def _delete(self, target: WriteTarget, upload_id: bytes = b"") -> Receipt:
         if target.marks_missing:
             marker = Add(Version(UNSTAMPED, VersionKind.TOMBSTONE, upload_id), target.condition, marks_missing=True)
             return await self._committer.change(target.name.key, marker, target.policy)
@@ -173,7 +173,7 @@ class Publisher:
             return await self._files.delete_if(target.name, target.policy, target.condition, upload_id)
         return await self._files.delete(target.name, target.policy, target.replaces, upload_id)
 
-    def _check_quota(self, target: Target, size_bytes: int) -> Awaitable[None]:
+    def _check_quota(self, target: WriteTarget, size_bytes: int) -> Awaitable[None]:
         replaced = (target.replaces or {}) if target.keeps_both else None
         return self._quotas.check(
             target.name,

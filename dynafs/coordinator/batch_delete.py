@@ -48,7 +48,7 @@ BATCH_FILES_MAX = 100
 _DRAFT = Version(UNSTAMPED, VersionKind.TOMBSTONE)
 
 
-class Batch(NamedTuple):
+class DeleteBatch(NamedTuple):
     """Keys of one bucket that have the same owners and fallbacks in a view of the ring."""
 
     keys: list[bytes]
@@ -62,7 +62,7 @@ class BatchDeleter:
     def __init__(self, cluster: Cluster, stamps: StampSource, gate: CommitGate, blind: BlindWriter) -> None:
         self._cluster, self._stamps, self._gate, self._blind = cluster, stamps, gate, blind
 
-    def batches(self, keys: Iterable[bytes], policy: QuorumPolicy) -> list[Batch]:
+    def batches(self, keys: Iterable[bytes], policy: QuorumPolicy) -> list[DeleteBatch]:
         """Return the batches for distinct keys of one bucket. Keys that fit into none are left out."""
         cluster, view = self._cluster, self._cluster.view
         if not may_read_fast(cluster, policy.at(view.n)) or not cluster.all_support(StoreWrites, unknown="old"):
@@ -73,12 +73,12 @@ class BatchDeleter:
             if cluster.me in (owners := view.owners(place)) and cluster.me not in view.away:
                 groups.setdefault((frozenset(owners), view.fallbacks(place)), []).append(key)
         return [
-            Batch(group[start : start + BATCH_FILES_MAX], policy, view)
+            DeleteBatch(group[start : start + BATCH_FILES_MAX], policy, view)
             for group in groups.values()
             for start in range(0, len(group), BATCH_FILES_MAX)
         ]
 
-    async def delete(self, batch: Batch) -> dict[bytes, Receipt | DynafsError]:
+    async def delete(self, batch: DeleteBatch) -> dict[bytes, Receipt | DynafsError]:
         """Return {key: what a single delete would return or raise}. Nothing was written for keys that are left out."""
         outcomes: dict[bytes, Receipt | DynafsError] = {}
         tombstones: dict[bytes, Record] = {}
@@ -100,7 +100,7 @@ class BatchDeleter:
                     outcomes[key] = error
             return outcomes | await self._store(batch, tombstones) if tombstones else outcomes
 
-    async def _read(self, batch: Batch) -> dict[bytes, Context | None]:
+    async def _read(self, batch: DeleteBatch) -> dict[bytes, Context | None]:
         """Return {key: its context, None without a file} of the records that are the same at R owners. Raises
         DynafsError if this node cannot read its own."""
         cluster, version = self._cluster, batch.view.version
@@ -118,7 +118,7 @@ class BatchDeleter:
         self._stamps.note_checked(offset_ms)
         return {key: contexts[key] for number, key in enumerate(batch.keys) if number not in differing}
 
-    async def _confirm(self, batch: Batch, request: ConfirmRecords, body: bytes) -> set[int] | None:
+    async def _confirm(self, batch: DeleteBatch, request: ConfirmRecords, body: bytes) -> set[int] | None:
         """Return the numbers of the records that differ at the first R - 1 other owners to reply, None if fewer do.
         All are asked, which takes the place of hedging."""
         cluster, needed = self._cluster, batch.policy.at(batch.view.n).r - 1
@@ -135,7 +135,9 @@ class BatchDeleter:
                 needed -= 1
         return None if needed else differing
 
-    async def _store(self, batch: Batch, tombstones: Mapping[bytes, Record]) -> dict[bytes, Receipt | DynafsError]:
+    async def _store(
+        self, batch: DeleteBatch, tombstones: Mapping[bytes, Record]
+    ) -> dict[bytes, Receipt | DynafsError]:
         body = msgspec.msgpack.encode([(key, encode_record(record)) for key, record in tombstones.items()])
         with suppress(DynafsError):
             request = StoreWrites(batch.view.version)

@@ -17,7 +17,7 @@ from dynafs.ring import leaf_of
 from dynafs.ring.fragments import Place, is_codable, slot_of, stripe_of
 from dynafs.timing.latency import HedgeDelay
 from dynafs.wire.erasure import encode
-from dynafs.wire.fragments import Origin
+from dynafs.wire.fragments import FragmentOrigin
 from dynafs.wire.messages.bulk import reply_rows
 from dynafs.wire.messages.chunks import ReadChunk
 from dynafs.wire.messages.trees import ReadLeaves
@@ -55,7 +55,7 @@ class ChunkSearch:
         """Return its verified bytes from start to stop (exclusive). Raises like `whole`."""
         self._range = start, stop
         if expects_stripe := self._expects_stripe():
-            origin = Origin(self._chunk_id, self._size_bytes)
+            origin = FragmentOrigin(self._chunk_id, self._size_bytes)
             if (part := await self._stripes.read_quarters(origin, start, stop, self.lacking)) is not None:
                 return part
         # A holder that has no fragment most often means that there are none.
@@ -111,7 +111,9 @@ class ChunkSearch:
     async def _decode(self) -> ChunkBytes:
         if self._size_bytes:
             start, stop = self._range or (0, self._size_bytes)
-            return await self._stripes.decode_range(Origin(self._chunk_id, self._size_bytes), start, stop, self.lacking)
+            return await self._stripes.decode_range(
+                FragmentOrigin(self._chunk_id, self._size_bytes), start, stop, self.lacking
+            )
         body = (await self._stripes.decode(self._chunk_id, self.lacking)).body
         return body if self._range is None else body[slice(*self._range)]
 

@@ -71,7 +71,7 @@ def keep(_: Version | None) -> None:
     """Judge that the newest version stays."""
 
 
-class Decision(NamedTuple):
+class CommitDecision(NamedTuple):
     """The result. record: with the version that stands, or that stood just before others. is_written: whether the
     judge's version took effect. stored_on: nodes that have stored the record."""
 
@@ -117,7 +117,7 @@ class Goal:
         #: whether another write was in the way of an attempt
         self.is_contended = False
 
-    async def wanted(self, standing: "Standing", stamp: Stamp) -> Version | None:  # noqa: ARG002  for subclasses
+    async def wanted(self, standing: "PromisedState", stamp: Stamp) -> Version | None:  # noqa: ARG002  for subclasses
         """Return the version to write under a promised stamp, None to leave the one that stands. May take one request
         timeout at most."""
         return self.judge(standing.version)
@@ -154,7 +154,7 @@ class Goal:
         raise OutcomeUnknown
 
 
-class Standing(NamedTuple):
+class PromisedState(NamedTuple):
     """What the owners that promised hold. version: the newest, None if the file never existed. is_held: W owners have
     it. context: of all their records. clocks_ms: {owner: its wall clock}."""
 
@@ -196,7 +196,7 @@ class Decider:
         decided = () if newest is None or newest.lineage is None else (newest.stamp, *newest.lineage.below)
         return any(one.time > since and one.actor != self._stamps.actor for one in (promised, *decided))
 
-    async def decide(self, goal: Goal) -> Decision:
+    async def decide(self, goal: Goal) -> CommitDecision:
         """Decide by the current ring. Raises WriteQuorumLost, OutcomeUnknown, ClockSkewed."""
         # Both rounds of an attempt and `Goal.wanted` take one timeout at most, so it ends within `limits.decided_s`.
         deadline_s = self._cluster.loop.time() + self._cluster.timeout_s
@@ -215,7 +215,7 @@ class Decider:
         stamp. It may take effect even then. Raises WriteQuorumLost."""
         return await with_current_ring(self._cluster, partial(self._accept, goal, Record.of({}, [version]))) is not None
 
-    async def _decide_by(self, goal: Goal, deadline_s: float, view: RingView) -> Decision:
+    async def _decide_by(self, goal: Goal, deadline_s: float, view: RingView) -> CommitDecision:
         took_s = 0.0
         for attempt in range(ATTEMPTS_MAX):
             await pause_before(attempt, took_s, self._clock)
@@ -269,7 +269,7 @@ class Decider:
             raise _lost(goal, view, list(error.answered), error.failures) from error
         self._stamps.note_checked(offset_ms)
 
-    async def _prepare(self, goal: Goal, stamp: Stamp, view: RingView) -> Standing | None:
+    async def _prepare(self, goal: Goal, stamp: Stamp, view: RingView) -> PromisedState | None:
         """Return what R owners hold that have promised the stamp, None if a later promise is in the way. During a ring
         change, R owners of each ring have to promise: else a version that the new ones got from the old ones could
         become readable below the promise."""
@@ -287,7 +287,7 @@ class Decider:
             return None
         return _standing(promises.replies, goal, view)
 
-    async def _settle(self, goal: Goal, stamp: Stamp, standing: Standing, view: RingView) -> Decision | None:
+    async def _settle(self, goal: Goal, stamp: Stamp, standing: PromisedState, view: RingView) -> CommitDecision | None:
         """Judge what stands, and store the result. Returns None if other writes were in the way."""
         newest, taken = standing.version, goal.taken(standing.lineage)
         wanted = None if taken is not None else await goal.wanted(standing, stamp)
@@ -297,16 +297,16 @@ class Decider:
             version = standing.followed_by(wanted, stamp)
             goal.offer(version)
             acked = await self._accept(goal, standing.record(version), view)
-            return None if acked is None else Decision(standing.record(version), is_written=True, stored_on=acked)
+            return None if acked is None else CommitDecision(standing.record(version), is_written=True, stored_on=acked)
         is_written = taken is not None
         if newest is None:
-            return Decision(EMPTY, is_written, standing.holders)
+            return CommitDecision(EMPTY, is_written, standing.holders)
         is_last = is_written or not goal.offered or newest.stamp > max(goal.offered)
         if standing.is_held and is_last and not goal.is_fresh:
-            return Decision(standing.record(taken or newest), is_written, standing.holders)
+            return CommitDecision(standing.record(taken or newest), is_written, standing.holders)
         newest = standing.followed_by(newest, stamp)
         stored_on = await self._accept(goal, standing.record(newest), view)
-        return None if stored_on is None else Decision(standing.record(taken or newest), is_written, stored_on)
+        return None if stored_on is None else CommitDecision(standing.record(taken or newest), is_written, stored_on)
 
     async def _accept(self, goal: Goal, record: Record, view: RingView) -> list[str] | None:
         """Store a decided record; return the nodes that have it, None if other writes were in the way."""
@@ -321,7 +321,7 @@ class Decider:
         return None
 
 
-def _standing(replies: Mapping[str, Answer[RecordReply]], goal: Goal, view: RingView) -> Standing:
+def _standing(replies: Mapping[str, Answer[RecordReply]], goal: Goal, view: RingView) -> PromisedState:
     records = {node: decode_record(reply.body) for node, reply in replies.items()}
     clocks_ms = {node: reply.message.wall_ms for node, reply in replies.items() if reply.message.wall_ms}
     versions = {node: record.newest for node, record in records.items()}
@@ -333,7 +333,7 @@ def _standing(replies: Mapping[str, Answer[RecordReply]], goal: Goal, view: Ring
         held.add_ack(node)
     for record in records.values():
         context = join(context, record.context)
-    return Standing(newest, context, held.verdict is Verdict.MET, holders, clocks_ms)
+    return PromisedState(newest, context, held.verdict is Verdict.MET, holders, clocks_ms)
 
 
 def _check_is_contended(goal: Goal, view: RingView, fold: WriteFold) -> None:

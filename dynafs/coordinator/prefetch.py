@@ -21,7 +21,7 @@ from dynafs.jobs.tasks import note_failure
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
 from dynafs.ring.fragments import is_codable
-from dynafs.wire.fragments import Origin
+from dynafs.wire.fragments import FragmentOrigin
 from dynafs.wire.messages.chunks import PieceRange, PrefetchChunks
 
 #: A link counts as slow until reads show otherwise, so one on the LAN gets a chunk this often.
@@ -55,7 +55,7 @@ class Prefetcher:
                 continue
             may_be_coded = cluster.view.has_holders and is_codable(span.size_bytes)
             if may_be_coded:
-                origin = Origin(chunk_id, span.size_bytes)
+                origin = FragmentOrigin(chunk_id, span.size_bytes)
                 for part in self._stripes.parts_to_read(origin, *copy[1:], is_whole=is_whole and span.is_whole):
                     ranges[cluster.by_read_preference(cluster.owners(part.piece_id))[0]].append(part)
             if is_cold or not may_be_coded:

@@ -14,7 +14,7 @@ from dynafs.events.event import Actor, Event
 from dynafs.events.feed import EventFeed
 from dynafs.events.intents import IntentJudge
 from dynafs.events.outbox import Stored
-from dynafs.events.pages import INTENTS, Entry
+from dynafs.events.pages import INTENTS, QueuedEvent
 from dynafs.events.queues import Queues
 from dynafs.files import FileName, Version
 from dynafs.files.history.ids import NULL_ID
@@ -57,14 +57,14 @@ class Announcer:
         rules = [rule for rule in await self._rules.find(name.bucket) if rule.covers(name.path)]
         return Announcement(self, name, cause, rules, self.queues.pages.copies_for(policy))
 
-    async def deliver(self, queue: str, entry: Entry) -> str:
+    async def deliver(self, queue: str, entry: QueuedEvent) -> str:
         """See `Deliver`."""
         try:
             return await (self._settle(entry) if queue == INTENTS else self._courier.deliver(queue, entry))
         except DynafsError as error:
             return f"too few nodes are available ({error.code})"
 
-    async def _settle(self, intent: Entry) -> str:
+    async def _settle(self, intent: QueuedEvent) -> str:
         name = FileName(intent.event.bucket, intent.event.path)
         is_over = self.clock.wall_ms() > intent.event.unix_ms + 1000 * self._limits.intent_s
         with suppress(NotFound):  # the rules are gone with their bucket
@@ -142,7 +142,7 @@ class Announcement(NamedTuple):
 
     def _queue(self, event: Event) -> list[Stored]:
         outbox, rules = self.announcer.queues.outbox, matching(self.rules, event.name, event.path)
-        return [outbox(rule.target).offer(Entry(event, rule.id), self.copies) for rule in rules]
+        return [outbox(rule.target).offer(QueuedEvent(event, rule.id), self.copies) for rule in rules]
 
     async def _remove(self, commit: Commit, version_id: str) -> Receipt:
         receipt = await commit()
@@ -150,21 +150,23 @@ class Announcement(NamedTuple):
         await durable(self.publish(self._removal(version, version.stamp.time)) if version_id else self.written(version))
         return receipt
 
-    async def _removal_intent(self, version_id: str) -> Entry | None:
+    async def _removal_intent(self, version_id: str) -> QueuedEvent | None:
         if not version_id:
             return self._intent(b"")
         if (version := await self.announcer.judge.version(self.name, version_id)) is None:
             return None
         sequencer = max(version.number + 1, hybrid_time(self.announcer.clock.wall_ms()))
-        return Entry(self._removal(version, sequencer), row_id=version.internal_id)
+        return QueuedEvent(self._removal(version, sequencer), row_id=version.internal_id)
 
     def _removal(self, version: Version, sequencer: int) -> Event:
         name, now_ms = self.name, self.announcer.clock.wall_ms()
         return Event(DELETE, name.bucket, name.path, now_ms, sequencer, version.version_id or NULL_ID, self.cause.actor)
 
-    def _intent(self, upload_id: bytes) -> Entry:
+    def _intent(self, upload_id: bytes) -> QueuedEvent:
         name, now_ms = self.name, self.announcer.clock.wall_ms()
-        return Entry(Event(self.cause.event, name.bucket, name.path, now_ms, actor=self.cause.actor), "", upload_id)
+        return QueuedEvent(
+            Event(self.cause.event, name.bucket, name.path, now_ms, actor=self.cause.actor), "", upload_id
+        )
 
 
 async def durable(stored: Sequence[Stored]) -> None:

@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from dynafs.errors import DynafsError
-from dynafs.events.pages import INTENTS, SENDS_AT_ONCE, Backlog, Deliver, Entry, Pages, entries_of, queue_of
+from dynafs.events.pages import INTENTS, SENDS_AT_ONCE, Backlog, Deliver, Pages, QueuedEvent, entries_of, queue_of
 from dynafs.files import Version
 from dynafs.files.name import EVENTS_BUCKET
 from dynafs.jobs.tasks import BoundedTasks, gather_bounded
@@ -140,7 +140,7 @@ class BacklogKeeper:
     async def _deliver_page(self, path: str, found: _Found) -> bool:
         """Return whether there was progress. Raises QuorumError."""
 
-        async def deliver(number: int, entry: Entry) -> None:
+        async def deliver(number: int, entry: QueuedEvent) -> None:
             if number not in found.done and not await self._deliver(queue_of(path), entry):
                 found.done.add(number)
 

@@ -3,7 +3,7 @@
 from dynafs.access.targets import Target
 from dynafs.catalog.targets import Targets
 from dynafs.events.event import TEST, Actor, Event
-from dynafs.events.pages import Entry
+from dynafs.events.pages import QueuedEvent
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock
@@ -22,7 +22,7 @@ class Courier:
         self._targets, self._webhooks, self._clock = targets, webhooks, clock
         self._quiet_until_s: dict[str, float] = {}
 
-    async def deliver(self, name: str, entry: Entry) -> str:
+    async def deliver(self, name: str, entry: QueuedEvent) -> str:
         """Send an event. One for a target that was removed is discarded."""
         target = await self._targets.find(name)
         if target is None:
@@ -38,9 +38,9 @@ class Courier:
     async def send_test(self, name: str, actor: Actor) -> str:
         """Send an `s3:TestEvent` from this node, once. Raises NotFound."""
         event = Event(TEST, "dynafs-test", "test", self._clock.wall_ms(), actor=actor)
-        return await self._post(await self._targets.show(name), Entry(event))
+        return await self._post(await self._targets.show(name), QueuedEvent(event))
 
-    async def _post(self, target: Target, entry: Entry) -> str:
+    async def _post(self, target: Target, entry: QueuedEvent) -> str:
         return await self.post(target, entry.event.webhook_body("", entry.rule_id or "Config"))
 
     async def post(self, target: Target, body: bytes) -> str:

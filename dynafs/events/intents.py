@@ -15,7 +15,7 @@ from dynafs.coordinator.history.rows import read_version
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import NotFound
 from dynafs.events.event import Event
-from dynafs.events.pages import Entry
+from dynafs.events.pages import QueuedEvent
 from dynafs.files import FileName, Version
 
 #: The newest versions of a file among which a write is looked for.
@@ -28,7 +28,7 @@ class IntentJudge:
     def __init__(self, buckets: Buckets, records: ReplicatedRecords, versions: VersionLister) -> None:
         self.quorum_of, self._records, self._versions = buckets.quorum_of, records, versions
 
-    async def event_of(self, intent: Entry) -> Event | None:
+    async def event_of(self, intent: QueuedEvent) -> Event | None:
         """Return the event of an intent, None if the file does not show its change."""
         event = intent.event
         name = FileName(event.bucket, event.path)

@@ -15,7 +15,7 @@ import msgspec
 
 from dynafs.causality.stamp import hybrid_time
 from dynafs.errors import Overloaded, WriteQuorumLost
-from dynafs.events.pages import SENDS_AT_ONCE, Deliver, Entry, Pages, page_version
+from dynafs.events.pages import SENDS_AT_ONCE, Deliver, Pages, QueuedEvent, page_version
 from dynafs.observe import metrics
 from dynafs.ports import Clock
 
@@ -51,7 +51,7 @@ class Slot:
     """An entry in a page. page_time: before the page had the entry. is_busy: it is being delivered, or the caller of
     `add` still has it."""
 
-    entry: Entry
+    entry: QueuedEvent
     data: msgspec.Raw
     page: _Page
     page_time: int
@@ -61,7 +61,7 @@ class Slot:
     is_busy: bool = True
 
 
-class Outbox:
+class EventOutbox:
     """Has tasks only while it has entries."""
 
     def __init__(
@@ -88,13 +88,13 @@ class Outbox:
         """Return the pages that this node is still working on."""
         return {page.path for page in self._held}
 
-    def add(self, entry: Entry, copies: int) -> Slot:
+    def add(self, entry: QueuedEvent, copies: int) -> Slot:
         """Begin to store an entry at so many nodes. Pass the result to `send` or `remove`. Raises WriteQuorumLost."""
         slot = self._new_slot(entry, copies)
         self._begin_store(slot)
         return slot
 
-    def offer(self, entry: Entry, copies: int) -> Stored:
+    def offer(self, entry: QueuedEvent, copies: int) -> Stored:
         """Have an entry delivered, and stored unless its target is quicker. Raises WriteQuorumLost."""
         slot = self._new_slot(entry, copies)
         if self._is_quick:
@@ -124,7 +124,7 @@ class Outbox:
         if not slot.stored.done():
             slot.stored.set_result(None)
 
-    def _new_slot(self, entry: Entry, copies: int) -> Slot:
+    def _new_slot(self, entry: QueuedEvent, copies: int) -> Slot:
         if self._open.size_bytes >= EVENT_PAGE_BYTES:
             if len(self._held) >= HELD_PAGES_MAX:
                 metrics.events_dropped.labels(self._queue).inc()

@@ -34,7 +34,7 @@ NAMES_PER_NODE = 20
 _ACTOR = "!events"
 
 
-class Entry(msgspec.Struct, frozen=True, array_like=True):
+class QueuedEvent(msgspec.Struct, frozen=True, array_like=True):
     """An event in a queue. upload_id, row_id: see `intents`."""
 
     event: Event
@@ -44,8 +44,8 @@ class Entry(msgspec.Struct, frozen=True, array_like=True):
 
 
 #: Takes a queue and an entry. Returns why it has to be tried again, empty if it is done.
-Deliver = Callable[[str, Entry], Awaitable[str]]
-_decoder = msgspec.msgpack.Decoder(list[Entry])
+Deliver = Callable[[str, QueuedEvent], Awaitable[str]]
+_decoder = msgspec.msgpack.Decoder(list[QueuedEvent])
 
 
 class Backlog(NamedTuple):
@@ -76,7 +76,7 @@ def page_version(time: int, entries: Sequence[msgspec.Raw] = (), oldest_ms: int 
     return Version(Stamp(time, _ACTOR), VersionKind.FILE, size_bytes=len(data), metadata=facts, inline=data)
 
 
-def entries_of(page: Version) -> list[Entry]:
+def entries_of(page: Version) -> list[QueuedEvent]:
     """Return the entries of a page."""
     return _decoder.decode(page.inline) if page.inline else []
 

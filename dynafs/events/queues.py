@@ -5,7 +5,7 @@ import sys
 
 from dynafs.catalog.listing import ListingReader
 from dynafs.events.backlog import BacklogKeeper
-from dynafs.events.outbox import Outbox
+from dynafs.events.outbox import EventOutbox
 from dynafs.events.pages import INTENTS, Backlog, Deliver, Pages, queue_of
 from dynafs.files.name import EVENTS_BUCKET
 from dynafs.jobs.tasks import BoundedTasks
@@ -29,14 +29,14 @@ class Queues:
         self._lister = lister
         self._quorum = quorum
         self._tasks = BoundedTasks("delivery of events", sys.maxsize)  # each queue limits its own
-        self._outboxes: dict[str, Outbox] = {}
+        self._outboxes: dict[str, EventOutbox] = {}
         self._keeper = BacklogKeeper(store, pages, deliver, clock, self._tasks, self._held_paths)
         self._scanning: asyncio.Task[None] | None = None
 
-    def outbox(self, queue: str) -> Outbox:
+    def outbox(self, queue: str) -> EventOutbox:
         """Return the outbox of a target, or of `INTENTS`."""
         if queue not in self._outboxes:
-            self._outboxes[queue] = Outbox(queue, self.pages, self._deliver, self._clock, self._tasks.begin)
+            self._outboxes[queue] = EventOutbox(queue, self.pages, self._deliver, self._clock, self._tasks.begin)
         return self._outboxes[queue]
 
     def _held_paths(self) -> set[str]:

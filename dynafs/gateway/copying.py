@@ -7,7 +7,7 @@ from dynafs.contents.assembly import AssemblyServices
 from dynafs.contents.chunker import BodyInfo, Sealing, UploadPlan
 from dynafs.contents.file_keys import Encryption, FileKeys, customer_file_key
 from dynafs.contents.moves import share_contents
-from dynafs.contents.publish import Target
+from dynafs.contents.publish import WriteTarget
 from dynafs.contents.upload import Uploader
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import PreconditionFailed
@@ -24,7 +24,7 @@ class Copier:
         self._services, self._uploader, self._keys = services, uploader, keys
 
     async def store(
-        self, source: CopySource, asked: Encryption | None, chunk_size_bytes: int, version: Version, target: Target
+        self, source: CopySource, asked: Encryption | None, chunk_size_bytes: int, version: Version, target: WriteTarget
     ) -> Receipt:
         """Commit a copy. version: of the source, with the attributes of the copy. chunk_size_bytes: of the target's
         bucket. Raises like `FileKeys`, `Assembly.commit` and `Uploader.upload`."""
@@ -49,7 +49,7 @@ class Copier:
         async with aclosing(services.files.stream(source.name, version, 0, version.size_bytes, old_key)) as pieces:
             return await self._uploader.upload(plan, pieces)
 
-    async def _check_unchanged(self, version: Version, target: Target) -> None:
+    async def _check_unchanged(self, version: Version, target: WriteTarget) -> None:
         """Where the last writer wins, no condition keeps a long copy onto itself from undoing the writes meanwhile.
         Raises PreconditionFailed, NotFound."""
         if target.recheck is not None:
@@ -58,7 +58,7 @@ class Copier:
             raise PreconditionFailed("version", newest.etag)
 
 
-def _plan(target: Target, chunk_size_bytes: int, version: Version, key: FileKey | None) -> UploadPlan:
+def _plan(target: WriteTarget, chunk_size_bytes: int, version: Version, key: FileKey | None) -> UploadPlan:
     """Return the plan for storing the contents of a version under another key, or without one."""
     body = BodyInfo(version.size_bytes, version.content_type, version.metadata)
     if version.seal is None and key is not None and not key.seal.has_customer_key:

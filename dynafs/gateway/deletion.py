@@ -6,7 +6,7 @@ from typing import NamedTuple, Protocol
 
 from dynafs.catalog.buckets import Buckets
 from dynafs.contents.publish import Recheck
-from dynafs.coordinator.batch_delete import Batch, BatchDeleter
+from dynafs.coordinator.batch_delete import BatchDeleter, DeleteBatch
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import DynafsError, NotFound, OutcomeUnknown
 from dynafs.events.announcer import Announcement, Announcer, Cause, durable
@@ -32,7 +32,7 @@ class Removal(NamedTuple):
     actor: FindActor = Actor
 
 
-class Entry(Protocol):
+class DeletionEntry(Protocol):
     """One entry of a request, in the terms of its API."""
 
     @property
@@ -50,7 +50,7 @@ class Entry(Protocol):
 
 
 #: {key: an entry that is admitted and has not ended, and what it asks for}
-_Left = dict[bytes, tuple[Entry, Write | Removal]]
+_Left = dict[bytes, tuple[DeletionEntry, Write | Removal]]
 
 
 class DeletionGateway:
@@ -66,7 +66,9 @@ class DeletionGateway:
             return await self._files.change(wanted.name, wanted.purge, override, wanted.actor)
         return (await self._files.delete(wanted._replace(quorum=override))).receipt.version
 
-    async def delete_many(self, bucket: str, entries: Sequence[Entry], override: QuorumOverride = NO_OVERRIDE) -> bool:
+    async def delete_many(
+        self, bucket: str, entries: Sequence[DeletionEntry], override: QuorumOverride = NO_OVERRIDE
+    ) -> bool:
         """Carry out all entries, those with the same path in their order. Return whether the bucket is available.
 
         Raises NotFound for a missing bucket, PolicyRefused and ReadQuorumLost, before anything is deleted.
@@ -92,7 +94,7 @@ class DeletionGateway:
             return  # spares the reads; it is the gate of each batch that decides
         is_announced = self._events.is_wanted(bucket)
 
-        async def delete(batch: Batch) -> None:
+        async def delete(batch: DeleteBatch) -> None:
             announcements: dict[bytes, Announcement] = {}
             try:
                 for key in batch.keys:
@@ -111,7 +113,7 @@ class DeletionGateway:
         await gather_bounded(map(delete, batches), min(len(batches), DELETES_AT_ONCE, BATCHED_FILES_MAX // largest))
 
     async def _delete_announced(
-        self, batch: Batch, announcements: dict[bytes, Announcement]
+        self, batch: DeleteBatch, announcements: dict[bytes, Announcement]
     ) -> dict[bytes, Receipt | DynafsError]:
         """Delete a batch and store its events. Missing files are left to single deletes, which look for a retry."""
         try:
@@ -143,9 +145,9 @@ class DeletionGateway:
         left.pop(key)[0].end(outcome)
 
 
-def _in_turns(entries: Sequence[Entry]) -> list[list[Entry]]:
+def _in_turns(entries: Sequence[DeletionEntry]) -> list[list[DeletionEntry]]:
     """Return the first entry of each path, then the second ones, and so on."""
-    turns: list[list[Entry]] = []
+    turns: list[list[DeletionEntry]] = []
     counts = Counter[str]()
     for entry in entries:
         turn = counts[entry.path]
@@ -156,7 +158,7 @@ def _in_turns(entries: Sequence[Entry]) -> list[list[Entry]]:
     return turns
 
 
-async def _admit(entry: Entry) -> Write | Removal | None:
+async def _admit(entry: DeletionEntry) -> Write | Removal | None:
     try:
         return await entry.admit()
     except DynafsError as error:

@@ -5,7 +5,7 @@ from dynafs.causality import Context
 from dynafs.contents.chunker import BodyInfo, Sealing, UploadPlan
 from dynafs.contents.file_keys import FileKeys
 from dynafs.contents.files import SEEN_SIZE_BYTES_MAX
-from dynafs.contents.publish import Target
+from dynafs.contents.publish import WriteTarget
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import RequestInvalid
 from dynafs.files import FileName, StoredPolicy
@@ -38,7 +38,7 @@ class Planner:
         """Return a context in which the bucket of a write cannot be deleted. Its value is the bucket's policy."""
         return self._writes.of(write.name.bucket, is_new=write.creates_bucket and write.lock == NO_LOCK)
 
-    async def target(self, write: Write, policy: StoredPolicy) -> Target:
+    async def target(self, write: Write, policy: StoredPolicy) -> WriteTarget:
         """Return the target of a write in a bucket of this policy. Raises PolicyRefused, ReadQuorumLost, and like
         `check_lock`."""
         name, replaces = write.name, write.replaces
@@ -48,7 +48,7 @@ class Planner:
         if write.lock is not NO_LOCK:
             await self.check_lock(write)
         marks_missing = write.marks_missing and (await self._buckets.versioning(name.bucket)).is_versioned
-        return Target(
+        return WriteTarget(
             name,
             quorum,
             policy.keeps_both,
@@ -73,7 +73,7 @@ class Planner:
         """Return the key of a new file, None if it is plain. Raises like `FileKeys.new`."""
         return await self.keys.new(await self.keys.chosen(write.name.bucket, write.encryption))
 
-    def plan(self, target: Target, policy: StoredPolicy, body: BodyInfo, key: FileKey | None = None) -> UploadPlan:
+    def plan(self, target: WriteTarget, policy: StoredPolicy, body: BodyInfo, key: FileKey | None = None) -> UploadPlan:
         """Return the plan of an upload. Raises RequestInvalid, with `size_bytes_max`, if the file is too large."""
         chunk_size_bytes = self.chunk_size_bytes(policy)
         limit = FILE_CHUNKS_MAX * chunk_size_bytes

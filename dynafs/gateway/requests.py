@@ -40,7 +40,7 @@ class Write(NamedTuple):
     or the current ones; with None, a write adds a sibling and a delete removes all versions. creates_bucket: a missing
     bucket is created with the default policy, except by a delete or a multipart completion. lock: of the new version;
     without a retention it gets the bucket's default. marks_missing: in a versioned bucket, a delete adds a marker even
-    if there is no file. recheck: see `Recheck`. event: see `Target`; a copy or a completion replaces the default.
+    if there is no file. recheck: see `Recheck`. event: see `WriteTarget`; a copy or a completion replaces the default.
     encryption: None for the default of the bucket.
     """
 

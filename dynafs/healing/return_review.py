@@ -32,7 +32,7 @@ from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.commit_modes import CommitModes
 from dynafs.causality.stamp import hybrid_time
 from dynafs.causality.version_set import covers
-from dynafs.contents.claims import Claim, Claims
+from dynafs.contents.claims import ChunkClaim, Claims
 from dynafs.contents.files import FileReader
 from dynafs.contents.references import all_chunk_ids
 from dynafs.coordinator.chunk_reads import HedgedChunkRead
@@ -294,7 +294,7 @@ class ReturnReview:
         if version.manifest is None:
             return True
         services, size_bytes = self._services, version.manifest.chunk_size_bytes
-        claim = Claim(file_key(key), version.upload_id, services.buckets.own_quorum, (), size_bytes, is_copy=True)
+        claim = ChunkClaim(file_key(key), version.upload_id, services.buckets.own_quorum, (), size_bytes, is_copy=True)
         try:
             async for ids in all_chunk_ids(services.files, key, version):
                 await services.claims.secure(claim._replace(ids=ids))

@@ -33,7 +33,7 @@ PROPOSER_SIZE_BYTES = 8
 LEARN_GRACE_S = 0.5
 
 
-class Call(Protocol):
+class CallFunction(Protocol):
     """Sends a request to any node, this one included."""
 
     def __call__(self, node: str, request: Question[R], body: bytes = b"", /) -> Awaitable[Answer[R]]:
@@ -44,7 +44,7 @@ class Call(Protocol):
 class RingConsensus:
     """The proposer of one node."""
 
-    def __init__(self, me: str, register: RingRegister, call: Call, clock: Clock) -> None:
+    def __init__(self, me: str, register: RingRegister, call: CallFunction, clock: Clock) -> None:
         self._me, self._register, self._call, self._clock = me, register, call, clock
         #: nodes whose ring state this node has fetched since its start
         self.heard_from: set[str] = set()

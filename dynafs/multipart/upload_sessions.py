@@ -26,7 +26,7 @@ from dynafs.contents.assembly import Assembly, AssemblyServices
 from dynafs.contents.chunker import BodyInfo, Sealing, UploadPlan
 from dynafs.contents.file_keys import FileKeys, customer_file_key
 from dynafs.contents.outcomes import RequestKey
-from dynafs.contents.publish import Recheck, Target
+from dynafs.contents.publish import Recheck, WriteTarget
 from dynafs.contents.upload import Uploader
 from dynafs.coordinator.commit import UNSTAMPED
 from dynafs.errors import DynafsError, NotFound, RequestInvalid, RequestUnderWay
@@ -174,7 +174,7 @@ class UploadSessions:
         await self._services.quotas.check(session.name, body.size_bytes or 0, self._policy)
         if session.has_md5_etags:
             body = body._replace(has_md5_etag=True)
-        target = Target(FileName.of_part(upload_id, number), self._policy, recheck=recheck)
+        target = WriteTarget(FileName.of_part(upload_id, number), self._policy, recheck=recheck)
         plan = UploadPlan(target, session.chunk_size_bytes, body, None if key is None else Sealing(key, number))
         return (await self._uploader.upload(plan, source)).version
 
@@ -204,7 +204,7 @@ class UploadSessions:
                 body = BodyInfo(stop - start, metadata=metadata)
                 return await self.put_part(upload_id, number, session, body, pieces, recheck, customer_key)
         await self._services.quotas.check(session.name, stop - start, self._policy)
-        target = Target(FileName.of_part(upload_id, number), self._policy, recheck=recheck)
+        target = WriteTarget(FileName.of_part(upload_id, number), self._policy, recheck=recheck)
         async with Assembly(self._services, target) as assembly:
             # With larger chunks than the source has, each part would need more runs.
             chunk_size_bytes = min(session.chunk_size_bytes, (version.manifest or session).chunk_size_bytes)
@@ -233,7 +233,7 @@ class UploadSessions:
         return found
 
     async def complete(
-        self, upload_id: str, session: UploadSession, target: Target, wanted: Completion = EVERY_PART
+        self, upload_id: str, session: UploadSession, target: WriteTarget, wanted: Completion = EVERY_PART
     ) -> UploadSession:
         """Make one version out of parts, and return the upload with its result. An upload that is complete already
         keeps its result.
@@ -290,7 +290,7 @@ class UploadSessions:
             self.cleanups.begin(self._delete_parts(upload_id, [number for number, _ in stored]))
         return done
 
-    def _once(self, upload_id: str, target: Target) -> Target:
+    def _once(self, upload_id: str, target: WriteTarget) -> WriteTarget:
         """Return the target of a completion with a request key, unless the client has sent one. The upload's record
         keeps the result."""
         if target.request is not None or target.policy.is_available:

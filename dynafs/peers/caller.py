@@ -23,7 +23,7 @@ from dynafs.errors import (
 from dynafs.peers.connection import FramedConnection
 from dynafs.peers.credentials import Credentials
 from dynafs.peers.link import PeerLink
-from dynafs.peers.pending import Call, PendingCalls
+from dynafs.peers.pending import PendingCall, PendingCalls
 from dynafs.peers.sweeper import Sweeper
 from dynafs.ports import Answer, Body
 from dynafs.wire.frames import Frame, FrameKind, FrameTooLarge
@@ -119,7 +119,7 @@ class CallerConnection(FramedConnection):
         return self._handshake.wire_version
 
     @property
-    def calls(self) -> Mapping[int, Call]:
+    def calls(self) -> Mapping[int, PendingCall]:
         """{request id: a call without a reply yet}."""
         return self._waiting
 
@@ -148,7 +148,7 @@ class CallerConnection(FramedConnection):
         self._used_s = self._loop.time()
         deadline_s = self._used_s + timeout_s
         self._next_id = request_id = (self._next_id + 1) & 0xFFFFFFFF
-        self._waiting[request_id] = Call(future, deadline_s, timeout_s, reply_type(message), message.is_transfer)
+        self._waiting[request_id] = PendingCall(future, deadline_s, timeout_s, reply_type(message), message.is_transfer)
         self.due_s = min(self.due_s, deadline_s)
         if self.is_proved:
             self._send_request(request_id, message, head, body)

@@ -13,7 +13,7 @@ from dynafs.peers.outbox import Outbox, Outgoing
 from dynafs.ports import Body
 from dynafs.wire import features
 from dynafs.wire.frames import RECEIPT_MODULUS, Frame, FrameDecoder, FrameKind, encode_frame
-from dynafs.wire.handshake import Session
+from dynafs.wire.handshake import SessionCiphers
 from dynafs.wire.handshake_messages import HandshakeMessage, decode_handshake, encode_handshake
 from dynafs.wire.seal import BATCH_SIZE_BYTES_MAX, SealedDecoder, Sealer
 
@@ -185,7 +185,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         """Whether what is sent is encrypted and authenticated."""
         return self._sealer is not None
 
-    def seal(self, session: Session) -> None:
+    def seal(self, session: SessionCiphers) -> None:
         """Seal what is sent from now on and expect the same of the peer, if the handshake agreed on that."""
         if session.is_sealed and not self.is_sealed:
             assert isinstance(self._decoder, FrameDecoder)

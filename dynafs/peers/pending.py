@@ -15,7 +15,7 @@ from dynafs.ports import Answer
 from dynafs.wire.messages.message import Message
 
 
-class Call(msgspec.Struct):
+class PendingCall(msgspec.Struct):
     """A call without a reply yet. arriving_s: loop time at which its reply began to arrive, 0 before."""
 
     future: "asyncio.Future[Answer[Any]]"
@@ -26,7 +26,7 @@ class Call(msgspec.Struct):
     arriving_s: float = 0.0
 
 
-class PendingCalls(dict[int, Call]):
+class PendingCalls(dict[int, PendingCall]):
     """{request id: the call}, in the order of sending."""
 
     def __init__(self) -> None:

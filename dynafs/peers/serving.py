@@ -32,7 +32,7 @@ BURST_BYTES = 2 << 20
 _STORED_HEAD = encode_message(Stored())
 
 
-class Caller(Gated, Protocol):
+class ServedConnection(Gated, Protocol):
     """The connection to a proved caller. wire_version: of the messages that both sides have. is_paused: whether as many
     bytes of replies are unsent as there should be."""
 
@@ -80,7 +80,7 @@ class RequestServer:
     and cancellations must still be received.
     """
 
-    def __init__(self, caller: Caller, lane: str, service: Service) -> None:
+    def __init__(self, caller: ServedConnection, lane: str, service: Service) -> None:
         self._caller, self._service = caller, service
         self._served_max = SERVED_MAX[lane]
         #: {request id: the answer in the making}

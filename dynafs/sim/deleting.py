@@ -13,7 +13,7 @@ from dynafs.sim.plan import Step
 
 
 class _Entry:
-    """See `gateway.deletion.Entry`."""
+    """See `gateway.deletion.DeletionEntry`."""
 
     outcome: Version | DynafsError
 

@@ -176,7 +176,7 @@ class Chore(ChunkWrite):
     run: Callable[[], None]
 
 
-class Entry(NamedTuple):
+class PendingAppend(NamedTuple):
     """A chunk to append. plain_size_bytes: set if the body is compressed."""
 
     upload_id: bytes
@@ -197,7 +197,7 @@ class ChunkBatch:
     def __init__(self, index: Index, wall_ms: Callable[[], int], sums: CachedRows[int]) -> None:
         self._index, self._wall_ms = index, wall_ms
         self.writes = index.batch()
-        self.entries: dict[bytes, Entry] = {}
+        self.entries: dict[bytes, PendingAppend] = {}
         self.places: dict[bytes, ChunkPlace] = {}
         self.samples: dict[int, Sample | None] = {}
         self.must_sync = False
@@ -303,7 +303,7 @@ class ChunkBatch:
             if write.chunk_id not in self.entries:
                 write.duplicate_of = self._stored_place(write.chunk_id)
         else:
-            self.entries[write.chunk_id] = Entry(write.upload_id, write.key, write.body, sums=sums)
+            self.entries[write.chunk_id] = PendingAppend(write.upload_id, write.key, write.body, sums=sums)
         self._renew(write)
         if write.hint is not None:
             self.writes.put("hints", hint_row(write.hint), encode_hint(write.hint))
@@ -315,7 +315,7 @@ class ChunkBatch:
         if is_here and move.chunk_id not in self.entries:
             unused = Reference(move.chunk_id, bytes(16), b"", 0)
             reference = next(self._references_to(move.chunk_id), unused)
-            entry = Entry(
+            entry = PendingAppend(
                 reference.upload_id,
                 reference.key,
                 move.body,

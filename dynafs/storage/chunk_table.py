@@ -14,9 +14,9 @@ from dynafs.storage.chunk_batch import (
     Confirm,
     DropReference,
     EditQueue,
-    Entry,
     FreeSegment,
     MoveChunks,
+    PendingAppend,
     PutChunk,
     Quarantine,
     Recount,
@@ -325,7 +325,7 @@ def _is_followed(write: ChunkWrite) -> bool:
     return isinstance(write, PutChunk) and write.is_followed
 
 
-def _with_headers(entries: dict[bytes, Entry]) -> Entries:
+def _with_headers(entries: dict[bytes, PendingAppend]) -> Entries:
     found: Entries = []
     for chunk_id, one in entries.items():
         is_compressed = one.plain_size_bytes is not None

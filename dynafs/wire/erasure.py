@@ -19,7 +19,7 @@ from dynafs.wire.crc import joined_crc
 from dynafs.wire.fragments import (
     TRAILER_SIZE_BYTES,
     Buffer,
-    Origin,
+    FragmentOrigin,
     origin_of,
     payload_of,
     payload_size_bytes,
@@ -32,7 +32,7 @@ from dynafs.wire.segments import chunk_id_of, transfer_checksum
 _SAMPLE, _SAMPLE_CRC = bytes(range(251)) * 16, 1735603895
 
 
-class Fragment(NamedTuple):
+class EncodedFragment(NamedTuple):
     """A new fragment. checksum: its `transfer_checksum`."""
 
     body: bytearray
@@ -92,13 +92,13 @@ def encode(chunk_id: bytes, body: Buffer, checksum: int | None = None) -> list[b
     return [bytes(one.body) for one in make_stripe(chunk_id, body, checksum)]
 
 
-def make_stripe(chunk_id: bytes, body: Buffer, checksum: int | None = None) -> list[Fragment]:
+def make_stripe(chunk_id: bytes, body: Buffer, checksum: int | None = None) -> list[EncodedFragment]:
     """Return the six fragments of a chunk, to be sent. Raises ChunkMismatch if the body is not the chunk: holders could
     not tell.
 
     checksum: a `transfer_checksum` of the body, which saves hashing it.
     """
-    origin, bodies = Origin(chunk_id, len(body)), _without_trailers(body)
+    origin, bodies = FragmentOrigin(chunk_id, len(body)), _without_trailers(body)
     # The fragments are checked instead of the body, so that nothing can change between the check and their CRCs.
     parts = _unpadded([payload_of(one) for one in bodies], len(body))
     fragments, chunk_crc = [], 0
@@ -108,7 +108,9 @@ def make_stripe(chunk_id: bytes, body: Buffer, checksum: int | None = None) -> l
         chunk_crc = joined_crc(chunk_crc, crc, len(part))
         crc = crc32c(payload_of(fragment)[len(part) :], crc, gil_release_mode=0)
         fragment[-TRAILER_SIZE_BYTES:] = trailer = trailer_of(origin, slot, crc)
-        fragments.append(Fragment(fragment, transfer_checksum(fragment_id(chunk_id, slot), crc32c(trailer, crc))))
+        fragments.append(
+            EncodedFragment(fragment, transfer_checksum(fragment_id(chunk_id, slot), crc32c(trailer, crc)))
+        )
     if transfer_checksum(chunk_id, chunk_crc) != checksum and (actual := chunk_id_of(b"".join(parts))) != chunk_id:
         raise ChunkMismatch(chunk_id.hex(), actual.hex())
     return fragments

@@ -21,7 +21,7 @@ TRAILER_SIZE_BYTES = _ORIGIN.size + _CRC.size
 Buffer = bytes | bytearray | memoryview
 
 
-class Origin(NamedTuple):
+class FragmentOrigin(NamedTuple):
     """The chunk that a fragment was cut from."""
 
     chunk_id: bytes
@@ -33,20 +33,20 @@ def payload_size_bytes(size_bytes: int) -> int:
     return -(-size_bytes // DATA_SLOTS)
 
 
-def pack_fragment(origin: Origin, slot: int, payload: Buffer) -> bytes:
+def pack_fragment(origin: FragmentOrigin, slot: int, payload: Buffer) -> bytes:
     """Return the body of a fragment."""
     return b"".join((payload, trailer_of(origin, slot, crc32c(payload, gil_release_mode=0))))
 
 
-def trailer_of(origin: Origin, slot: int, payload_crc: int) -> bytes:
+def trailer_of(origin: FragmentOrigin, slot: int, payload_crc: int) -> bytes:
     """Return what follows the payload of a fragment."""
     packed = _ORIGIN.pack(*origin)
     return packed + _CRC.pack(crc32c(packed + fragment_id(origin.chunk_id, slot), payload_crc))
 
 
-def origin_of(body: Buffer) -> Origin:
+def origin_of(body: Buffer) -> FragmentOrigin:
     """Return the origin of a verified fragment. body: at least its trailer."""
-    return Origin(*_ORIGIN.unpack_from(body, len(body) - TRAILER_SIZE_BYTES))
+    return FragmentOrigin(*_ORIGIN.unpack_from(body, len(body) - TRAILER_SIZE_BYTES))
 
 
 def payload_of(body: Buffer) -> memoryview:
@@ -72,7 +72,7 @@ def _is_intact(piece_id: bytes, body: memoryview) -> bool:
     )
 
 
-def quarters(origin: Origin, start: int, stop: int) -> Iterator[tuple[bytes, int, int]]:
+def quarters(origin: FragmentOrigin, start: int, stop: int) -> Iterator[tuple[bytes, int, int]]:
     """Yield (fragment id, start, stop) of the parts of data fragments that make up a range of their chunk."""
     step = payload_size_bytes(origin.size_bytes)
     for slot in range(start // step, -(-stop // step)):

@@ -91,7 +91,7 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
     limits: tuple[NodeLimits, ...] = ()
 
 
-class Session(NamedTuple):
+class SessionCiphers(NamedTuple):
     """What a handshake leads to: the ciphers of both directions, and whether they are used."""
 
     sending: Cipher
@@ -121,7 +121,7 @@ class CallerHandshake:
         self.theirs: Hello | None = None
         self.wire_version = hello.wire_version
         #: there from the proof on; what follows the proof is sealed with it
-        self.session: Session | None = None
+        self.session: SessionCiphers | None = None
         self.is_done = self.is_refused = False
         #: set if the listener accepted the secret, but not this node's key
         self.key_refusal: Refusal | None = None
@@ -146,7 +146,7 @@ class CallerHandshake:
                     raise RemoteProtocolError(f"expected node {self._expected_node}, reached {theirs.node}")
                 self.theirs, self.wire_version = theirs, min(self.wire_version, theirs.wire_version)
                 to_listener, to_caller = self._noise.split(rekeys_late=self.wire_version < UNIQUE_NONCES_SINCE)
-                self.session = Session(to_listener, to_caller, is_sealed(self._hello, theirs))
+                self.session = SessionCiphers(to_listener, to_caller, is_sealed(self._hello, theirs))
                 return [Proof(to_listener.encrypt(b""), _signature(self._identity, b"caller", self._noise.digest))]
             case Welcome() if self.theirs is not None and not self.is_done:
                 _check_key(self.theirs, b"listener", self._noise.digest, message.signature)
@@ -184,11 +184,11 @@ class ListenerHandshake:
         self.secret = b""
         self._hello, self._identity = hello, identity
         self._digest = b""
-        self._session: Session | None = None
+        self._session: SessionCiphers | None = None
         self.theirs: Hello | None = None
         self.wire_version = hello.wire_version
         #: there when the caller has proved itself; the welcome is sealed with it
-        self.session: Session | None = None
+        self.session: SessionCiphers | None = None
         self.is_done = False
 
     def on_message(self, message: HandshakeMessage) -> list[HandshakeMessage]:
@@ -202,7 +202,7 @@ class ListenerHandshake:
                 self.theirs, self.wire_version = theirs, min(self.wire_version, theirs.wire_version)
                 to_listener, to_caller = noise.split(rekeys_late=self.wire_version < UNIQUE_NONCES_SINCE)
                 self._digest = noise.digest
-                self._session = Session(to_caller, to_listener, is_sealed(mine, theirs))
+                self._session = SessionCiphers(to_caller, to_listener, is_sealed(mine, theirs))
                 return [reply]
             case Proof() if self._session is not None and self.theirs is not None and not self.is_done:
                 if self._session.receiving.decrypt(message.mac):

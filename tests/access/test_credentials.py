@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.access import Credential, SignedUrl, read_credential, sign_url
+from dynafs.access import Credential, SignedUrlClaims, read_credential, sign_url
 from dynafs.access.sealed_secret import SecretSealer
 from dynafs.errors import RequestInvalid
 
@@ -49,10 +49,10 @@ def test_sealed_secret_opens_with_its_cluster_secret_and_for_its_key_alone() -> 
     assert SecretSealer("first").open("abc", b"") is None
 
 
-def _claim(url: str) -> tuple[str, dict[str, str], SignedUrl]:
+def _claim(url: str) -> tuple[str, dict[str, str], SignedUrlClaims]:
     path, _, query = url.partition("?")
     fields = dict(parse_qsl(query, keep_blank_values=True))
-    claim = SignedUrl.of(fields)
+    claim = SignedUrlClaims.of(fields)
     assert claim is not None
     return unquote(path), fields, claim
 
@@ -83,5 +83,5 @@ def test_signed_url_holds_for_nothing_else(change: dict[str, object]) -> None:
 def test_malformed_end_is_named(expires: str) -> None:
     """A signed URL without a readable end is a client's error, not a URL without end."""
     with pytest.raises(RequestInvalid, match="expires"):
-        SignedUrl.of({"signature": "x", "expires": expires})
-    assert SignedUrl.of({"expires": expires}) is None
+        SignedUrlClaims.of({"signature": "x", "expires": expires})
+    assert SignedUrlClaims.of({"expires": expires}) is None

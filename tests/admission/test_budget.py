@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from dynafs.admission.budget import ByteBudget
 from dynafs.admission.reservation import HOLD_S_MAX, LAG_S_MAX, Reservation
-from dynafs.admission.sharing import Claim, is_safe
+from dynafs.admission.sharing import Demand, is_safe
 from dynafs.errors import Overloaded
 from dynafs.sim.environment.loop import run_virtually
 
@@ -79,9 +79,9 @@ def test_full_budget_does_not_deadlock(size: int, uploads: list[tuple[str, int, 
 @given(free=st.integers(0, 20), claims=st.lists(st.tuples(st.sampled_from([4, 8, 16]), st.integers(0, 16)), max_size=5))
 def test_state_is_safe_if_some_order_completes_all(free: int, claims: list[tuple[int, int]]) -> None:
     """The check by size class agrees with trying every order."""
-    holders = [Claim(whole, min(held, whole)) for whole, held in claims]
+    holders = [Demand(whole, min(held, whole)) for whole, held in claims]
 
-    def completes(order: tuple[Claim, ...]) -> bool:
+    def completes(order: tuple[Demand, ...]) -> bool:
         left = free
         for whole, held in order:
             if whole - held > left:

@@ -15,7 +15,7 @@ from dynafs.client import DynafsClient
 from dynafs.contents import digests
 from dynafs.contents.chunker import BodyInfo, UploadPlan
 from dynafs.contents.digests import ExpectedDigest
-from dynafs.contents.publish import Target
+from dynafs.contents.publish import WriteTarget
 from dynafs.errors import DigestMismatch
 from dynafs.files import BucketPolicy, FileName, Version
 from dynafs.http.download import whole
@@ -28,7 +28,7 @@ async def store(cluster, path: str, data: bytes, size_bytes: int | None, **plan:
     services = cluster.nodes["n1"].services
     await services.buckets.find_or_make("s")
     wanted = UploadPlan(
-        Target(FileName("s", path), services.own_quorum), CHUNK, BodyInfo(size_bytes, has_md5_etag=True, **plan)
+        WriteTarget(FileName("s", path), services.own_quorum), CHUNK, BodyInfo(size_bytes, has_md5_etag=True, **plan)
     )
     return (await services.uploader.upload(wanted, whole(data))).version
 

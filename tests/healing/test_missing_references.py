@@ -8,7 +8,7 @@ import pytest
 
 from dynafs.contents.assembly import Assembly
 from dynafs.contents.chunker import BodyInfo, UploadPlan
-from dynafs.contents.publish import Target
+from dynafs.contents.publish import WriteTarget
 from dynafs.errors import WriteQuorumLost
 from dynafs.files import FileName
 from dynafs.ring import file_hash
@@ -59,7 +59,7 @@ async def delete_and_collect(cluster, session, path) -> None:
 async def put_paged(cluster, path, body) -> None:
     """Store a body in chunks so small that its manifest has pages."""
     services = cluster.nodes["n1"].services
-    plan = UploadPlan(Target(FileName("demo", path), services.own_quorum), 100, BodyInfo(len(body)))
+    plan = UploadPlan(WriteTarget(FileName("demo", path), services.own_quorum), 100, BodyInfo(len(body)))
     await services.uploader.upload(plan, pieces_of(body, len(body), 0))
     assert version_of(cluster, path).manifest.paged
 
@@ -150,7 +150,9 @@ async def test_copy_that_outlasts_its_chunks_is_not_committed(make_cluster, sess
     await cluster.start()
     assert await put(session, cluster.file_url("demo/gone"), BODY) == 201
     node, version = cluster.nodes["n1"], version_of(cluster, "gone")
-    async with Assembly(node.services.assembly, Target(FileName("demo", "copy"), node.services.own_quorum)) as copy:
+    async with Assembly(
+        node.services.assembly, WriteTarget(FileName("demo", "copy"), node.services.own_quorum)
+    ) as copy:
         await copy.add([CHUNK_ID], len(BODY))
         await delete_and_collect(cluster, session, "gone")
         await until(lambda: node.store.chunk_state(CHUNK_ID) == "missing")

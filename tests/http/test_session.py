@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from dynafs.http.access.session import Session, seal_key, session_cookie, session_of
+from dynafs.http.access.session import CookieSession, seal_key, session_cookie, session_of
 
 KEY, SECRET, NOW_MS = seal_key("a secret of a cluster"), "a secret of a key", 1_800_000_000_000
 COOKIE = session_cookie("backup", SECRET, KEY, NOW_MS, is_secure=True).partition(";")[0]
@@ -13,7 +13,7 @@ COOKIE = session_cookie("backup", SECRET, KEY, NOW_MS, is_secure=True).partition
 @pytest.mark.parametrize("header", [COOKIE, f"a=b; {COOKIE}", f'{COOKIE}; a="b c"; d', f"a;{COOKIE};b"])
 def test_session_is_found_among_cookies(header: str) -> None:
     found = session_of(header, KEY)
-    assert isinstance(found, Session)
+    assert isinstance(found, CookieSession)
     assert found.key_id == "backup"
     assert found.is_valid(SECRET, NOW_MS)
     assert not found.is_valid("another secret", NOW_MS)

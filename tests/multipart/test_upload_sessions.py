@@ -6,7 +6,7 @@ import random
 import pytest
 
 from dynafs.contents.chunker import BodyInfo, UploadPlan
-from dynafs.contents.publish import Target
+from dynafs.contents.publish import WriteTarget
 from dynafs.errors import PartInvalid, PartOrderInvalid, PartsIncomplete, PartTooSmall
 from dynafs.files import FileName, Version
 from dynafs.http.download import whole
@@ -41,7 +41,7 @@ async def put(services: Services, upload_id: str, number: int, data: bytes) -> V
 
 async def complete(services: Services, upload_id: str, wanted: Completion) -> UploadSession:
     session = await services.uploads.find(upload_id)
-    return await services.uploads.complete(upload_id, session, Target(session.name, services.own_quorum), wanted)
+    return await services.uploads.complete(upload_id, session, WriteTarget(session.name, services.own_quorum), wanted)
 
 
 async def test_file_has_the_listed_parts_and_their_md5s(cluster) -> None:
@@ -158,7 +158,9 @@ async def test_ranges_of_files_become_parts(cluster, start: int, stop: int, stor
     services = cluster.nodes["n1"].services
     data, name = random.Random(1).randbytes(5 * CHUNK + 9), FileName("s", "source")
     await services.buckets.find_or_make("s")
-    source = (await services.uploader.upload(UploadPlan(Target(name, services.own_quorum), CHUNK), whole(data))).version
+    source = (
+        await services.uploader.upload(UploadPlan(WriteTarget(name, services.own_quorum), CHUNK), whole(data))
+    ).version
     upload_id = await begin(services, "a")
     before = await chunk_ids(cluster)
     session = await services.uploads.find(upload_id)

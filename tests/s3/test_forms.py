@@ -14,7 +14,7 @@ from dynafs.access import AccessKey
 from dynafs.access.key import ANONYMOUS_ID
 from dynafs.http.s3.call import attributes_of
 from dynafs.http.s3.errors import S3Error
-from dynafs.http.s3.forms.policy import Policy
+from dynafs.http.s3.forms.policy import FormPolicy
 
 NOW_S = 1_800_000_000
 #: Of the file that tests send.
@@ -154,14 +154,14 @@ def _policy(*conditions: Any, **changes: Any) -> str:
 
 def _assert_malformed(policy: str) -> None:
     with pytest.raises(S3Error) as caught:
-        Policy.of(policy)
+        FormPolicy.of(policy)
     assert caught.value.s3_code == "InvalidPolicyDocument"
 
 
 @pytest.mark.parametrize("valid", [["eq", "$key", "a"], ["starts-with", "$key", "a"], ["content-length-range", 3, 8]])
 def test_a_condition_has_an_operator_and_two_operands(valid: list[Any]) -> None:
     """Each element is left out, repeated, and replaced by a value of another JSON type."""
-    assert Policy.of(_policy(valid)) == Policy.of(_policy([valid[0].upper(), *valid[1:]]))
+    assert FormPolicy.of(_policy(valid)) == FormPolicy.of(_policy([valid[0].upper(), *valid[1:]]))
     for place, element in enumerate(valid):
         for instead in ([], [element, element], [None], [True], [[element]]):
             _assert_malformed(_policy([*valid[:place], *instead, *valid[place + 1 :]]))
@@ -198,7 +198,7 @@ def test_a_policy_is_json_in_base64_with_an_iso_8601_time() -> None:
     ],
 )
 def test_every_field_needs_a_condition_and_every_condition_its_field(conditions, fields, is_allowed: bool) -> None:
-    policy = Policy.of(_policy(*conditions))
+    policy = FormPolicy.of(_policy(*conditions))
     if is_allowed:
         policy.check({"key": "a", **fields}, NOW_S)
         with pytest.raises(S3Error, match="expired"):
@@ -218,7 +218,7 @@ def test_metadata_has_names_that_header_fields_can_have(name: str) -> None:
 
 
 def test_the_narrowest_range_of_sizes_counts() -> None:
-    policy = Policy.of(_policy(["content-length-range", 1, 9], ["Content-Length-Range", "3", "20"]))
+    policy = FormPolicy.of(_policy(["content-length-range", 1, 9], ["Content-Length-Range", "3", "20"]))
     assert (policy.smallest_bytes, policy.largest_bytes) == (3, 9)
 
 

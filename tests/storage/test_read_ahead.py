@@ -68,7 +68,7 @@ def cold(path, monkeypatch):
         with table.open("rb") as file:
             os.fsync(file)
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-    counts, move, pread = {"ahead": 0}, read_ahead.ReadAhead.move, os.pread
+    counts, move, pread = {"ahead": 0}, read_ahead.TableReadAhead.move, os.pread
 
     def counted(*arguments, **named):
         before = device_bytes()
@@ -76,7 +76,7 @@ def cold(path, monkeypatch):
         counts["ahead"] += device_bytes() - before
         return window
 
-    monkeypatch.setattr(read_ahead.ReadAhead, "move", counted)
+    monkeypatch.setattr(read_ahead.TableReadAhead, "move", counted)
     # The kernel's own read-ahead would hide a wrong offset.
     monkeypatch.setattr(os, "pread", lambda fd, *at: os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_RANDOM) or pread(fd, *at))
     before = device_bytes()

@@ -10,7 +10,7 @@ from dynafs.errors import ChunkMismatch
 from dynafs.ring.fragments import fragment_id, is_fragment
 from dynafs.wire import erasure
 from dynafs.wire.erasure import decode, encode, encode_proven, make_stripe
-from dynafs.wire.fragments import Origin, checked_id, origin_of, pack_fragment, payload_of, quarters
+from dynafs.wire.fragments import FragmentOrigin, checked_id, origin_of, pack_fragment, payload_of, quarters
 from dynafs.wire.parity import find_coder
 from dynafs.wire.segments import chunk_id_of, transfer_checksum
 
@@ -63,7 +63,7 @@ def test_body_that_changed_after_it_was_hashed_is_not_encoded(checksum):
 def test_quarters_make_up_every_range():
     stored = {fragment_id(CHUNK_ID, slot): body for slot, body in enumerate(encode(CHUNK_ID, BODY))}
     for start, stop in combinations(range(len(BODY) + 1), 2):
-        parts = quarters(Origin(CHUNK_ID, len(BODY)), start, stop)
+        parts = quarters(FragmentOrigin(CHUNK_ID, len(BODY)), start, stop)
         assert b"".join(stored[one][begin:end] for one, begin, end in parts) == BODY[start:stop]
 
 

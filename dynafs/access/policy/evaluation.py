@@ -8,7 +8,7 @@ from dynafs.access.key import ROOT_KEY, AccessKey
 from dynafs.access.policy.bucket_rules import NO_RULES, BucketRules
 from dynafs.access.policy.condition_keys import JWT, JWT_KEYS
 from dynafs.access.policy.decision import Decision, Source
-from dynafs.access.policy.request import Facts, Request
+from dynafs.access.policy.request import ConditionFacts, Request
 from dynafs.access.policy.statements import Policy, Statement
 from dynafs.access.rights import IN_BUCKETS, Right
 from dynafs.access.session import SessionKey, is_owner
@@ -41,9 +41,9 @@ def evaluate(
     return _granted(key, request, everyone, maker) or _allowed(facts, own, rules)
 
 
-def facts_of(key: AccessKey, request: Request) -> Facts:
+def facts_of(key: AccessKey, request: Request) -> ConditionFacts:
     """Return what statements see of a key's request."""
-    facts = Facts(request, key.id, "" if key.is_anonymous else key.username or key.id)
+    facts = ConditionFacts(request, key.id, "" if key.is_anonymous else key.username or key.id)
     if isinstance(key, SessionKey):
         facts.names += key.principals
         facts.denied_as += key.denied_as
@@ -54,7 +54,7 @@ def facts_of(key: AccessKey, request: Request) -> Facts:
     return facts
 
 
-def _refused_to_session(key: SessionKey, facts: Facts) -> Decision | None:
+def _refused_to_session(key: SessionKey, facts: ConditionFacts) -> Decision | None:
     action = facts.request.action
     if action is Action.MANAGE_KEYS:
         return _BEYOND_SESSION
@@ -101,7 +101,7 @@ def _scope(key: AccessKey, request: Request) -> str | None:
     return None
 
 
-def _allowed(facts: Facts, own: Policy | None, rules: BucketRules) -> Decision:
+def _allowed(facts: ConditionFacts, own: Policy | None, rules: BucketRules) -> Decision:
     action, policy = facts.request.action, rules.policy
     if own and (found := own.allowing(facts)):
         return decided_by("key_policy", found)

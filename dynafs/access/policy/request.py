@@ -39,7 +39,7 @@ class Request:
         return self.path is None and self.action.target in ("file", "listing")
 
 
-class Facts(dict[str, Sequence[str] | None]):
+class ConditionFacts(dict[str, Sequence[str] | None]):
     """{condition key: its values, as in `RequestContext`} of one caller's request, each computed on first use.
 
     resource: the ARN without its constant start, None for a file that is not named yet.

@@ -8,7 +8,7 @@ from dynafs.access.actions import Action
 from dynafs.access.policy.condition_keys import EXISTING_TAG, GROUPS, SOME_GROUPS
 from dynafs.access.policy.conditions import Condition
 from dynafs.access.policy.patterns import Patterns, User
-from dynafs.access.policy.request import Facts
+from dynafs.access.policy.request import ConditionFacts
 
 EVERYONE = frozenset({"*"})
 #: A client repeats its address and headers, and the time changes once a second.
@@ -46,7 +46,7 @@ class Statement:
         """Whether it depends on the tags of the stored file."""
         return any(one.key.startswith(EXISTING_TAG) for one in self.conditions)
 
-    def matches(self, facts: Facts) -> bool | None:
+    def matches(self, facts: ConditionFacts) -> bool | None:
         """Return whether it applies to a request for one of its actions, None if that is not known yet."""
         names = facts.denied_as if self.is_deny and not self.excludes_principals else facts.names
         if self.principals.isdisjoint(names) != self.excludes_principals:
@@ -73,13 +73,13 @@ class Statement:
                 return False
         return None if found is None else True
 
-    def _holds_for_some(self, condition: Condition, known: Sequence[str], facts: Facts) -> bool:
+    def _holds_for_some(self, condition: Condition, known: Sequence[str], facts: ConditionFacts) -> bool:
         """Unless one of the known values settles the condition, a Deny applies and an Allow does not."""
         holds, operator = _holds(condition, tuple(known) or ("",), facts.user), condition.operator
         is_settled = operator.base == "Null" or (bool(known) and holds != operator.for_all)
         return holds if is_settled else self.is_deny
 
-    def _holds_for_tag(self, condition: Condition, exact: Sequence[str], facts: Facts) -> bool:
+    def _holds_for_tag(self, condition: Condition, exact: Sequence[str], facts: ConditionFacts) -> bool:
         """A tag's name matches in any case, but a file can have both `class` and `Class`. No spelling evades a Deny. An
         Allow goes by the policy's own spelling, and without such a tag needs all the others to pass."""
         others = facts.in_other_cases(condition.key)
@@ -111,21 +111,21 @@ class Policy:
             for action in one.actions:
                 (self.denies if one.is_deny else self.allows).setdefault(action, []).append(one)
 
-    def denying(self, facts: Facts) -> Statement | None:
+    def denying(self, facts: ConditionFacts) -> Statement | None:
         """Return the first Deny that certainly applies."""
         for one in _candidates(self.denies, facts):
             if one.matches(facts):
                 return one
         return None
 
-    def allowing(self, facts: Facts, *, skips_public: bool = False) -> Statement | None:
+    def allowing(self, facts: ConditionFacts, *, skips_public: bool = False) -> Statement | None:
         """Return the first Allow that may apply."""
         for one in _candidates(self.allows, facts):
             if one.matches(facts) is not False and not (skips_public and one.is_public):
                 return one
         return None
 
-    def needs_tags(self, facts: Facts) -> bool:
+    def needs_tags(self, facts: ConditionFacts) -> bool:
         """Return whether the tags of the file can change the result."""
         action = facts.request.action
         return any(
@@ -133,7 +133,7 @@ class Policy:
         )
 
 
-def _candidates(by_action: Mapping[Action, Sequence[Statement]], facts: Facts) -> Sequence[Statement]:
+def _candidates(by_action: Mapping[Action, Sequence[Statement]], facts: ConditionFacts) -> Sequence[Statement]:
     found, resource = by_action.get(facts.request.action, ()), facts.resource
     if resource is None:
         return found

@@ -4,7 +4,7 @@ import asyncio
 from typing import NamedTuple
 
 from dynafs.causality import Stamp
-from dynafs.coordinator.decision import Goal, Standing, keep
+from dynafs.coordinator.decision import Goal, PromisedState, keep
 from dynafs.coordinator.history.clocks import OwnerClocks
 from dynafs.coordinator.history.rows import Rows
 from dynafs.errors import (
@@ -21,7 +21,7 @@ from dynafs.errors import (
 from dynafs.files import FileName, Version
 from dynafs.files.history.changes import Add, Change, Purge, Recount
 from dynafs.files.history.ids import NULL_ID
-from dynafs.files.history.rule import Rule, Step, adopted, no_version, target_id, without_note
+from dynafs.files.history.rule import HistoryStep, Rule, adopted, no_version, target_id, without_note
 from dynafs.files.versioning import Versioning
 from dynafs.quorum import QuorumPolicy
 
@@ -63,7 +63,7 @@ class HeadGoal(Goal):
         #: why the last attempt left the head alone; true only once the decision has settled that head
         self.refusal: DynafsError | None = None
 
-    async def wanted(self, standing: Standing, stamp: Stamp) -> Version | None:
+    async def wanted(self, standing: PromisedState, stamp: Stamp) -> Version | None:
         """Return the next head once the rows that it relies on are stored."""
         self.refusal = None
         try:
@@ -79,7 +79,7 @@ class HeadGoal(Goal):
             outcome = "unknown" if self.offered else "not_written"
             raise WriteQuorumLost(error.needed, error.answered, error.failures, outcome) from error
 
-    async def _next_head(self, standing: Standing, stamp: Stamp) -> Version | None:
+    async def _next_head(self, standing: PromisedState, stamp: Stamp) -> Version | None:
         name, head, change, rows = self._name, standing.version, self._change, self._services.rows
         if head is not None and head.history is not None:
             if not self._is_settled(standing):
@@ -111,12 +111,12 @@ class HeadGoal(Goal):
             # owner, which never stored the head.
             await rows.store(row, version, stamp, self.policy, is_forced=True)
 
-    def _is_settled(self, standing: Standing) -> bool:
+    def _is_settled(self, standing: PromisedState) -> bool:
         """Return whether the head has taken effect. One that a minority holds may yet be lost, so no row may be written
         from it."""
         return standing.is_held or (standing.version is not None and standing.version.stamp == self._settled)
 
-    async def _changed(self, rule: Rule, head: Version | None, row_id: str, change: Change) -> Step:
+    async def _changed(self, rule: Rule, head: Version | None, row_id: str, change: Change) -> HistoryStep:
         name, rows = self._name, self._services.rows
         if isinstance(change, Recount):
             return rule.recount(change, await rows.read(name.row(row_id), self.policy))

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from dynafs.coordinator.commit_gate import CommitGate
 from dynafs.coordinator.conditional_write import Turns
-from dynafs.coordinator.decision import Decider, Decision
+from dynafs.coordinator.decision import CommitDecision, Decider
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.coordinator.history.head_goal import HeadGoal, HeadServices
 from dynafs.coordinator.records import ReplicatedRecords
@@ -116,7 +116,7 @@ class HistoryWriter:
             if loop.time() < deadline_s:
                 yield
 
-    async def _decide(self, goal: HeadGoal, turns: Turns) -> Decision:
+    async def _decide(self, goal: HeadGoal, turns: Turns) -> CommitDecision:
         decision = await self._decider.decide(goal)
         turns.found = decision.record.newest
         return decision

@@ -16,7 +16,7 @@ from dynafs.ports import Store
 from dynafs.ring.fragments import DATA_SLOTS, SLOTS, Place, fragment_id
 from dynafs.timing.latency import HedgeDelay
 from dynafs.wire.erasure import Decoded, decode, encode
-from dynafs.wire.fragments import Origin, quarters
+from dynafs.wire.fragments import FragmentOrigin, quarters
 from dynafs.wire.messages.chunks import PieceRange, ReadChunk
 
 #: A holder that sends nothing is late after this multiple of the usual hedge delay. Doing without it costs a range four
@@ -43,20 +43,22 @@ class StripeReader:
     def _is_avoided(self, piece_id: bytes) -> bool:
         return all(node in self._suspects for node in self._cluster.owners(piece_id))
 
-    def _must_decode(self, origin: Origin, start: int, stop: int) -> bool:
+    def _must_decode(self, origin: FragmentOrigin, start: int, stop: int) -> bool:
         # A download would decode the chunk for another slice anyway, and so fetch this quarter twice.
         is_download = (stop - start) * DATA_SLOTS >= origin.size_bytes
         needed = quarters(origin, 0, origin.size_bytes) if is_download else quarters(origin, start, stop)
         return any(self._is_avoided(piece_id) for piece_id, _, _ in needed)
 
-    def parts_to_read(self, origin: Origin, start: int, stop: int, *, is_whole: bool) -> list[PieceRange]:
+    def parts_to_read(self, origin: FragmentOrigin, start: int, stop: int, *, is_whole: bool) -> list[PieceRange]:
         """Return the parts of fragments with which a read of a range would begin. is_whole: it asks for the chunk."""
         if not is_whole and not self._must_decode(origin, start, stop):
             return [PieceRange(*one) for one in quarters(origin, start, stop)]
         ids = [fragment_id(origin.chunk_id, slot) for slot in range(SLOTS)]
         return [PieceRange(ids[slot], 0, origin.size_bytes) for slot in self._by_cost(ids)[:DATA_SLOTS]]
 
-    async def read_quarters(self, origin: Origin, start: int, stop: int, lacking: list[Place]) -> memoryview | None:
+    async def read_quarters(
+        self, origin: FragmentOrigin, start: int, stop: int, lacking: list[Place]
+    ) -> memoryview | None:
         """Return a range from the data fragments alone; None if it has to be decoded, or the chunk is not coded."""
         requests = [ReadChunk(*one) for one in quarters(origin, start, stop)]
         if self._must_decode(origin, start, stop):
@@ -91,7 +93,7 @@ class StripeReader:
             task.cancel()
             self._latency.add(cluster.loop.time() - started_s)
 
-    async def decode_range(self, origin: Origin, start: int, stop: int, lacking: list[Place]) -> ChunkBytes:
+    async def decode_range(self, origin: FragmentOrigin, start: int, stop: int, lacking: list[Place]) -> ChunkBytes:
         """Return a range for a client. The slices of a download share one decoding. Raises ChunkUnavailable,
         Overloaded."""
         chunk_id, size_bytes = origin

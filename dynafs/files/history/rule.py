@@ -30,7 +30,7 @@ from dynafs.files.version import TAGS_FIELD, UNSTAMPED, Version, VersionKind
 from dynafs.files.versioning import Versioning
 
 
-class Step(NamedTuple):
+class HistoryStep(NamedTuple):
     """head: the next one. result: the version that is added, amended or removed. archive: a row that must be stored
     before the head is."""
 
@@ -117,7 +117,7 @@ class Rule:
         before = self._head.history or History()
         self._next = replace(before, revision=max(before.revision + 1, hybrid_time(now.latest_ms)))
 
-    def add(self, draft: Version) -> Step:
+    def add(self, draft: Version) -> HistoryStep:
         """Make a draft the current version; a tombstone becomes a delete marker. Raises LockNotEnabled."""
         head, before, is_null = self._head, self._next, not self._versioning.is_enabled
         lock, default = draft.lock, self._versioning.default_retention
@@ -140,7 +140,7 @@ class Rule:
             first=before.first or number,
         )
         version, is_kept = replace(draft, history=history), head.is_version and not (is_null and before.is_null)
-        return Step(version, version, row_of(head) if is_kept else None)
+        return HistoryStep(version, version, row_of(head) if is_kept else None)
 
     def check_purge(self, target: Version, change: Purge) -> None:
         """Raise PreconditionFailed or VersionLocked unless a version may be removed."""
@@ -158,7 +158,7 @@ class Rule:
             raise VersionLocked(str(self._name), target.version_id, "it has a legal hold")
         self._check_retention(target, None, bypasses_governance=change.bypasses_governance)
 
-    def purge(self, target: Version, successor: Version | None) -> Step:
+    def purge(self, target: Version, successor: Version | None) -> HistoryStep:
         """Remove a version that passed `check_purge`. successor: if it is the current one, the next older version."""
         row_id, before = target.internal_id, self._next
         # The current version may have a row, too: from an overwrite that failed, or from when it was noncurrent.
@@ -169,26 +169,26 @@ class Rule:
             null_id="" if before.null_id == row_id else before.null_id,
         )
         if not self._is_current(target):
-            return Step(replace(self._head, history=history), target)
+            return HistoryStep(replace(self._head, history=history), target)
         if successor is None:
             empty = History(history.revision, note=history.note, first=history.first)
-            return Step(Version(UNSTAMPED, VersionKind.TOMBSTONE, history=empty), target)
-        return Step(_promoted(successor, history), target)
+            return HistoryStep(Version(UNSTAMPED, VersionKind.TOMBSTONE, history=empty), target)
+        return HistoryStep(_promoted(successor, history), target)
 
-    def recount(self, change: Recount, row: Version | None) -> Step:
+    def recount(self, change: Recount, row: Version | None) -> HistoryStep:
         """Correct the head. row: that of the version which is to be current. Raises PreconditionFailed."""
         head = self._head
         history = replace(self._next, older=change.older, null_id=change.null_id, has_row=change.has_row)
         if change.version_id == head.internal_id:
-            return Step(replace(head, history=history), head)
+            return HistoryStep(replace(head, history=history), head)
         if row is None or row.history is None or not row.is_file:
             raise PreconditionFailed("version", None)
         # Without the old head, nothing shows that the file did not exist at any earlier time.
         history = replace(history, revision=max(history.revision, row.history.revision + 1), first=history.first or 1)
         version = _promoted(row, history)
-        return Step(version, version, row_of(head) if head.is_version and not change.has_row else None)
+        return HistoryStep(version, version, row_of(head) if head.is_version and not change.has_row else None)
 
-    def amend(self, target: Version, change: Amendment) -> Step:
+    def amend(self, target: Version, change: Amendment) -> HistoryStep:
         """Change the tags, the ACL or the lock of a version. Raises VersionIsMarker, LockNotEnabled, RetentionInvalid,
         VersionLocked."""
         check_is_file(self._name, target)
@@ -210,8 +210,8 @@ class Rule:
         note = Note(target.internal_id, labels=(tags, acl) if acl else tags, lock=lock)
         version = amended(target, note, self._next.revision)
         if self._is_current(target):
-            return Step(version, version)
-        return Step(replace(self._head, history=replace(self._next, note=note)), version)
+            return HistoryStep(version, version)
+        return HistoryStep(replace(self._head, history=replace(self._next, note=note)), version)
 
     def _is_current(self, version: Version) -> bool:
         return version.internal_id == self._head.internal_id

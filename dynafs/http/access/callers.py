@@ -15,7 +15,7 @@ from urllib.parse import unquote
 
 from aiohttp import web
 
-from dynafs.access import ANONYMOUS_ID, AccessKey, Credential, Right, SignedUrl, read_credential
+from dynafs.access import ANONYMOUS_ID, AccessKey, Credential, Right, SignedUrlClaims, read_credential
 from dynafs.access.credential import readings_of
 from dynafs.access.key import check_key_id
 from dynafs.access.session import ID_PREFIX, SessionKey
@@ -25,7 +25,7 @@ from dynafs.catalog.buckets import MAKER
 from dynafs.catalog.sessions import Sessions
 from dynafs.errors import QuorumError, RequestInvalid, SessionRefused, Unauthorized
 from dynafs.gateway.authorization import NO_KEY, ROOT_KEY
-from dynafs.http.access.session import Session, mark_of, seal_key, session_cookie, session_of
+from dynafs.http.access.session import CookieSession, mark_of, seal_key, session_cookie, session_of
 from dynafs.http.routing.parameters import query_pairs
 from dynafs.ports import Clock
 from dynafs.services import Services
@@ -206,7 +206,7 @@ class Callers:
     async def _signer(self, method: str, path: str, query: str) -> Caller:
         """Return the caller whose key signed the URL."""
         fields = dict(query_pairs(query))
-        claim = SignedUrl.of(fields)
+        claim = SignedUrlClaims.of(fields)
         if claim is None:
             raise RequestInvalid("signature", "the query has no signature that can be read")
         if claim.expires_unix_s * 1000 <= self._clock.wall_ms():
@@ -216,7 +216,7 @@ class Callers:
             raise Unauthorized("the URL was not signed for this request, or its key was revoked", is_wrong=True)
         return caller
 
-    async def _of_session(self, session: Session) -> Caller | None:
+    async def _of_session(self, session: CookieSession) -> Caller | None:
         """Return the caller of a session; None for one that ended, so that the console asks for a key."""
         try:
             caller = await self.holder(session.key_id)

@@ -25,7 +25,7 @@ MARK_PREFIX = "mark="
 _COOKIE = re.compile(rf"(?:^|; ?){SESSION_COOKIE}=([A-Za-z0-9_.@+~-]+)(?=;|$)")
 
 
-class Session(NamedTuple):
+class CookieSession(NamedTuple):
     """What a session cookie claims. expires_unix_s: seconds since 1970."""
 
     key_id: str
@@ -48,7 +48,7 @@ def mark_of(key_id: str) -> str:
     return MARK_PREFIX + sha256(key_id.encode()).hexdigest()[:32]
 
 
-def session_of(cookies: str, key: bytes, mark: str = "") -> Session | None:
+def session_of(cookies: str, key: bytes, mark: str = "") -> CookieSession | None:
     """Return the session in a Cookie header; None without one, or for one that no node has issued. key: for seals.
     mark: if it is one, only a session with it counts."""
     # Not by http.cookies: it takes a second for 16 KiB of backslashes in quotes (CVE-2024-7592).
@@ -59,7 +59,7 @@ def session_of(cookies: str, key: bytes, mark: str = "") -> Session | None:
         if hmac.compare_digest(_seal(value, key), seal):
             key_id, expires, mac = value.rsplit(".", 2)
             if not mark.startswith(MARK_PREFIX) or mark == mark_of(key_id):
-                return Session(key_id, int(expires), mac)
+                return CookieSession(key_id, int(expires), mac)
     return None
 
 

@@ -60,7 +60,7 @@ class DeleteRoutes:
 
 
 class _Entry:
-    """One delete of a request; see `gateway.deletion.Entry`."""
+    """One delete of a request; see `gateway.deletion.DeletionEntry`."""
 
     result: DeleteResult
 

@@ -15,7 +15,7 @@ from dynafs.http.s3.old_signature import OldClaim
 from dynafs.http.s3.parsing import S3Request, Scheme
 from dynafs.http.s3.signature import (
     UNSIGNED,
-    Claim,
+    SignatureV4,
     check_signed_headers,
     header_claim,
     is_signed,
@@ -28,7 +28,7 @@ DEFAULT_REGION = "us-east-1"
 SESSION_TOKEN = "x-amz-security-token"  # noqa: S105
 
 
-class Sender(msgspec.Struct, frozen=True):
+class Signer(msgspec.Struct, frozen=True):
     """Which key sent a request, and how its body is sent. region: the one that the client believes to be in."""
 
     caller: Caller
@@ -43,7 +43,7 @@ class Authenticator:
     def __init__(self, callers: Callers) -> None:
         self._callers = callers
 
-    async def find(self, request: S3Request) -> Sender:
+    async def find(self, request: S3Request) -> Signer:
         """Return the sender of a request. Raises S3Error, SignatureRefused, ReadQuorumLost."""
         headers, kind = request.headers, request.headers.get("X-Amz-Content-Sha256")
         match request.scheme:
@@ -56,7 +56,7 @@ class Authenticator:
             case Scheme.V2_QUERY:
                 return await self._signed_by_old(request, OldClaim.in_query(request.pairs, time.time()))
             case Scheme.NONE:
-                return Sender(await self._callers.everyone(), _unsigned_payload(headers), is_signed=False)
+                return Signer(await self._callers.everyone(), _unsigned_payload(headers), is_signed=False)
 
     async def of_sts(self, request: S3Request, body_sha256: str) -> Caller:
         """Return the caller of an STS request, whose signature always covers its body. Raises like `find`."""
@@ -64,7 +64,7 @@ class Authenticator:
         claim = query_claim(request.pairs, "sts") if is_link else header_claim(request.headers, "sts")
         return (await self._signed(request, claim, body_sha256)).caller
 
-    async def _signed(self, request: S3Request, claim: Claim, kind: str | None) -> Sender:
+    async def _signed(self, request: S3Request, claim: SignatureV4, kind: str | None) -> Signer:
         if kind is None:
             raise S3Error("InvalidRequest", "Missing required header for this request: x-amz-content-sha256")
         check_payload_kind(kind)
@@ -77,14 +77,14 @@ class Authenticator:
         if FRAMINGS.get(kind, (False, False))[0]:
             key = signing_key(caller.secret, claim.scope.date, claim.scope.region)
             signer = ChunkSigner(key, claim.scope, claim.signature)
-        return Sender(caller, Payload(kind, signer), region=claim.scope.region)
+        return Signer(caller, Payload(kind, signer), region=claim.scope.region)
 
-    async def _signed_by_old(self, request: S3Request, claim: OldClaim) -> Sender:
+    async def _signed_by_old(self, request: S3Request, claim: OldClaim) -> Signer:
         """Return the sender of a request that is signed by version 2."""
         caller = await self.holder(claim.key_id, request.headers.get(SESSION_TOKEN, ""))
         if not claim.is_signed(caller.secret, request):
             refuse_signature()
-        return Sender(caller, _unsigned_payload(request.headers))
+        return Signer(caller, _unsigned_payload(request.headers))
 
     async def holder(self, key_id: str, token: str) -> Caller:
         """Return the caller with this key, to check a signature with its secret. Raises SignatureRefused,

@@ -85,7 +85,7 @@ class SignatureRefused(errors.Unauthorized):
         self.s3_code = s3_code
 
 
-class Refusal(NamedTuple):
+class S3Refusal(NamedTuple):
     """What a client gets for an error."""
 
     status: int
@@ -146,40 +146,40 @@ _REFUSALS: Mapping[type[errors.DynafsError], tuple[int, str]] = {
 }
 
 
-def refusal_of(error: errors.DynafsError) -> Refusal:
+def refusal_of(error: errors.DynafsError) -> S3Refusal:
     """Return what a client gets for an error. Without the right to read, it does not show whether a file exists."""
     if isinstance(error, S3Error | SignatureRefused):
-        return Refusal(STATUS.get(error.s3_code, 403), error.s3_code, error.message)
+        return S3Refusal(STATUS.get(error.s3_code, 403), error.s3_code, error.message)
     if isinstance(error, errors.Unauthorized):
         return _unauthorized(error)
     if isinstance(error, errors.NotFound):
-        return Refusal(404, _NOT_FOUND.get(str(error.evidence["what"]), "NoSuchKey"), error.message)
+        return S3Refusal(404, _NOT_FOUND.get(str(error.evidence["what"]), "NoSuchKey"), error.message)
     if isinstance(error, errors.NameInvalid):
-        return Refusal(400, _name_code(error), error.message)
+        return S3Refusal(400, _name_code(error), error.message)
     if isinstance(error, errors.DigestMismatch) and error.evidence["field"] == "X-Amz-Content-Sha256":
-        return Refusal(400, "XAmzContentSHA256Mismatch", error.message)
+        return S3Refusal(400, "XAmzContentSHA256Mismatch", error.message)
     message = error.message
     if isinstance(error, errors.PreconditionFailed):
         # Its own message quotes the stored ETag, which is not always the one that S3 clients see.
         message = f"{error.evidence['field']}: the condition does not hold"
     for kind in type(error).__mro__:
         if kind in _REFUSALS:
-            return Refusal(*_REFUSALS[kind], message)
+            return S3Refusal(*_REFUSALS[kind], message)
     status = status_of(error)
     if status == HTTPStatus.INSUFFICIENT_STORAGE:
-        return Refusal(status, "InsufficientStorage", error.message)
+        return S3Refusal(status, "InsufficientStorage", error.message)
     return (
-        Refusal(503, "ServiceUnavailable", error.message)
+        S3Refusal(503, "ServiceUnavailable", error.message)
         if status == 503
-        else Refusal(500, "InternalError", error.message)
+        else S3Refusal(500, "InternalError", error.message)
     )
 
 
-def _unauthorized(error: errors.Unauthorized) -> Refusal:
+def _unauthorized(error: errors.Unauthorized) -> S3Refusal:
     if isinstance(error, errors.SessionRefused):
-        return Refusal(*_SESSIONS[error.reason], error.message)
+        return S3Refusal(*_SESSIONS[error.reason], error.message)
     reason = error.message if error.is_wrong else "sign the request with an access key"
-    return Refusal(403, "AccessDenied", f"Access Denied: {reason}")
+    return S3Refusal(403, "AccessDenied", f"Access Denied: {reason}")
 
 
 def _name_code(error: errors.NameInvalid) -> str:

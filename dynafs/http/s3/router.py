@@ -213,7 +213,7 @@ _LISTINGS = frozenset({"list-type", "versions", "events"})
 _BY_PREFIX = (Action.LIST_FILES, Action.LIST_VERSIONS, Action.LIST_UPLOADS, Action.LISTEN)
 
 
-class Route(NamedTuple):
+class S3Route(NamedTuple):
     """What a request asks for. kind: what its path names. operation: None if it is not supported."""
 
     kind: str
@@ -221,7 +221,7 @@ class Route(NamedTuple):
     operation: Operation | None
 
 
-def route_of(request: S3Request) -> Route:
+def route_of(request: S3Request) -> S3Route:
     """Return what a request asks for."""
     kind = "object" if request.key else "bucket" if request.bucket else "service"
     subresource = _subresource_in(request.query, kind) if request.query else ""
@@ -230,10 +230,10 @@ def route_of(request: S3Request) -> Route:
     if kind == "bucket" and subresource in CONFIGURATIONS and (general := _ON_CONFIGURATIONS.get(request.method)):
         words = [word[0].upper() + word[1:] for word in subresource.split("-")]
         operation = operation or general._replace(name=general.name + "".join(words))
-    return Route(kind, subresource, operation)
+    return S3Route(kind, subresource, operation)
 
 
-async def check_request(access: Access, route: Route, request: S3Request, version_id: str | None = None) -> Operation:
+async def check_request(access: Access, route: S3Route, request: S3Request, version_id: str | None = None) -> Operation:
     """Return the operation if the caller may run it, and all that the request asks for is supported. Raises
     DynafsError."""
     kind, subresource, operation = route
@@ -301,7 +301,7 @@ class S3Router:
         used = {one.handler for one in (*OPERATIONS.values(), *_ON_CONFIGURATIONS.values())}
         self._handlers = {one: partial(one, owners[one.__qualname__.partition(".")[0]]) for one in used}
 
-    async def dispatch(self, route: Route, call: S3Call) -> web.StreamResponse:
+    async def dispatch(self, route: S3Route, call: S3Call) -> web.StreamResponse:
         """Return the response. Raises DynafsError."""
         action = _action_of(call.parsed.method, route.operation)
         if (

@@ -56,7 +56,7 @@ class Scope(NamedTuple):
         return f"{self.date}/{self.region}/{self.service}/aws4_request"
 
 
-class Claim(msgspec.Struct, frozen=True):
+class SignatureV4(msgspec.Struct, frozen=True):
     """A signature of version 4. lifetime_s: of a presigned URL, None for a header."""
 
     key_id: str
@@ -112,7 +112,7 @@ def _canonical_value(headers: Headers, name: str) -> str:
     return _SPACES.sub(" ", text) if "  " in text else text
 
 
-def header_claim(headers: Headers, service: str = "s3") -> Claim:
+def header_claim(headers: Headers, service: str = "s3") -> SignatureV4:
     """Return the claim in an Authorization header of version 4. Raises S3Error."""
     scheme, _, rest = headers.get("Authorization", "").partition(" ")
     repeated, _, last = rest.rpartition(",")
@@ -122,7 +122,7 @@ def header_claim(headers: Headers, service: str = "s3") -> Claim:
         raise S3Error("AuthorizationHeaderMalformed", f"use {ALGORITHM} with Credential, SignedHeaders and Signature")
     time = headers.get("X-Amz-Date") or _time_of(headers.get("Date", ""))
     key_id, scope = credential_in(fields["Credential"], time, "AuthorizationHeaderMalformed", service)
-    return Claim(key_id, scope, _names(fields["SignedHeaders"]), fields["Signature"])
+    return SignatureV4(key_id, scope, _names(fields["SignedHeaders"]), fields["Signature"])
 
 
 @lru_cache(maxsize=1024)
@@ -131,7 +131,7 @@ def _assignments(text: str) -> Mapping[str, str]:
     return dict(part.strip().partition("=")[::2] for part in text.split(","))
 
 
-def query_claim(query: Sequence[tuple[str, str]], service: str = "s3") -> Claim:
+def query_claim(query: Sequence[tuple[str, str]], service: str = "s3") -> SignatureV4:
     """Return the claim in the query of a URL presigned by version 4. Raises S3Error."""
     fields, code = dict(query), "AuthorizationQueryParametersError"
     if missing := [name for name in V4_QUERY_FIELDS if name not in fields]:
@@ -143,10 +143,10 @@ def query_claim(query: Sequence[tuple[str, str]], service: str = "s3") -> Claim:
         raise S3Error("AccessDenied", f"X-Amz-Expires must be between 0 and {LIFETIME_S_MAX} seconds")
     key_id, scope = credential_in(fields["X-Amz-Credential"], fields["X-Amz-Date"], code, service)
     signed = _names(fields["X-Amz-SignedHeaders"])
-    return Claim(key_id, scope, signed, fields["X-Amz-Signature"], int(lifetime))
+    return SignatureV4(key_id, scope, signed, fields["X-Amz-Signature"], int(lifetime))
 
 
-def is_signed(claim: Claim, secret: str, request: S3Request, payload: str) -> bool:
+def is_signed(claim: SignatureV4, secret: str, request: S3Request, payload: str) -> bool:
     """Return whether the key's secret signed this request. payload: the value of X-Amz-Content-Sha256."""
     key = signing_key(secret, claim.scope.date, claim.scope.region, claim.scope.service)
     pairs = [one for one in request.pairs if one[0] != "X-Amz-Signature"]
@@ -172,7 +172,7 @@ def is_signed(claim: Claim, secret: str, request: S3Request, payload: str) -> bo
     return any(starmap(matches, _variants(request, sent)))
 
 
-def check_signed_headers(claim: Claim, request: S3Request) -> None:
+def check_signed_headers(claim: SignatureV4, request: S3Request) -> None:
     """Raise S3Error unless the signature covers the host and every X-Amz-* header: others could have been added on the
     way, and change what the request does."""
     if "host" not in claim.signed:

@@ -9,7 +9,7 @@ from rocksdict import ReadOptions
 
 from dynafs.errors import StoreError
 from dynafs.storage.disk import ScanTooLong
-from dynafs.storage.index.read_ahead import ReadAhead
+from dynafs.storage.index.read_ahead import TableReadAhead
 
 #: Marks of removed rows that a brief scan steps over at once, in a few microseconds.
 BRIEF_MARKS_MAX = 100
@@ -21,7 +21,7 @@ class FamilyScanner:
     def __init__(self, index: Path, family: Callable[[], Any], failure: Callable[[Exception], StoreError]) -> None:
         """family: returns RocksDB's handle. failure: translates its errors."""
         self._family, self._failure = family, failure
-        self._ahead = ReadAhead(index, lambda: family().property_value("rocksdb.sstables"), self._load)
+        self._ahead = TableReadAhead(index, lambda: family().property_value("rocksdb.sstables"), self._load)
         self._brief = ReadOptions()
         self._brief.set_max_skippable_internal_keys(BRIEF_MARKS_MAX)
 

@@ -43,7 +43,7 @@ _TABLE = re.compile(r"^ (\d+):(\d+)\[[^]]*\]\['(\w*)'[^']*'(\w*)'", re.MULTILINE
 Run = list[Table]
 
 
-class Window(NamedTuple):
+class KeyWindow(NamedTuple):
     """The keys from `low` to `high`, at which an iterator can seek or step without the disk."""
 
     low: bytes
@@ -56,7 +56,7 @@ class Window(NamedTuple):
     reach: list[tuple[bytes, int]]
 
 
-class ReadAhead:
+class TableReadAhead:
     """The tables of one family. Thread-safe."""
 
     def __init__(self, index: Path, describe: Callable[[], str], load: Callable[[list[bytes]], object]) -> None:
@@ -65,12 +65,12 @@ class ReadAhead:
         self._version, self._check_at_s = -1, 0.0
         self._tables: dict[str, Table] = {}
         self._runs: list[Run] = []
-        self._last = Window(END, b"", 0.0, [], [])
+        self._last = KeyWindow(END, b"", 0.0, [], [])
         #: in the order of their last read
         self._recent: dict[Table, None] = {}
         self._lock = threading.Lock()
 
-    def begin(self, version: int, key: bytes, *, may_wait: bool) -> Window:
+    def begin(self, version: int, key: bytes, *, may_wait: bool) -> KeyWindow:
         """Return a window with a key. version: changes with the set of tables. Without may_wait, raises ScanTooLong
         instead of reading."""
         if version != self._version:
@@ -78,12 +78,12 @@ class ReadAhead:
                 self._runs, self._version, self._check_at_s = self._list_runs(), version, 0.0
         last = previous = self._last
         if last.runs is not self._runs or time.monotonic() - last.read_s >= IDLE_S_MAX:
-            last = Window(END, b"", 0.0, self._runs, [])
+            last = KeyWindow(END, b"", 0.0, self._runs, [])
         elif last.low <= key <= last.high:
             return last
         now_s = time.monotonic()
         if may_wait and self._is_all_cached(last.runs, now_s):
-            window = Window(b"", END, now_s, last.runs, [])
+            window = KeyWindow(b"", END, now_s, last.runs, [])
         else:
             window = self.move(last, key, may_wait=may_wait, is_jump=True)
         # Another thread may have found all of it cached in the meantime.
@@ -99,7 +99,7 @@ class ReadAhead:
                 return sum(one.size_bytes for one in tables) <= CHECKED_BYTES_MAX and all(map(Table.is_cached, tables))
         return False
 
-    def move(self, window: Window, key: bytes, *, may_wait: bool, is_jump: bool) -> Window:
+    def move(self, window: KeyWindow, key: bytes, *, may_wait: bool, is_jump: bool) -> KeyWindow:
         """Return the window for a key outside a scan's last one. Raises like `begin`."""
         is_forward = key >= window.low
         reach = list(window.reach) if is_forward else [(b"", 0)] * len(window.runs)
@@ -109,7 +109,7 @@ class ReadAhead:
                 count = SPANS_MIN if is_jump else min(2 * spans, SPANS_MAX)
                 new_high, read_s = self._cover(window.runs[number], key, count, may_wait=may_wait)
                 reach[number], oldest_s = (new_high, count), min(oldest_s, read_s)
-        return Window(key, min(reach)[0] if reach else END, oldest_s, window.runs, reach)
+        return KeyWindow(key, min(reach)[0] if reach else END, oldest_s, window.runs, reach)
 
     def _cover(self, run: Run, key: bytes, count: int, *, may_wait: bool) -> tuple[bytes, float]:
         """Read so many spans from a key on. Return the key before the last of them, and the time of the oldest read."""

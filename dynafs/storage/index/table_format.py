@@ -31,7 +31,7 @@ class Extent(NamedTuple):
     stop: int
 
 
-class Layout(NamedTuple):
+class TableLayout(NamedTuple):
     """Where a table's block index starts, and how it is encoded."""
 
     root: Extent
@@ -53,7 +53,7 @@ def read_end(table: Path, size_bytes: int) -> bytes:
         return file.read(size_bytes)
 
 
-def read_layout(fd: int, size_bytes: int) -> Layout:
+def read_layout(fd: int, size_bytes: int) -> TableLayout:
     """Read the end of a table. Raises OSError and FORMAT_ERRORS."""
     end = size_bytes - _FOOTER_BYTES
     footer = os.pread(fd, _FOOTER_BYTES, end)
@@ -67,7 +67,7 @@ def read_layout(fd: int, size_bytes: int) -> Layout:
         extent, at = _handle(footer, 1)
         meta, root = dict(_entries(_block(fd, extent))), _handle(footer, at)[0]
     properties = dict(_entries(_block(fd, _handle(meta[b"rocksdb.properties"], 0)[0])))
-    return Layout(
+    return TableLayout(
         root,
         is_partitioned=properties[b"rocksdb.block.based.table.index.type"][0] == _PARTITIONED,
         has_sequence_numbers=not properties[b"rocksdb.index.key.is.user.key"][0],
@@ -75,7 +75,7 @@ def read_layout(fd: int, size_bytes: int) -> Layout:
     )
 
 
-def read_index(fd: int, layout: Layout, extent: Extent) -> list[tuple[bytes, Extent]]:
+def read_index(fd: int, layout: TableLayout, extent: Extent) -> list[tuple[bytes, Extent]]:
     """Return the blocks that an index block lists, each with an upper bound of its keys. Raises like `read_layout`."""
     block, found, at = _block(fd, extent), [], 0
     end = _entries_end(block)

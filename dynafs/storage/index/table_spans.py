@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from operator import attrgetter
 
 from dynafs.storage.disk import ScanTooLong
-from dynafs.storage.index.table_format import Extent, Layout, read_index, read_layout
+from dynafs.storage.index.table_format import Extent, TableLayout, read_index, read_layout
 from dynafs.storage.page_cache import is_wholly_cached
 
 #: Minimum size of a span. A hard disk transfers it in a twentieth of the time of a seek.
@@ -24,7 +24,7 @@ by_last_key = attrgetter("last_key")
 
 
 @dataclass(slots=True)
-class Span:
+class BlockSpan:
     """Blocks with the keys up to `last_key`."""
 
     last_key: bytes
@@ -41,11 +41,11 @@ class Table:
     def __init__(self, path: str, size_bytes: int, first_key: bytes, last_key: bytes) -> None:
         self._path, self.size_bytes, self.first_key, self.last_key = path, size_bytes, first_key, last_key
         #: the layout, and each partition with an upper bound of its keys
-        self._outline: tuple[Layout, list[tuple[bytes, Extent]]] | None = None
-        self._spans: dict[Extent, list[Span]] = {}
-        self._whole = Span(last_key, Extent(0, size_bytes), Extent(0, 0))
+        self._outline: tuple[TableLayout, list[tuple[bytes, Extent]]] | None = None
+        self._spans: dict[Extent, list[BlockSpan]] = {}
+        self._whole = BlockSpan(last_key, Extent(0, size_bytes), Extent(0, 0))
 
-    def spans_from(self, key: bytes, *, may_wait: bool) -> Iterator[Span]:
+    def spans_from(self, key: bytes, *, may_wait: bool) -> Iterator[BlockSpan]:
         """Yield the spans from the one with a key on. Without may_wait, raises ScanTooLong instead of reading."""
         if self.size_bytes <= SMALL_TABLE_BYTES:
             yield self._whole
@@ -65,7 +65,7 @@ class Table:
                 self._spans[partition] = spans
             yield from spans[bisect_left(spans, key, key=by_last_key) :]
 
-    def read(self, spans: Sequence[Span]) -> None:
+    def read(self, spans: Sequence[BlockSpan]) -> None:
         """Bring the bytes from the first of these spans to the last into the page cache."""
         first, last = spans[0], spans[-1]
         with self._opened(may_wait=True) as fd:
@@ -96,10 +96,10 @@ class Table:
             os.close(fd)
 
 
-def _grouped(blocks: list[tuple[bytes, Extent]], partition: Extent) -> list[Span]:
+def _grouped(blocks: list[tuple[bytes, Extent]], partition: Extent) -> list[BlockSpan]:
     spans, start, end = [], blocks[0][1].start, blocks[-1][1].stop
     for key, (_, stop) in blocks:
         if stop == end or start + SPAN_BYTES <= stop <= end - SPAN_BYTES:
-            spans.append(Span(key, Extent(start, stop), partition))
+            spans.append(BlockSpan(key, Extent(start, stop), partition))
             start = stop
     return spans

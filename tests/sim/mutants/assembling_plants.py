@@ -6,7 +6,7 @@ from typing import Any
 
 from dynafs.causality import Context
 from dynafs.contents.lease import Lease
-from dynafs.contents.publish import Target
+from dynafs.contents.publish import WriteTarget
 from dynafs.contents.references import ReferenceNotifier
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.files import FileName
@@ -15,7 +15,7 @@ from dynafs.multipart.upload_sessions import UploadSessions
 from dynafs.quorum import QuorumPolicy, WriteFold
 
 
-def _write_again(self: UploadSessions, upload_id: str, target: Target) -> Target:
+def _write_again(self: UploadSessions, upload_id: str, target: WriteTarget) -> WriteTarget:
     """Write the file with each request that completes its upload."""
     return target
 

@@ -9,7 +9,7 @@ from dynafs.events import announcer
 from dynafs.events.announcer import Announcement
 from dynafs.events.backlog import BacklogKeeper
 from dynafs.events.intents import IntentJudge
-from dynafs.events.outbox import Outbox
+from dynafs.events.outbox import EventOutbox
 from dynafs.events.pages import Pages, page_version
 from dynafs.gateway import deletion
 
@@ -54,7 +54,7 @@ async def _keep_all(self, queue, pages) -> None:
     """Let the backlog grow without a limit."""
 
 
-def _trust_quick_target(self, slot, begin_store=Outbox._begin_store) -> None:
+def _trust_quick_target(self, slot, begin_store=EventOutbox._begin_store) -> None:
     """Acknowledge a change at the end of its target's head start."""
     if slot.head_start is None:
         begin_store(self, slot)
@@ -65,7 +65,7 @@ def _trust_quick_target(self, slot, begin_store=Outbox._begin_store) -> None:
 EVENT_PLANTS: dict[str, list[tuple[Any, str, Callable[..., Any]]]] = {
     "event-not-awaited": [(announcer, "durable", _do_not_wait)],
     "events-of-batch-not-awaited": [(deletion, "durable", _do_not_wait)],
-    "event-left-to-quick-target": [(Outbox, "_begin_store", _trust_quick_target)],
+    "event-left-to-quick-target": [(EventOutbox, "_begin_store", _trust_quick_target)],
     "event-on-one-node": [(Pages, "copies_for", _one_copy)],
     "event-for-refusal": [(Announcement, "failed", _announce_refusal)],
     "event-cancelled-with-request": [(Announcement, "failed", _forget)],

@@ -133,7 +133,7 @@ class ObjectOperations:
         self,
         access: Access,
         name: FileName,
-        sender: authentication.Sender,
+        sender: authentication.Signer,
         query: Mapping[str, str],
         version_id: str | None = None,
         customer_key: bytes | None = None,
@@ -159,7 +159,7 @@ class ObjectOperations:
             fields |= await expiration_of(services, name, version)
         return version, fields
 
-    def _fields(self, version: Version, sender: authentication.Sender, query: Mapping[str, str]) -> dict[str, str]:
+    def _fields(self, version: Version, sender: authentication.Signer, query: Mapping[str, str]) -> dict[str, str]:
         fields = {
             "Content-Type": version.content_type,
             "ETag": shown_etag(self._services, version),

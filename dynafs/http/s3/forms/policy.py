@@ -25,7 +25,7 @@ class _Document(msgspec.Struct):
     conditions: list[dict[str, Any] | list[Any]]
 
 
-class Condition(NamedTuple):
+class FormCondition(NamedTuple):
     """What the value of a field must be, or how it must begin. field: in lower case."""
 
     field: str
@@ -45,23 +45,23 @@ class Condition(NamedTuple):
         return all(one.startswith(self.value) for one in values)
 
 
-class Policy(NamedTuple):
+class FormPolicy(NamedTuple):
     """The policy of a form. smallest_bytes, largest_bytes: sizes that its file may have."""
 
     expires_unix_s: float
-    conditions: tuple[Condition, ...]
+    conditions: tuple[FormCondition, ...]
     smallest_bytes: int = 0
     largest_bytes: int = SIZE_BYTES_MAX
 
     @classmethod
-    def of(cls, text: str) -> "Policy":
+    def of(cls, text: str) -> "FormPolicy":
         """Return the policy in the field of this name. text: base64 of JSON. Raises S3Error."""
         try:
             found = msgspec.json.decode(without_bom(b64decode(text, validate=True)), type=_Document)
         except (msgspec.DecodeError, ValueError, RecursionError) as error:
             raise _invalid(f"Invalid JSON: {error}") from None
         sizes = (0, SIZE_BYTES_MAX)
-        conditions: list[Condition] = []
+        conditions: list[FormCondition] = []
         for one in found.conditions:
             if isinstance(one, list) and one and str(one[0]).lower() == "content-length-range":
                 least, most = _sizes_in(one)
@@ -84,15 +84,15 @@ class Policy(NamedTuple):
                 raise _refused(f"Extra input fields: {name}")
 
 
-def _conditions_in(one: dict[str, Any] | list[Any]) -> Iterator[Condition]:
+def _conditions_in(one: dict[str, Any] | list[Any]) -> Iterator[FormCondition]:
     """Yield the conditions in one entry of a policy. Raises S3Error."""
     if isinstance(one, dict) and one:
         for name, value in one.items():
-            yield Condition(name.lower(), _text(value))
+            yield FormCondition(name.lower(), _text(value))
         return
     match one:
         case [str(kind), str(name), value] if kind.lower() in ("eq", "starts-with") and name.startswith("$"):
-            yield Condition(name[1:].lower(), _text(value), is_prefix=kind.lower() == "starts-with")
+            yield FormCondition(name[1:].lower(), _text(value), is_prefix=kind.lower() == "starts-with")
         case _:
             raise _invalid(
                 'a condition is {"FIELD": "VALUE"}, ["eq" or "starts-with", "$FIELD", "VALUE"], or '

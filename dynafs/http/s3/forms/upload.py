@@ -37,7 +37,7 @@ from dynafs.http.s3.call import attributes_of, location_of, write_condition_of, 
 from dynafs.http.s3.documents import parse
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.forms.fields import FormClaim, SentForm
-from dynafs.http.s3.forms.policy import Policy
+from dynafs.http.s3.forms.policy import FormPolicy
 from dynafs.http.s3.parsing import S3Request
 from dynafs.http.s3.permissions import AGELESS, access_of, signature_facts
 from dynafs.http.s3.sse import asked_encryption, customer_key_in, encryption_fields
@@ -60,7 +60,7 @@ _REFUSED = {
     "x-minio-": "send one plain form for each file",
 }
 #: Of a form that everyone may send.
-ANY_FORM = Policy(0, ())
+ANY_FORM = FormPolicy(0, ())
 _WEB_ADDRESS = re.compile(r"https?://[!-~]+", re.IGNORECASE)
 
 
@@ -97,7 +97,7 @@ class FormUploads:
         await access.deferring(REQUEST_TAG).require(Action.PUT_FILE, parsed.bucket, fields.get("key"))
         policy = ANY_FORM
         if claim is not None:
-            policy = Policy.of(claim.policy)
+            policy = FormPolicy.of(claim.policy)
             policy.check({**fields, "bucket": parsed.bucket}, time.time())
         if not fields.get("key"):
             raise S3Error("InvalidArgument", "Bucket POST must contain a field named 'key', before the file")
@@ -154,7 +154,7 @@ class FormUploads:
         return (await written(services.gateway.put(write, info, checked(contents, headers, metadata)), name)).receipt
 
 
-async def sized(contents: AsyncIterator[bytes], policy: Policy) -> AsyncIterator[bytes]:
+async def sized(contents: AsyncIterator[bytes], policy: FormPolicy) -> AsyncIterator[bytes]:
     """Yield the contents of a file. Raises S3Error for a size that the policy does not allow."""
     size_bytes = 0
     async for piece in contents:

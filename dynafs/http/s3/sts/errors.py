@@ -14,7 +14,7 @@ from dynafs.errors import (
     SessionTooLarge,
 )
 from dynafs.http.s3.documents import PROLOG, Content, rendered
-from dynafs.http.s3.errors import Refusal, refusal_of
+from dynafs.http.s3.errors import S3Refusal, refusal_of
 
 VERSION = "2011-06-15"
 #: What `rendered` makes of characters that XML 1.0 lacks. Claims and fields can have any, and parsers refuse them.
@@ -47,7 +47,7 @@ class StsError(DynafsError):
 
     def __init__(self, sts_code: str, message: str, status: int = 400) -> None:
         super().__init__(message, sts_code=sts_code)
-        self.refusal = Refusal(status, sts_code, message)
+        self.refusal = S3Refusal(status, sts_code, message)
 
 
 def sts_response(root: str, content: Content, status: int = 200) -> web.Response:
