@@ -320,7 +320,7 @@ class Node:
     def _introduce(self, peer: str) -> Answer[Any]:
         """Return the parameters of this node's cluster."""
         cluster, services = self.settings.cluster, self.services
-        services.siblings.check_caller(peer)
+        services.local_nodes.check_caller(peer)
         reply = Introduction(
             cluster.n,
             cluster.r,

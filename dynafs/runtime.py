@@ -106,7 +106,7 @@ def _status_of(node: Node, starting: "asyncio.Task[None]") -> str:
         return SEEKING if node.is_seeking else ""
     if starting.cancelled() or starting.exception() is not None:
         return ""
-    if node.services.siblings.is_founding:
+    if node.services.local_nodes.is_founding:
         return FOUNDING
     status = node.services.readiness()
     return status if node.services.cluster.is_member or status == "no disk" else UNSTAGED

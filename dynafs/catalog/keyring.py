@@ -7,8 +7,8 @@ from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.config import Settings
 from dynafs.config.master_key import parse_master_key
 from dynafs.errors import DecryptionFailed, MasterKeyGivenUp, MasterKeyUnavailable, NotSupported
-from dynafs.files.seal import Seal
-from dynafs.files.sealing import FileKey, unwrap_key
+from dynafs.files.envelope import Envelope
+from dynafs.files.file_key import FileKey, unwrap_key
 from dynafs.membership import RingRegister
 from dynafs.membership.cluster import Cluster
 from dynafs.ring.store_keys import KeySet, StoreKeys
@@ -36,16 +36,16 @@ class OpenedKeys:
         #: {set: {id: key}}
         self.by_set = {one: open_key_set(one, master_keys) for one in sets}
 
-    def file_key(self, seal: Seal) -> FileKey | None:
+    def file_key(self, envelope: Envelope) -> FileKey | None:
         """Return the key of a file, None if its store key may be one that is not open. Raises DecryptionFailed."""
         failure = None
         for keys in self.by_set.values():
-            if seal.key_id in keys:
+            if envelope.key_id in keys:
                 try:
-                    return FileKey.of(seal, keys[seal.key_id])
+                    return FileKey.of(envelope, keys[envelope.key_id])
                 except DecryptionFailed as error:
                     failure = error
-        if failure is None or self.closed_with(seal.key_id):
+        if failure is None or self.closed_with(envelope.key_id):
             return None
         raise failure
 
@@ -109,10 +109,10 @@ class Keyring:
             raise self._unavailable(key_id)
         return self._current[key_id]
 
-    def file_key(self, seal: Seal) -> FileKey:
+    def file_key(self, envelope: Envelope) -> FileKey:
         """Return the key of a stored file. Raises MasterKeyUnavailable, MasterKeyGivenUp, DecryptionFailed."""
-        if (key := self.opened.file_key(seal)) is None:
-            raise self._unreadable(seal.key_id)
+        if (key := self.opened.file_key(envelope)) is None:
+            raise self._unreadable(envelope.key_id)
         return key
 
     def check_open(self, key_id: int) -> None:
@@ -120,11 +120,11 @@ class Keyring:
         if not any(key_id in keys for keys in self.opened.by_set.values()):
             raise self._unreadable(key_id)
 
-    def check_not_given_up(self, seal: Seal | None) -> None:
+    def check_not_given_up(self, envelope: Envelope | None) -> None:
         """Raise MasterKeyGivenUp for contents that no node can read. For requests that need no key themselves."""
-        if self.stored.given_up and seal is not None and not seal.has_customer_key:
+        if self.stored.given_up and envelope is not None and not envelope.has_customer_key:
             with suppress(MasterKeyUnavailable):
-                self.file_key(seal)
+                self.file_key(envelope)
 
     def _unreadable(self, key_id: int) -> MasterKeyGivenUp | MasterKeyUnavailable:
         wanted = {one.fingerprint for one in self.opened.closed_with(key_id)}

@@ -18,9 +18,9 @@ from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.coordinator.commit import UNSTAMPED
 from dynafs.errors import BodyIncomplete, RequestInvalid
 from dynafs.files import Manifest, Version, VersionKind
+from dynafs.files.file_key import FileKey
 from dynafs.files.layout import SLICE_SIZE_BYTES
 from dynafs.files.manifest import FILE_CHUNKS_MAX, plan_pages
-from dynafs.files.sealing import FileKey
 from dynafs.files.version import ETAG_DIGEST, UPLOAD_ID_SIZE_BYTES, etag_of
 from dynafs.ports import Clock
 from dynafs.ports.spool import Spool
@@ -43,7 +43,7 @@ class BodyInfo(NamedTuple):
     has_md5_etag: bool = False
 
 
-class Sealing(NamedTuple):
+class EncryptionPlan(NamedTuple):
     """How a body is encrypted. part: its number in a multipart upload. etag: to keep, if the contents have one."""
 
     key: FileKey
@@ -57,7 +57,7 @@ class UploadPlan(NamedTuple):
     target: WriteTarget
     chunk_size_bytes: int
     body: BodyInfo = BodyInfo()
-    sealing: Sealing | None = None
+    encryption: EncryptionPlan | None = None
     describe: Callable[[Version], Version] | None = None
 
     def digests(self) -> BodyDigests:

@@ -6,8 +6,8 @@ from dynafs.admission.reservation import Client
 from dynafs.contents.download import ChunkSource, Download, Piece
 from dynafs.coordinator.prefetch import Prefetcher
 from dynafs.files import FileName, Version
+from dynafs.files.file_key import FileKey, RangeDecryptor
 from dynafs.files.layout import SLICE_SIZE_BYTES
-from dynafs.files.sealing import FileKey, RangeDecryptor
 from dynafs.wire.buffers import uncleared_buffer
 
 
@@ -24,7 +24,7 @@ class DecryptingDownload(Download):
         prefetcher: Prefetcher,
         key: FileKey,
     ) -> None:
-        stored = [key.seal.stored_range(*one) for one in ranges]
+        stored = [key.envelope.stored_range(*one) for one in ranges]
         super().__init__(source, name, version.as_stored, stored, client, prefetcher)
         self._decryptors = [RangeDecryptor(key, start, stop, uncleared_buffer) for start, stop in ranges]
 

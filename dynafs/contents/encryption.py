@@ -7,10 +7,10 @@ import msgspec
 from blake3 import blake3
 
 from dynafs.admission.chunk_buffer import ChunkBuffer, Piece
-from dynafs.contents.chunker import Sealing, UploadPlan, size_mismatch
+from dynafs.contents.chunker import EncryptionPlan, UploadPlan, size_mismatch
 from dynafs.contents.digests import DIRECT_SIZE_BYTES_MAX, BodyDigests
 from dynafs.files import Version
-from dynafs.files.seal import NONCE_SIZE_BYTES, OVERHEAD_BYTES, PLAIN_SIZE_BYTES, stored_size_bytes
+from dynafs.files.envelope import NONCE_SIZE_BYTES, OVERHEAD_BYTES, PLAIN_SIZE_BYTES, stored_size_bytes
 from dynafs.files.version import ETAG_DIGEST, etag_of
 from dynafs.ports import Clock
 from dynafs.wire.buffers import uncleared_buffer
@@ -40,10 +40,10 @@ class _PlainEtag:
 class BodyEncryptor:
     """Encrypts one body."""
 
-    def __init__(self, plan: UploadPlan, sealing: Sealing, clock: Clock) -> None:
-        self._body, self._sealing, self._clock = plan.body, sealing, clock
-        self._etag, self._fields = sealing.etag, dict[str, str]()
-        if sealing.key.seal.has_customer_key:
+    def __init__(self, plan: UploadPlan, encryption: EncryptionPlan, clock: Clock) -> None:
+        self._body, self._encryption, self._clock = plan.body, encryption, clock
+        self._etag, self._fields = encryption.etag, dict[str, str]()
+        if encryption.key.envelope.has_customer_key:
             self._etag, self._fields = clock.random_bytes(ETAG_SIZE_BYTES).hex(), {ETAG_DIGEST: "none"}
         elif plan.body.has_md5_etag:
             self._fields = {ETAG_DIGEST: "md5"}
@@ -79,7 +79,7 @@ class BodyEncryptor:
         if is_last and self._rest:
             plain.append(self._rest)
         stored = uncleared_buffer(sum(map(len, plain)) + OVERHEAD_BYTES * len(plain))
-        room, (key, part, _) = memoryview(stored), self._sealing
+        room, (key, part, _) = memoryview(stored), self._encryption
         for block in plain:
             size_bytes, nonce = len(block) + OVERHEAD_BYTES, self._clock.random_bytes(NONCE_SIZE_BYTES)
             key.encrypt_block(part, self._block_count, nonce, block, room[:size_bytes])
@@ -99,13 +99,13 @@ class BodyEncryptor:
 
     def _described(self, stored: Version) -> Version:
         """Return the draft of the file from that of its blocks."""
-        key, part, _ = self._sealing
+        key, part, _ = self._encryption
         etag = self._etag or (self._digests.md5.hex() if self._plain_etag is None else self._plain_etag.result())
         draft = msgspec.structs.replace(
             stored,
             size_bytes=self._size_bytes,
             etag=etag,
             metadata=stored.metadata | self._fields,
-            seal=key.seal.with_parts([(part, self._size_bytes)]),
+            envelope=key.envelope.with_parts([(part, self._size_bytes)]),
         )
         return key.concealed(draft, self._clock.random_bytes)

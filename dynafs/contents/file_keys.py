@@ -6,8 +6,8 @@ from dynafs.catalog.blocked_encryption import BlockedEncryption
 from dynafs.catalog.keyring import Keyring
 from dynafs.catalog.upgrade_gate import UpgradeGate
 from dynafs.errors import CustomerKeyRequired, CustomerKeyUnexpected
-from dynafs.files.seal import CUSTOMER_KEY_ID, Seal
-from dynafs.files.sealing import FileKey
+from dynafs.files.envelope import CUSTOMER_KEY_ID, Envelope
+from dynafs.files.file_key import FileKey
 from dynafs.ports import Clock
 from dynafs.wire import features
 
@@ -45,21 +45,21 @@ class FileKeys:
         await self._upgrade.require(features.ENCRYPTION)
         return FileKey.new(CUSTOMER_KEY_ID, encryption.customer_key, self._clock.random_bytes)
 
-    def of(self, seal: Seal | None, customer_key: bytes | None) -> FileKey | None:
+    def of(self, envelope: Envelope | None, customer_key: bytes | None) -> FileKey | None:
         """Return the key of a file or upload, None if it is plain. Raises MasterKeyUnavailable, and like
         `customer_file_key`."""
-        if (key := customer_file_key(seal, customer_key)) is not None or seal is None:
+        if (key := customer_file_key(envelope, customer_key)) is not None or envelope is None:
             return key
-        return self.keyring.file_key(seal)
+        return self.keyring.file_key(envelope)
 
 
-def customer_file_key(seal: Seal | None, customer_key: bytes | None) -> FileKey | None:
+def customer_file_key(envelope: Envelope | None, customer_key: bytes | None) -> FileKey | None:
     """Return the key of an SSE-C file or upload, None for any other. Raises CustomerKeyRequired, CustomerKeyUnexpected,
     CustomerKeyWrong."""
-    if seal is None or not seal.has_customer_key:
+    if envelope is None or not envelope.has_customer_key:
         if customer_key is not None:
             raise CustomerKeyUnexpected("the request has a customer key, but the file is not encrypted with one")
         return None
     if customer_key is None:
         raise CustomerKeyRequired("the file is encrypted with a customer key (SSE-C); send that key, through S3")
-    return FileKey.of(seal, customer_key)
+    return FileKey.of(envelope, customer_key)

@@ -17,12 +17,12 @@ from dynafs.coordinator.history.rows import read_version
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import NotFound
 from dynafs.files import FileName, Record, Version, VersionKind
+from dynafs.files.file_key import FileKey
 from dynafs.files.history.ids import check_version_id
 from dynafs.files.history.rule import check_is_file, no_file
 from dynafs.files.layout import Span, read_size_bytes
 from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES, PAGE_CHUNKS, split_ids
 from dynafs.files.ranges import ByteRange
-from dynafs.files.sealing import FileKey
 from dynafs.files.write_condition import WriteCondition
 from dynafs.quorum import QuorumPolicy
 
@@ -96,12 +96,12 @@ class FileReader:
         client: Client | None = None,
         key: FileKey | None = None,
     ) -> Download:
-        """Start a download of ranges, each from start to stop (exclusive). client: the receiver. key: of its seal.
+        """Start a download of ranges, each from start to stop (exclusive). client: the receiver. key: of its envelope.
 
         The first chunk is read before this returns, so that a file with missing chunks fails before the response
         starts. Raises ChunkUnavailable, Overloaded.
         """
-        if version.seal is None:
+        if version.envelope is None:
             download = Download(self, name, version, ranges, client, self._chunks.prefetcher)
         else:
             assert key is not None
@@ -151,7 +151,7 @@ class FileReader:
         manifest, (start, stop) = version.manifest, wanted or (0, version.size_bytes)
         if (
             manifest is None
-            or version.seal is not None
+            or version.envelope is not None
             or not 0 < stop - start <= read_size_bytes(manifest.chunk_size_bytes)
         ):
             return None

@@ -30,11 +30,11 @@ from dynafs.files.version import (
     ACL_FIELD,
     CHECKSUM_FIELDS,
     CONTENT_FIELDS,
+    ENCRYPTED_CHECKSUMS_FIELD,
     HEADER_FIELDS,
     MODIFIED_FIELD,
     PART_CHECKSUMS_FIELD,
     REDIRECT_FIELD,
-    SEALED_FIELD,
     TAGS_FIELD,
     UNSTAMPED,
 )
@@ -65,10 +65,10 @@ class Attributes(NamedTuple):
         if self.metadata is not None or self.header_fields is not None:
             metadata = version.user_metadata if self.metadata is None else self.metadata
             fields = version.fields_in(HEADER_FIELDS) if self.header_fields is None else self.header_fields
-            kept = CONTENT_FIELDS | {TAGS_FIELD, ACL_FIELD, SEALED_FIELD, REDIRECT_FIELD}
+            kept = CONTENT_FIELDS | {TAGS_FIELD, ACL_FIELD, ENCRYPTED_CHECKSUMS_FIELD, REDIRECT_FIELD}
             found = {**metadata, **fields, **version.fields_in(kept)}
         if self.checksum:
-            outdated = CHECKSUM_FIELDS | {PART_CHECKSUMS_FIELD, SEALED_FIELD}
+            outdated = CHECKSUM_FIELDS | {PART_CHECKSUMS_FIELD, ENCRYPTED_CHECKSUMS_FIELD}
             found = {name: value for name, value in found.items() if name not in outdated} | self.checksum
         found.pop(MODIFIED_FIELD, None)
         if self.keeps_date:

@@ -45,7 +45,7 @@ from dynafs.errors import (
 )
 from dynafs.events.announcer import Announcer, Cause, durable, may_be_written
 from dynafs.files import FileName, Version, VersionKind
-from dynafs.files.version import SEALED_FIELD, etag_of
+from dynafs.files.version import ENCRYPTED_CHECKSUMS_FIELD, etag_of
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
 from dynafs.jobs.tasks import note_failure
 from dynafs.observe.events import get_logger
@@ -287,9 +287,9 @@ def _draft(attempt: Attempt) -> Version:
 
 def _repeatable(draft: Version) -> Version:
     """Return a draft without what each attempt draws anew under a customer's key."""
-    if draft.seal is None or not draft.seal.has_customer_key:
+    if draft.envelope is None or not draft.envelope.has_customer_key:
         return draft
-    return msgspec.structs.replace(draft, etag="", metadata=draft.metadata | {SEALED_FIELD: ""})
+    return msgspec.structs.replace(draft, etag="", metadata=draft.metadata | {ENCRYPTED_CHECKSUMS_FIELD: ""})
 
 
 def _digest(*parts: object) -> bytes:

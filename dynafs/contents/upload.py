@@ -40,8 +40,8 @@ class Uploader:
         may appear. Raises BodyIncomplete, DigestMismatch, Overloaded, and what `Publisher.publish` raises.
         """
         target, plain_bytes = plan.target, plan.body.size_bytes
-        if plan.sealing is not None:
-            encryptor = BodyEncryptor(plan, plan.sealing, self._services.clock)
+        if plan.encryption is not None:
+            encryptor = BodyEncryptor(plan, plan.encryption, self._services.clock)
             plan, source = encryptor.stored_plan(plan), encryptor.blocks(source)
         size_bytes = plan.body.size_bytes
         if size_bytes is not None and size_bytes <= self._services.inline_limit_bytes:
@@ -88,7 +88,7 @@ class Uploader:
 
     async def store(self, plan: UploadPlan, body: bytes) -> Receipt:
         """Store a whole body of at most `inline_limit_bytes`, and commit it like `upload`."""
-        if plan.sealing is not None:
+        if plan.encryption is not None:
             return await self.upload(plan._replace(body=plan.body._replace(size_bytes=len(body))), _in_one_piece(body))
         upload_id = self._services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
         with self._seats.open(max(len(body), 1), plan.body.client) as seat:

@@ -10,8 +10,8 @@ from dynafs.config.secret_files import SIZE_BYTES_MAX
 from dynafs.config.user_files import decode_text, user_path
 from dynafs.errors import CustomerKeyRequired, CustomerKeyWrong, MasterKeyGivenUp, MasterKeyUnavailable, RequestInvalid
 from dynafs.export.source import Source
-from dynafs.files.seal import KEY_SIZE_BYTES, Seal
-from dynafs.files.sealing import FileKey, RangeDecryptor
+from dynafs.files.envelope import KEY_SIZE_BYTES, Envelope
+from dynafs.files.file_key import FileKey, RangeDecryptor
 
 
 def read_key(path: Path) -> bytes:
@@ -50,21 +50,21 @@ class ExportKeys:
         self._store_keys, self._customer_keys = OpenedKeys((*in_rings, *kept), master_keys), customer_keys
         self._given_up = set(rings[0].store_keys.given_up if rings else ())
 
-    def of(self, seal: Seal) -> FileKey:
+    def of(self, envelope: Envelope) -> FileKey:
         """Return the key of a file. Raises CustomerKeyRequired, and like `Keyring.file_key`."""
-        if seal.has_customer_key:
+        if envelope.has_customer_key:
             for key in self._customer_keys:
                 with suppress(CustomerKeyWrong):
-                    return FileKey.of(seal, key)
+                    return FileKey.of(envelope, key)
             raise CustomerKeyRequired("encrypted with a customer key (SSE-C) that no --customer-key-file holds")
-        if (file_key := self._store_keys.file_key(seal)) is not None:
+        if (file_key := self._store_keys.file_key(envelope)) is not None:
             return file_key
-        if closed := self._store_keys.closed_with(seal.key_id):
+        if closed := self._store_keys.closed_with(envelope.key_id):
             wanted = " or ".join(dict.fromkeys(one.fingerprint for one in closed))
             if self._given_up.issuperset(one.fingerprint for one in closed):
                 raise MasterKeyGivenUp(f"encrypted (SSE-S3) with master key {wanted}, which was lost and given up")
             raise MasterKeyUnavailable(f"encrypted (SSE-S3); pass master key {wanted} with --master-key-file")
-        raise MasterKeyUnavailable(f"encrypted with store key {seal.key_id}; add a directory whose ring is intact")
+        raise MasterKeyUnavailable(f"encrypted with store key {envelope.key_id}; add a directory whose ring is intact")
 
 
 def decrypted(key: FileKey, size_bytes: int, stored: Iterable[bytes]) -> Iterator[memoryview]:

@@ -107,7 +107,7 @@ class _Export:
 
     def _write(self, name: FileName, version: Version, local: FileName, obstacle: str) -> Entry:
         try:
-            key = None if version.seal is None else self._keys.of(version.seal)
+            key = None if version.envelope is None else self._keys.of(version.envelope)
             stored = self._merged.contents(version.as_stored)
             pieces = stored if key is None else decrypted(key, version.size_bytes, stored)
             version = version if key is None else key.revealed(version)

@@ -3,13 +3,13 @@
 import re
 
 from dynafs.errors import RequestInvalid
+from dynafs.files.envelope import Envelope
 from dynafs.files.history.fields import History
 from dynafs.files.history.ids import ID_PATTERN
 from dynafs.files.history.locks import NO_LOCK, UNTIL_MS_MAX
 from dynafs.files.layout import RUNS_MAX
 from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES, PAGE_CHUNKS
 from dynafs.files.name import check_key
-from dynafs.files.seal import Seal
 from dynafs.files.version import MODIFIED_FIELD, Record, Version
 
 #: No header of a response can have these. Tab may stand in it.
@@ -23,18 +23,18 @@ def check_record(key: bytes, record: Record) -> None:
     is_client_file = not key.startswith((b"\0", b"."))
     for version in record.versions:
         _check_texts(version)
-        if version.seal is not None:
-            _check_parts(version.seal, version.size_bytes)
+        if version.envelope is not None:
+            _check_parts(version.envelope, version.size_bytes)
         if is_client_file:
-            _check_sizes(version if version.seal is None else version.as_stored)
+            _check_sizes(version if version.envelope is None else version.as_stored)
         if version.history is not None:
             _check_history(version.history)
 
 
-def _check_parts(seal: Seal, size_bytes: int) -> None:
-    if any(min(first, count, size) <= 0 or first + count > RUNS_MAX + 1 for first, count, size in seal.parts):
+def _check_parts(envelope: Envelope, size_bytes: int) -> None:
+    if any(min(first, count, size) <= 0 or first + count > RUNS_MAX + 1 for first, count, size in envelope.parts):
         raise RequestInvalid("version", "an encrypted part is empty, or its number is out of range")
-    if sum(count * size for _, count, size in seal.parts) != size_bytes:
+    if sum(count * size for _, count, size in envelope.parts) != size_bytes:
         raise RequestInvalid("version", f"{size_bytes} bytes are not the size of its encrypted parts")
 
 

@@ -4,7 +4,7 @@ from contextlib import aclosing
 from functools import partial
 
 from dynafs.contents.assembly import AssemblyServices
-from dynafs.contents.chunker import BodyInfo, Sealing, UploadPlan
+from dynafs.contents.chunker import BodyInfo, EncryptionPlan, UploadPlan
 from dynafs.contents.file_keys import Encryption, FileKeys, customer_file_key
 from dynafs.contents.moves import share_contents
 from dynafs.contents.publish import WriteTarget
@@ -12,7 +12,7 @@ from dynafs.contents.upload import Uploader
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import PreconditionFailed
 from dynafs.files import Version
-from dynafs.files.sealing import FileKey
+from dynafs.files.file_key import FileKey
 from dynafs.files.version import CHECKSUM_FIELDS, CHECKSUM_TYPE_FIELD, PART_CHECKSUMS_FIELD, PARTS_FIELD
 from dynafs.gateway.requests import CopySource
 
@@ -28,21 +28,21 @@ class Copier:
     ) -> Receipt:
         """Commit a copy. version: of the source, with the attributes of the copy. chunk_size_bytes: of the target's
         bucket. Raises like `FileKeys`, `Assembly.commit` and `Uploader.upload`."""
-        services, seal = self._services, version.seal
-        is_locked = seal is not None and seal.has_customer_key and source.customer_key is None
+        services, envelope = self._services, version.envelope
+        is_locked = envelope is not None and envelope.has_customer_key and source.customer_key is None
         if asked is None and (is_locked or source.keeps_encryption or target.is_renamed):
-            if seal is not None and seal.has_customer_key and source.name.bucket != target.name.bucket:
+            if envelope is not None and envelope.has_customer_key and source.name.bucket != target.name.bucket:
                 await self._keys.blocked.check_customer_key(target.name.bucket)
             return await share_contents(services, source.name, version, target)
         wanted = await self._keys.chosen(target.name.bucket, asked)
-        customer_key = customer_file_key(seal, source.customer_key)
+        customer_key = customer_file_key(envelope, source.customer_key)
         # An SSE-S3 source stays encrypted, also where nothing asks for that.
-        has_same_key = seal is not None and source.customer_key == (wanted and wanted.customer_key)
-        if has_same_key or (seal is None and wanted is None):
-            self._keys.keyring.check_not_given_up(seal)
+        has_same_key = envelope is not None and source.customer_key == (wanted and wanted.customer_key)
+        if has_same_key or (envelope is None and wanted is None):
+            self._keys.keyring.check_not_given_up(envelope)
             shared = version if customer_key is None else customer_key.concealed(version, services.clock.random_bytes)
             return await share_contents(services, source.name, shared, target)
-        old_key, new_key = self._keys.of(seal, source.customer_key), await self._keys.new(wanted)
+        old_key, new_key = self._keys.of(envelope, source.customer_key), await self._keys.new(wanted)
         if source.name == target.name and target.policy.is_available and not target.keeps_both:
             target = target._replace(recheck=partial(self._check_unchanged, version, target))
         plan = _plan(target, chunk_size_bytes, version if old_key is None else old_key.revealed(version), new_key)
@@ -61,13 +61,13 @@ class Copier:
 def _plan(target: WriteTarget, chunk_size_bytes: int, version: Version, key: FileKey | None) -> UploadPlan:
     """Return the plan for storing the contents of a version under another key, or without one."""
     body = BodyInfo(version.size_bytes, version.content_type, version.metadata)
-    if version.seal is None and key is not None and not key.seal.has_customer_key:
+    if version.envelope is None and key is not None and not key.envelope.has_customer_key:
         # A move recognises its copy by the ETag, which for the native API depends on the size of the chunks.
         kept_bytes = chunk_size_bytes if version.manifest is None else version.manifest.chunk_size_bytes
-        return UploadPlan(target, kept_bytes, body, Sealing(key, etag=version.etag))
+        return UploadPlan(target, kept_bytes, body, EncryptionPlan(key, etag=version.etag))
     # With a customer's key on either side, the copy gets the ETag of a single part.
     is_composite = version.metadata.get(CHECKSUM_TYPE_FIELD) == "COMPOSITE"
     outdated = {PARTS_FIELD, PART_CHECKSUMS_FIELD, *(CHECKSUM_FIELDS if is_composite else ())}
     metadata = {name: value for name, value in version.metadata.items() if name not in outdated}
     body = body._replace(metadata=metadata, has_md5_etag=True)
-    return UploadPlan(target, chunk_size_bytes, body, None if key is None else Sealing(key))
+    return UploadPlan(target, chunk_size_bytes, body, None if key is None else EncryptionPlan(key))

@@ -87,12 +87,12 @@ class FileGateway:
         customer_key: bytes | None = None,
     ) -> Awaitable[Download]:
         """Start a download; see `FileReader.open`. Also raises like `FileKeys.of`."""
-        return self._files.open(name, version, ranges, client, self._keys.of(version.seal, customer_key))
+        return self._files.open(name, version, ranges, client, self._keys.of(version.envelope, customer_key))
 
     def unlock(self, version: Version, customer_key: bytes | None) -> Version:
         """Check the key of a request that describes a file; return the version with readable checksums. Raises like
         `customer_file_key`."""
-        key = customer_file_key(version.seal, customer_key)
+        key = customer_file_key(version.envelope, customer_key)
         return version if key is None else key.revealed(version)
 
     def read_whole(

@@ -40,7 +40,7 @@ class MultipartGateway:
                 checksum_algorithm=checksum_algorithm,
                 is_listed=is_listed,
                 lock=None if write.lock == NO_LOCK else write.lock,
-                seal=None if key is None else key.seal,
+                envelope=None if key is None else key.envelope,
             )
             return await self._sessions.begin(session), session
 

@@ -2,18 +2,18 @@
 
 from dynafs.catalog.bucket_writes import BucketWrite, BucketWrites
 from dynafs.causality import Context
-from dynafs.contents.chunker import BodyInfo, Sealing, UploadPlan
+from dynafs.contents.chunker import BodyInfo, EncryptionPlan, UploadPlan
 from dynafs.contents.file_keys import FileKeys
 from dynafs.contents.files import SEEN_SIZE_BYTES_MAX
 from dynafs.contents.publish import WriteTarget
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import RequestInvalid
 from dynafs.files import FileName, StoredPolicy
+from dynafs.files.envelope import BLOCK_SIZE_BYTES, PLAIN_SIZE_BYTES
+from dynafs.files.file_key import FileKey
 from dynafs.files.history.locks import NO_LOCK
 from dynafs.files.history.rule import check_lockable
 from dynafs.files.manifest import FILE_CHUNKS_MAX
-from dynafs.files.seal import BLOCK_SIZE_BYTES, PLAIN_SIZE_BYTES
-from dynafs.files.sealing import FileKey
 from dynafs.gateway.requests import Replaces, Write
 from dynafs.ports import Clock
 from dynafs.quorum import QuorumPolicy
@@ -82,7 +82,7 @@ class Planner:
         if (body.size_bytes or 0) > limit:
             message = f"a file of {body.size_bytes} bytes is too large; the limit in this bucket is {limit}"
             raise RequestInvalid("Content-Length", message, size_bytes_max=limit)
-        return UploadPlan(target, chunk_size_bytes, body, None if key is None else Sealing(key))
+        return UploadPlan(target, chunk_size_bytes, body, None if key is None else EncryptionPlan(key))
 
     def chunk_size_bytes(self, policy: StoredPolicy) -> int:
         """Return the chunk size of new files in a bucket of this policy."""

@@ -1,6 +1,6 @@
 """Compaction: rewrites segments that are mostly dead or that compress well, and removes the old files.
 
-Rule: a segment with less than half of its bytes live is sealed. Its live chunks are read, verified, appended to a
+Rule: a segment with less than half of its bytes live is closed. Its live chunks are read, verified, appended to a
 segment for moved chunks, synced, read back and only then indexed, a batch at a time. The old file is removed once no
 durable index entry points to it. A corrupt copy stays where it is, and its segment with it, until a good copy has
 replaced it.
@@ -42,7 +42,7 @@ PAGE_CHUNKS = 256
 #: Plain bytes that are moved with one sync. Writes of new chunks wait for it.
 BATCH_BYTES_MAX = 4 << 20
 #: Smallest open segment that is closed early to be rewritten.
-SEAL_SIZE_BYTES_MIN = 1 << 20
+CLOSE_SIZE_BYTES_MIN = 1 << 20
 #: Segments that are judged before other tasks get their turn.
 PAGE_SEGMENTS = 1024
 #: Fastest rewriting: a fraction of what disks and hashing can do.
@@ -74,7 +74,7 @@ class Compactor:
         #: {segment: its live chunks} when it looked mostly dead only because their keys are long
         self._mostly_live: dict[int, int] = {}
         if store.is_compressing:
-            store.watch_segments(self.job.run_soon, SEAL_SIZE_BYTES_MIN)
+            store.watch_segments(self.job.run_soon, CLOSE_SIZE_BYTES_MIN)
 
     async def free_soon(self, size_bytes: int) -> None:
         """Free this much that has just become dead, even in segments that are mostly live. Raises StoreError."""
@@ -95,7 +95,7 @@ class Compactor:
         for usage in wasteful:
             if usage.is_open:
                 # Before any chunk is moved into it.
-                await self._store.seal_segment(usage.number)
+                await self._store.close_segment(usage.number)
         removed = {
             one.number for one in wasteful if await _noting(job, self._reclaim(job, one, is_owed=one.number in owed))
         }
@@ -125,7 +125,7 @@ class Compactor:
         is_urgent = bool(self._store.reached_mark())
         for count, usage in enumerate(usages, 1):
             dead_bytes += _dead_bytes(usage)
-            if not usage.is_open or usage.size_bytes >= SEAL_SIZE_BYTES_MIN:
+            if not usage.is_open or usage.size_bytes >= CLOSE_SIZE_BYTES_MIN:
                 if self._looks_mostly_dead(usage) or (is_urgent and _has_dead_space(usage)):
                     wasteful.append(usage)
                 if self._store.is_compressing and _may_compress(usage) and (job.is_requested or not usage.is_busy):
@@ -179,10 +179,10 @@ class Compactor:
         return await self._rewrite(job, usage, (await self._live_chunks(job, usage.number)).chunks)
 
     async def _live_chunks(self, job: Job, segment: int) -> LiveChunks:
-        """Seal a segment and return its live chunks: by its headers, or by the whole index if those are damaged."""
+        """Close a segment and return its live chunks: by its headers, or by the whole index if those are damaged."""
         await job.step()
         # Like any write, this reopens an index that has failed. Later, that would void the list.
-        await self._store.seal_segment(segment)
+        await self._store.close_segment(segment)
         await count_chunks(self._store, job)
         if (live := await self._store.live_chunks(segment)) is not None:
             return live
@@ -194,7 +194,7 @@ class Compactor:
         return LiveChunks(chunks, sum(chunk.stored_bytes + ENTRY_HEADER_SIZE_BYTES for chunk in chunks))
 
     async def _rewrite(self, job: Job, usage: SegmentUsage, chunks: list[StoredChunk]) -> bool:
-        """Move the live chunks out of a sealed segment and remove it; return whether it was removed."""
+        """Move the live chunks out of a closed segment and remove it; return whether it was removed."""
         segment, left = usage.number, sorted(chunks, key=lambda one: one.offset)
         assert all(one.segment == segment for one in left), (
             "the offsets of another segment would decide what is cut off"

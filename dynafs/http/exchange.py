@@ -34,7 +34,7 @@ class Exchange:
 
     def __init__(self, services: Services) -> None:
         self._settings, self._key_usage = services.settings.http, services.key_usage
-        self._siblings = services.siblings
+        self._local_nodes = services.local_nodes
         self.requests = RequestLog(services.settings.node.name)
         self.rates = RateLimits(self._settings)
         self._audit = AuditLog(services.settings, services.audit.latest)
@@ -46,8 +46,8 @@ class Exchange:
         began_s, refusal = time.monotonic(), None
         heartbeat = None if request.method in ("GET", "HEAD") else Heartbeat(request)
         try:
-            if heartbeat is not None and self._siblings.is_founding:
-                await self._siblings.hold_write()
+            if heartbeat is not None and self._local_nodes.is_founding:
+                await self._local_nodes.hold_write()
             response = await answer(request)
         except DynafsError as error:
             response, refusal = refuse(request, error), error

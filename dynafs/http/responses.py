@@ -13,8 +13,8 @@ from dynafs.api.headers import CHUNK_SIZE, CONTEXT, ENCRYPTION, METADATA_PREFIX,
 from dynafs.api.older_clients import narrowed
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.files import FileName, Record, Version
+from dynafs.files.envelope import Envelope
 from dynafs.files.name import quote_path
-from dynafs.files.seal import Seal
 from dynafs.files.version import HIDDEN_FIELDS, RESPONSE_FIELDS
 
 EVENT_STREAM = "text/event-stream"
@@ -58,22 +58,22 @@ def version_headers(version: Version, now_s: float) -> dict[str, str]:
     if version.manifest is not None and not version.manifest.runs:
         # With it a reader can compute the ETag.
         headers[CHUNK_SIZE] = str(version.manifest.chunk_size_bytes)
-    if version.seal is not None:
-        headers[ENCRYPTION] = _encryption(version.seal)
+    if version.envelope is not None:
+        headers[ENCRYPTION] = _encryption(version.envelope)
     for name, value in version.metadata.items():
         if name not in HIDDEN_FIELDS:
             headers[name if name in RESPONSE_FIELDS else METADATA_PREFIX + name] = value
     return headers
 
 
-def _encryption(seal: Seal) -> str:
-    return BY_CUSTOMER_KEY if seal.has_customer_key else BY_MASTER_KEY
+def _encryption(envelope: Envelope) -> str:
+    return BY_CUSTOMER_KEY if envelope.has_customer_key else BY_MASTER_KEY
 
 
 def shown_headers(version: Version) -> dict[str, str]:
     """Return the `headers` of a version's JSON form."""
     fields = version.header_fields
-    return fields if version.seal is None else fields | {ENCRYPTION: _encryption(version.seal)}
+    return fields if version.envelope is None else fields | {ENCRYPTION: _encryption(version.envelope)}
 
 
 def version_id_field(version: Version) -> dict[str, str]:
@@ -123,7 +123,11 @@ def listed_file(path: str, version: Version, siblings: int) -> ListedFile:
         version.content_type,
         version.modified_ms,
         version.user_metadata if has_metadata else _NO_METADATA,
-        shown_headers(version) if version.seal is not None else version.header_fields if has_metadata else _NO_METADATA,
+        shown_headers(version)
+        if version.envelope is not None
+        else version.header_fields
+        if has_metadata
+        else _NO_METADATA,
         siblings,
         version.version_id,
     )

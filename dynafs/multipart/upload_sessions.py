@@ -23,7 +23,7 @@ import msgspec
 from dynafs.catalog.listing import ListingReader
 from dynafs.causality import Context
 from dynafs.contents.assembly import Assembly, AssemblyServices
-from dynafs.contents.chunker import BodyInfo, Sealing, UploadPlan
+from dynafs.contents.chunker import BodyInfo, EncryptionPlan, UploadPlan
 from dynafs.contents.file_keys import FileKeys, customer_file_key
 from dynafs.contents.outcomes import RequestKey
 from dynafs.contents.publish import Recheck, WriteTarget
@@ -32,11 +32,11 @@ from dynafs.coordinator.commit import UNSTAMPED
 from dynafs.errors import DynafsError, NotFound, RequestInvalid, RequestUnderWay
 from dynafs.files import FileName, Version, VersionKind
 from dynafs.files.acls import kept_private
+from dynafs.files.envelope import Envelope
+from dynafs.files.file_key import FileKey
 from dynafs.files.history.locks import Lock
 from dynafs.files.layout import RUNS_MAX
 from dynafs.files.name import UPLOADS_BUCKET
-from dynafs.files.seal import Seal
-from dynafs.files.sealing import FileKey
 from dynafs.files.version import CHECKSUM_FIELDS, ETAG_DIGEST
 from dynafs.jobs.tasks import BoundedTasks, gather_bounded
 from dynafs.membership.cluster import Cluster
@@ -65,7 +65,7 @@ class UploadSession(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     metadata: as in `Version`. has_md5_etags: whether the ETags of its parts are their MD5, and that of the file is made
     of them as in S3. checksum_algorithm: that all parts have, in lower case, empty if they may differ. is_listed:
     whether `OpenUploads` lists it. result: the stamp of its version once it is complete. lock: of that version, None
-    if the client asked for none. seal: with the key of all parts, if they are encrypted.
+    if the client asked for none. envelope: with the key of all parts, if they are encrypted.
     """
 
     bucket: str
@@ -83,17 +83,17 @@ class UploadSession(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     etag: str = ""
     lock: Lock | None = None
     version_id: str = ""
-    seal: Seal | None = None
+    envelope: Envelope | None = msgspec.field(default=None, name="seal")  # as sessions are stored
 
     @property
     def keeps_checksums(self) -> bool:
         """Whether parts keep theirs. Those under a customer's key do only if the completion will bring that key."""
-        return self.seal is None or not self.seal.has_customer_key or bool(self.checksum_algorithm)
+        return self.envelope is None or not self.envelope.has_customer_key or bool(self.checksum_algorithm)
 
     def checksum_key(self, customer_key: bytes | None) -> FileKey | None:
         """Check the key of a completion or a listing of parts, which need one only for encrypted checksums; return what
         reveals these. Raises like `customer_file_key`."""
-        return customer_file_key(self.seal, customer_key) if customer_key or self.checksum_algorithm else None
+        return customer_file_key(self.envelope, customer_key) if customer_key or self.checksum_algorithm else None
 
     @property
     def name(self) -> FileName:
@@ -164,7 +164,7 @@ class UploadSessions:
         customer_key: bytes | None = None,
     ) -> Version:
         """Store a part, or replace it. Raises like `FileKeys.of` and `Uploader.upload`."""
-        key = self._keys.of(session.seal, customer_key)
+        key = self._keys.of(session.envelope, customer_key)
         if not session.keeps_checksums:
             # A copy, so that the checksum that arrives with the end of the body is left out too.
             body = body._replace(
@@ -175,7 +175,7 @@ class UploadSessions:
         if session.has_md5_etags:
             body = body._replace(has_md5_etag=True)
         target = WriteTarget(FileName.of_part(upload_id, number), self._policy, recheck=recheck)
-        plan = UploadPlan(target, session.chunk_size_bytes, body, None if key is None else Sealing(key, number))
+        plan = UploadPlan(target, session.chunk_size_bytes, body, None if key is None else EncryptionPlan(key, number))
         return (await self._uploader.upload(plan, source)).version
 
     async def copy_part(
@@ -198,8 +198,8 @@ class UploadSessions:
         customer_key, source_key: of the upload and of the source. Raises QuotaExceeded, QuorumError, ChunkUnavailable,
         Overloaded, and like `FileKeys.of`.
         """
-        key, metadata = self._keys.of(version.seal, source_key), (metadata or {}) | kept_private([version])
-        if self._keys.of(session.seal, customer_key) is not None or key is not None:
+        key, metadata = self._keys.of(version.envelope, source_key), (metadata or {}) | kept_private([version])
+        if self._keys.of(session.envelope, customer_key) is not None or key is not None:
             async with aclosing(self._services.files.stream(source, version, start, stop, key)) as pieces:
                 body = BodyInfo(stop - start, metadata=metadata)
                 return await self.put_part(upload_id, number, session, body, pieces, recheck, customer_key)
@@ -245,7 +245,7 @@ class UploadSessions:
         key = session.checksum_key(wanted.customer_key)
         if session.result:
             return session
-        self._keys.keyring.check_not_given_up(session.seal)
+        self._keys.keyring.check_not_given_up(session.envelope)
         try:
             stored = await self.parts(upload_id)
             chosen = choose_parts(stored, wanted)
@@ -336,14 +336,20 @@ class UploadSessions:
         contents = await joiner.finish()
         # S3 clients copy and rename large files in parts.
         metadata, etag = kept_private(part for _, part in chosen) | session.metadata, contents.digest
-        seal = None if session.seal is None else session.seal.with_parts((n, part.size_bytes) for n, part in chosen)
+        envelope = (
+            None
+            if session.envelope is None
+            else session.envelope.with_parts((n, part.size_bytes) for n, part in chosen)
+        )
         if session.has_md5_etags:
-            digest = "none" if seal is not None and seal.has_customer_key else "md5"
+            digest = "none" if envelope is not None and envelope.has_customer_key else "md5"
             metadata, etag = {**metadata, ETAG_DIGEST: digest}, etag_of_parts([version for _, version in chosen])
-        elif not contents.is_even or seal is not None:
+        elif not contents.is_even or envelope is not None:
             # Clients cannot compute it: they do not see the sizes of the chunks.
             etag = f"{etag}-{len(chosen)}"
-        draft = Version(UNSTAMPED, VersionKind.FILE, content_type=session.content_type, metadata=metadata, seal=seal)
+        draft = Version(
+            UNSTAMPED, VersionKind.FILE, content_type=session.content_type, metadata=metadata, envelope=envelope
+        )
         return contents._replace(size_bytes=sum(part.size_bytes for _, part in chosen)).added_to(draft, etag)
 
     async def _store(self, upload_id: str, session: UploadSession, context: Context | None = None) -> None:

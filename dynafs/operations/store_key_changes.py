@@ -6,8 +6,8 @@ from dataclasses import replace
 from dynafs.catalog.keyring import Keyring, open_key_set
 from dynafs.config.master_key import key_fingerprint
 from dynafs.errors import ChangeRefused
-from dynafs.files.seal import KEY_SIZE_BYTES, SALT_SIZE_BYTES
-from dynafs.files.sealing import wrap_key
+from dynafs.files.envelope import KEY_SIZE_BYTES, SALT_SIZE_BYTES
+from dynafs.files.file_key import wrap_key
 from dynafs.membership import RingConsensus
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.kept_keys import KeptKeys

@@ -9,8 +9,8 @@ from dynafs.catalog.listing import Listing, ListingReader
 from dynafs.contents.files import FileReader
 from dynafs.errors import NotFound, RequestInvalid
 from dynafs.files import FileName
+from dynafs.files.envelope import Envelope
 from dynafs.files.name import ROWS_PREFIX, UPLOADS_BUCKET, rows_bucket
-from dynafs.files.seal import Seal
 from dynafs.jobs.tasks import gather_bounded
 from dynafs.multipart.upload_sessions import UploadSessions
 from dynafs.ports import Clock
@@ -70,7 +70,7 @@ class UnreadableCount:
         if bucket == UPLOADS_BUCKET:
             reads = (self._upload(path, key_ids) for path, _ in page.files if "\0" not in path)
             return [one for one in await gather_bounded(reads, READS_AT_ONCE) if one is not None], page.after
-        count = sum(_needs(version.seal, key_ids) for _, version in page.files)
+        count = sum(_needs(version.envelope, key_ids) for _, version in page.files)
         if bucket.startswith(ROWS_PREFIX):
             found = UnreadableFiles(versions=count)
         else:
@@ -81,7 +81,7 @@ class UnreadableCount:
         async def count(path: str) -> int:
             with suppress(NotFound):
                 record = await self._files.read(FileName(bucket, path), quorum)
-                return sum(_needs(version.seal, key_ids) for version in record.files[1:])
+                return sum(_needs(version.envelope, key_ids) for version in record.files[1:])
             return 0
 
         return sum(await gather_bounded(map(count, page.siblings), READS_AT_ONCE))
@@ -89,10 +89,10 @@ class UnreadableCount:
     async def _upload(self, upload_id: str, key_ids: Container[int]) -> _Found | None:
         with suppress(NotFound):
             session = await self._uploads.find(upload_id)
-            if not session.result and _needs(session.seal, key_ids):
+            if not session.result and _needs(session.envelope, key_ids):
                 return session.bucket, UnreadableFiles(uploads=1)
         return None
 
 
-def _needs(seal: Seal | None, key_ids: Container[int]) -> bool:
-    return seal is not None and seal.key_id in key_ids
+def _needs(envelope: Envelope | None, key_ids: Container[int]) -> bool:
+    return envelope is not None and envelope.key_id in key_ids

@@ -300,7 +300,7 @@ class Segments(Protocol):
         ...
 
     async def live_chunks(self, segment: int) -> LiveChunks | None:
-        """Return all live chunks of a sealed segment, None if only a scan of the index can find them."""
+        """Return all live chunks of a closed segment, None if only a scan of the index can find them."""
         ...
 
     async def locate_chunks(self, chunk_ids: Sequence[bytes]) -> list[StoredChunk | None]:
@@ -320,7 +320,7 @@ class Segments(Protocol):
         """Return the segments to keep because they contain damaged copies without an intact replacement."""
         ...
 
-    def seal_segment(self, segment: int) -> Future[None]:
+    def close_segment(self, segment: int) -> Future[None]:
         """Stop appending to a segment."""
         ...
 
@@ -329,12 +329,12 @@ class Segments(Protocol):
         ...
 
     def truncate_segment(self, segment: int, end: int) -> Future[None]:
-        """Free a sealed segment from an offset on, after the chunks there have been moved. Fails like
+        """Free a closed segment from an offset on, after the chunks there have been moved. Fails like
         `remove_segment`."""
         ...
 
     def remove_segment(self, segment: int) -> Future[None]:
-        """Remove a sealed segment after all its chunks have been moved. Fails with StoreFailed if the index was
+        """Remove a closed segment after all its chunks have been moved. Fails with StoreFailed if the index was
         reopened since the last call of `live_chunks`."""
         ...
 

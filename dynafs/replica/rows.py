@@ -6,7 +6,7 @@ import msgspec
 
 from dynafs.errors import RequestInvalid
 from dynafs.files import FileName, Record
-from dynafs.files.seal import Seal
+from dynafs.files.envelope import Envelope
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, RecordPage, Store
 from dynafs.replica.fence import Fence
@@ -118,7 +118,10 @@ def _without_contents(record: Record) -> Record:
     """Return a record without inline bytes, chunk lists and wrapped keys."""
     slim = [
         msgspec.structs.replace(
-            one, inline=None, manifest=None, seal=one.seal and Seal(one.seal.format, one.seal.key_id)
+            one,
+            inline=None,
+            manifest=None,
+            envelope=one.envelope and Envelope(one.envelope.format, one.envelope.key_id),
         )
         for one in record.versions
     ]

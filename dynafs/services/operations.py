@@ -25,6 +25,7 @@ from dynafs.operations.explain import Explainer
 from dynafs.operations.fork_problems import split_problem, unmet_problem
 from dynafs.operations.health_metrics import HealthMetrics
 from dynafs.operations.join_tokens import JoinTokens
+from dynafs.operations.local_nodes import LocalNodes
 from dynafs.operations.maintenance import Maintenance
 from dynafs.operations.master_keys import MasterKeys, master_key_status
 from dynafs.operations.newcomers import Newcomers
@@ -38,7 +39,6 @@ from dynafs.operations.restart_check import RestartChecks
 from dynafs.operations.ring_changes import RingChanges
 from dynafs.operations.ring_problems import access_key_problems, refusal_problem, setting_problems
 from dynafs.operations.ring_recovery import RingRecovery
-from dynafs.operations.siblings import Siblings
 from dynafs.operations.store_key_changes import StoreKeyChanges
 from dynafs.operations.target_control import TargetControl
 from dynafs.operations.target_sealing import TargetSealing
@@ -162,7 +162,7 @@ class OperationServices(HealingServices):
             self.trust,
             lambda: self.addresses,
         )
-        self.siblings = Siblings(self.cluster, self.consensus, self.ring_changes, self.trust, self.status)
+        self.local_nodes = LocalNodes(self.cluster, self.consensus, self.ring_changes, self.trust, self.status)
         self.recovery = RingRecovery(
             self.cluster,
             self.register,
@@ -258,9 +258,9 @@ class OperationServices(HealingServices):
 
     def _directories(self) -> dict[str, Directory]:
         own = Directory(sendable(str(Path(self.settings.node.data_dir).absolute())))
-        found = {self.cluster.me: own} | self.siblings.directories
+        found = {self.cluster.me: own} | self.local_nodes.directories
         # Until it hears from the supervisor, the first node of a machine knows of no other.
-        if self.status.is_starting and not self.siblings.directories:
+        if self.status.is_starting and not self.local_nodes.directories:
             found[self.cluster.me] = Directory(own.path, is_starting=True)
         return found
 

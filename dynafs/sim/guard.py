@@ -43,7 +43,7 @@ LEAKS: tuple[tuple[Any, str], ...] = (
 
 
 @contextmanager
-def sealed() -> Iterator[None]:
+def isolated() -> Iterator[None]:
     """Make these functions raise SimulationLeak if dynafs code calls them.
 
     Libraries may use them: no result depends on that.

@@ -46,7 +46,7 @@ from dynafs.sim.errors import PromiseBroken, SimulationError, SimulationStuck
 from dynafs.sim.events.checker import EventsDelivered
 from dynafs.sim.events.workload import subscribe_plan
 from dynafs.sim.faults import FaultInjector
-from dynafs.sim.guard import sealed
+from dynafs.sim.guard import isolated
 from dynafs.sim.operators import Decisions, finish_raises, operate
 from dynafs.sim.plan import HARMLESS, Plan, Step
 from dynafs.sim.versions.at_rest import RowsAccounted, read_all_versions
@@ -158,7 +158,7 @@ def run_script(
             outcome.virtual_s, outcome.counts = world.loop.time(), history.counts
 
     caps = options.caps | (SMALL_STRIPES if options.zones else {})
-    with sealed(), capped(caps), capped({} if options.has_busy_files else NEVER_BUSY):
+    with isolated(), capped(caps), capped({} if options.has_busy_files else NEVER_BUSY):
         run_virtually(main())
     return outcome
 

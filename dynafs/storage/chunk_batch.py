@@ -155,7 +155,7 @@ class Recount(ChunkWrite):
 
 
 @dataclass(slots=True)
-class SealSegment(ChunkWrite):
+class CloseSegment(ChunkWrite):
     """Continue in a new segment if this one is being written."""
 
     number: int
@@ -204,7 +204,7 @@ class ChunkBatch:
         self.trees = TreeWrites(index, sums.take())
         self.removed: list[RemoveSegment] = []
         self.truncated: list[TruncateSegment] = []
-        self.sealed: list[int] = []
+        self.closed: list[int] = []
         self._gone: set[bytes] = set()
         #: {chunk id: its place in the index}, as far as it was looked up
         self._stored: dict[bytes, ChunkPlace | None] = {}
@@ -255,8 +255,8 @@ class ChunkBatch:
                 self.removed.append(write)
             case TruncateSegment():
                 self.truncated.append(write)
-            case SealSegment():
-                self.sealed.append(write.number)
+            case CloseSegment():
+                self.closed.append(write.number)
             case NoteSample():
                 self.note_sample(write.number, write.sample)
 

@@ -187,8 +187,8 @@ class ChunkTable:
         # one.
         for write in sorted(writes, key=lambda write: not isinstance(write, Quarantine)):
             batch.fold(write)
-        for number in batch.sealed:
-            self._segments.seal(number)
+        for number in batch.closed:
+            self._segments.close_segment(number)
         moved = [write.size_bytes for write in writes if isinstance(write, MoveChunks)]
         if moved:
             self._disk.make_room(sum(moved))

@@ -134,7 +134,7 @@ class SegmentMedium(Protocol):
         ...
 
     def truncate(self, number: int, size_bytes: int) -> None:
-        """Free the space after the first `size_bytes` of a sealed segment, if possible."""
+        """Free the space after the first `size_bytes` of a closed segment, if possible."""
         ...
 
     def remove(self, number: int) -> None:

@@ -17,7 +17,7 @@ from dataclasses import replace
 from functools import partial
 
 from dynafs.errors import ChunkCorrupt, ChunkMismatch, StoreFailed
-from dynafs.storage.chunk_batch import ChunkWrite, PutChunk, SealSegment
+from dynafs.storage.chunk_batch import ChunkWrite, CloseSegment, PutChunk
 from dynafs.storage.commit_lane import resolve
 from dynafs.storage.disk import ChunkPlace, Disk
 from dynafs.storage.segments import SegmentFiles
@@ -68,7 +68,7 @@ class DuplicateChecks:
         if self._disk.index.chunk(write.chunk_id) == place:
             self._quarantine(write.chunk_id, place)
             # The file may be gone, and would take the good copy with it.
-            await self._submit(SealSegment(b"", self._loop.create_future(), place.segment))
+            await self._submit(CloseSegment(b"", self._loop.create_future(), place.segment))
         again = replace(write, future=self._loop.create_future(), is_verified=True, hint=None, keeps_release=True)
         await self._submit(again)
 

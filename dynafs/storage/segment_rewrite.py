@@ -22,7 +22,7 @@ Damaged = list[tuple[bytes, ChunkPlace]]
 
 
 def follow_headers(index: Index, medium: SegmentMedium, segment: int) -> LiveChunks | None:
-    """Return the entries of a sealed segment that the index refers to. None if a damaged header or a torn end may hide
+    """Return the entries of a closed segment that the index refers to. None if a damaged header or a torn end may hide
     some. Raises StoreError."""
     chunks, size_bytes, offset = [], 0, 0
     try:

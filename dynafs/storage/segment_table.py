@@ -10,11 +10,11 @@ from dynafs.ports import LiveChunks, SegmentUsage, StoredChunk
 from dynafs.storage.chunk_batch import (
     Chore,
     ChunkWrite,
+    CloseSegment,
     FreeSegment,
     MoveChunks,
     NoteSample,
     RemoveSegment,
-    SealSegment,
     TruncateSegment,
 )
 from dynafs.storage.directory import COMPRESSED_CHUNKS_FORMAT, FRAME_TABLES_FORMAT
@@ -170,7 +170,7 @@ class SegmentTable:
         return sample.saving_bytes
 
     async def live_chunks(self, segment: int) -> LiveChunks | None:
-        """Return all live chunks of a sealed segment, None if only a scan of the index can find them.
+        """Return all live chunks of a closed segment, None if only a scan of the index can find them.
 
         A chunk that is missed here would be lost. So the headers must lead from the start of the file to its end, and
         to as many chunks as the ledger has. Either way, the list is valid until the index is reopened.
@@ -207,9 +207,9 @@ class SegmentTable:
         """Return whether a segment's file has a second name, so that removing it frees nothing. Raises StoreError."""
         return await self._disk.read(self._files.is_shared, segment)
 
-    def seal_segment(self, segment: int) -> asyncio.Future[None]:
+    def close_segment(self, segment: int) -> asyncio.Future[None]:
         """Stop appending to a segment."""
-        return self._submit(SealSegment(b"", self._loop.create_future(), segment))
+        return self._submit(CloseSegment(b"", self._loop.create_future(), segment))
 
     async def move_chunks(self, chunk_ids: Sequence[bytes], segment: int) -> None:
         """Copy chunks out of a segment with one sync, verified, and compressed if that is on. Raises StoreError, and
@@ -227,11 +227,11 @@ class SegmentTable:
             raise errors[0]
 
     def truncate_segment(self, segment: int, end: int) -> asyncio.Future[None]:
-        """Free a sealed segment from an offset on, after the chunks there have been moved."""
+        """Free a closed segment from an offset on, after the chunks there have been moved."""
         return self._submit(TruncateSegment(b"", self._loop.create_future(), segment, self._listed_in, end))
 
     def remove_segment(self, segment: int) -> asyncio.Future[None]:
-        """Remove a sealed segment after all its chunks have been moved."""
+        """Remove a closed segment after all its chunks have been moved."""
         return self._submit(RemoveSegment(b"", self._loop.create_future(), segment, self._listed_in))
 
     def close(self) -> None:

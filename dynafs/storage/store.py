@@ -131,7 +131,7 @@ class LocalStore:
         self.locate_chunks, self.check_chunks = segments.locate_chunks, segments.check_chunks
         self.pinned_segments = segments.pinned_segments
         self.is_segment_shared = segments.is_segment_shared
-        self.seal_segment = segments.seal_segment
+        self.close_segment = segments.close_segment
         self.move_chunks = segments.move_chunks
         self.truncate_segment = segments.truncate_segment
         self.remove_segment = segments.remove_segment

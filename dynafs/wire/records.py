@@ -60,7 +60,7 @@ _change_decoder: msgspec.msgpack.Decoder[Add | Change] = msgspec.msgpack.Decoder
 #: Positions of the fields that listing rows leave out, their replacement, and the kind of versions with a file.
 _CONTENTS = tuple(Version.__struct_fields__.index(name) for name in ("inline", "manifest"))
 _INLINE, _MANIFEST = _CONTENTS
-_SEAL = Version.__struct_fields__.index("seal")
+_ENVELOPE = Version.__struct_fields__.index("envelope")
 _fields_decoder = msgspec.msgpack.Decoder(list[msgspec.Raw] | None)
 _kind_of, _FILE = itemgetter(Version.__struct_fields__.index("kind")), _encoder.encode(VersionKind.FILE)
 _NIL = msgspec.Raw(_encoder.encode(None))
@@ -74,12 +74,12 @@ def encode_record(record: Record) -> bytes:
 
 
 def _fields_of(version: Version) -> tuple[object, ...]:
-    """Return what to encode. A version without lineage, history or seal, and a manifest without runs, have the same
+    """Return what to encode. A version without lineage, history or envelope, and a manifest without runs, have the same
     bytes as before these existed, so that the digests of stored records stay equal."""
     manifest = version.manifest
     is_short = manifest is not None and not manifest.runs
     fields = msgspec.structs.astuple(version)
-    if version.seal is None:
+    if version.envelope is None:
         fields = fields[: -1 if version.history is not None else -2 if version.lineage is not None else -3]
     if manifest is not None and is_short:
         short = msgspec.structs.astuple(manifest)[:-1]
@@ -116,8 +116,8 @@ def listing_row(data: bytes) -> bytes:
         if _FILE not in map(bytes, map(_kind_of, versions)):
             return b""
         for version in versions:
-            if version[_SEAL:] and (seal := _fields_decoder.decode(version[_SEAL])):
-                version[_SEAL] = msgspec.Raw(_encoder.encode(seal[:2]))
+            if version[_ENVELOPE:] and (envelope := _fields_decoder.decode(version[_ENVELOPE])):
+                version[_ENVELOPE] = msgspec.Raw(_encoder.encode(envelope[:2]))
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError, IndexError):
         return data
     for version in versions:

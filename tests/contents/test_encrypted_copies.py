@@ -7,8 +7,8 @@ from dynafs.contents.files import FileReader
 from dynafs.events.event import Actor
 from dynafs.export.keys import ExportKeys
 from dynafs.files import FileName
+from dynafs.files.file_key import FileKey, wrap_key
 from dynafs.files.policy import BucketPolicy
-from dynafs.files.sealing import FileKey, wrap_key
 from dynafs.files.version import CHECKSUM_TYPE_FIELD, ETAG_DIGEST, PARTS_FIELD
 from dynafs.gateway import SSE_S3, UNCHANGED, BodyInfo, CopySource, Encryption, Write
 from dynafs.ring.store_keys import StoreKeys
@@ -40,7 +40,7 @@ async def test_encrypting_in_place_keeps_a_write_that_comes_meanwhile(make_clust
     await put(session, f"{url}?w=3", b"old")
     monkeypatch.setattr(FileReader, "stream", overtaken)
     written = await services.gateway.amend(NAME, UNCHANGED, copier=Actor, encryption=SSE_S3)
-    assert written.receipt.version.seal is not None
+    assert written.receipt.version.envelope is not None
     assert await get(session, url) == (200, b"new")
 
 
@@ -64,10 +64,10 @@ async def test_cut_off_node_does_not_wait_for_the_default_at_each_write(make_clu
 
 
 def test_export_tries_both_keys_that_a_recovery_has_given_one_id():
-    sources, seals = [], []
+    sources, envelopes = [], []
     for version in (1, 2):
         store_key = os.urandom(32)
         stored = StoreKeys(((b"salt", wrap_key(store_key, KEY, b"salt")),))
         sources.append(SimpleNamespace(ring=SimpleNamespace(version=version, store_keys=stored)))
-        seals.append(FileKey.new(1, store_key, os.urandom).seal)
-    assert [ExportKeys(sources, [KEY], []).of(one).seal for one in seals] == seals
+        envelopes.append(FileKey.new(1, store_key, os.urandom).envelope)
+    assert [ExportKeys(sources, [KEY], []).of(one).envelope for one in envelopes] == envelopes

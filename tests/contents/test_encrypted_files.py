@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from dynafs.contents.digests import ExpectedDigest
 from dynafs.errors import BodyIncomplete, DecryptionFailed, DigestMismatch, NotFound
 from dynafs.files import FileName
+from dynafs.files.envelope import BLOCK_SIZE_BYTES, PLAIN_SIZE_BYTES
+from dynafs.files.file_key import FileKey, RangeDecryptor
 from dynafs.files.policy import MIB
-from dynafs.files.seal import BLOCK_SIZE_BYTES, PLAIN_SIZE_BYTES
-from dynafs.files.sealing import FileKey, RangeDecryptor
 from dynafs.gateway import SSE_S3, BodyInfo, Encryption, Write
 from dynafs.multipart.part_choice import Completion, WantedPart
 from tests.support.coding import pieces, turn_code_on
@@ -61,7 +61,7 @@ class Files:
     async def check(self, version, parts):
         """Each edge begins and ends a range; then all ranges between edges are read at once."""
         body, rng = b"".join(parts), self._rng
-        assert (version.size_bytes, version.seal is None) == (len(body), self._write.encryption is None)
+        assert (version.size_bytes, version.envelope is None) == (len(body), self._write.encryption is None)
         edges = sorted(
             {
                 min(max(start + edge + step, 0), len(body))
@@ -129,7 +129,7 @@ async def test_changed_swapped_or_missing_block_is_an_error(files, rng):
     for blocks in [*flipped, [b, a, c, d], [c, d, a, b], [a, c, d], [a, b, c], [a, b, c, d[:-1]], [a, *foreign[1:]]]:
         with pytest.raises(DecryptionFailed):
             await files.read(await with_blocks(blocks), [(0, 4 * BLOCK)])
-    decryptor = RangeDecryptor(FileKey.of(version.seal, KEY), 0, BLOCK)
+    decryptor = RangeDecryptor(FileKey.of(version.envelope, KEY), 0, BLOCK)
     assert not decryptor.feed(a[:-1])
     assert decryptor.feed(a[-1:]) == parts[1][:BLOCK]
 

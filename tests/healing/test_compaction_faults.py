@@ -66,7 +66,7 @@ async def test_index_that_is_reopened_after_a_segment_was_listed(posix_box, monk
     before_next_call(monkeypatch, index, "apply", refuse)
     with pytest.raises(StoreFailed):
         await put(store, retried)
-    await store.seal_segment(1)
+    await store.close_segment(1)
     await put(store, retried)
     await drop(store, dead)
     if step == "truncate_segment":
@@ -83,7 +83,7 @@ async def test_index_that_has_failed_before_does_not_hold_up_compaction(posix_bo
     """On a full disk, it may have failed before every run."""
     store = posix_box.open()
     kept, dead = await put(store, os.urandom(KIB), os.urandom(MIB))
-    await store.seal_segment(1)
+    await store.close_segment(1)
     await drop(store, dead)
     fail_index(posix_box.rows.index)
     assert (await run_compaction(store)).mended == 1

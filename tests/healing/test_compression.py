@@ -73,7 +73,7 @@ async def test_mixed_segment_shrinks_and_stays_readable_when_compression_is_off(
     store = box.open()
     for body in bodies[2:]:
         await store.drop_reference(store.reference_of(chunk_id_of(body)))
-    await store.seal_segment(max(store.segment_sizes()))
+    await store.close_segment(max(store.segment_sizes()))
     later = await put(store, [text(MIB)])
     assert (await run_compaction(store)).mended == 1
     assert 130 * KIB < store.saved_bytes() < 160 * KIB

@@ -27,10 +27,10 @@ class NoPeers:
 
 
 async def write_segment(store, count):
-    """Return the number of a new sealed segment, and the ids in it."""
+    """Return the number of a new closed segment, and the ids in it."""
     bodies = [os.urandom(100) for _ in range(count)]
     await asyncio.gather(*(store.put_chunk(chunk_id_of(body), b"u" * 16, b"b\0p", body) for body in bodies))
-    await store.seal_segment(segment := max(store.segment_sizes()))
+    await store.close_segment(segment := max(store.segment_sizes()))
     return segment, list(map(chunk_id_of, bodies))
 
 

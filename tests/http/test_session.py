@@ -4,9 +4,9 @@ import time
 
 import pytest
 
-from dynafs.http.access.session import CookieSession, seal_key, session_cookie, session_of
+from dynafs.http.access.session import CookieSession, session_cookie, session_of, signing_key
 
-KEY, SECRET, NOW_MS = seal_key("a secret of a cluster"), "a secret of a key", 1_800_000_000_000
+KEY, SECRET, NOW_MS = signing_key("a secret of a cluster"), "a secret of a key", 1_800_000_000_000
 COOKIE = session_cookie("backup", SECRET, KEY, NOW_MS, is_secure=True).partition(";")[0]
 
 
@@ -17,7 +17,7 @@ def test_session_is_found_among_cookies(header: str) -> None:
     assert found.key_id == "backup"
     assert found.is_valid(SECRET, NOW_MS)
     assert not found.is_valid("another secret", NOW_MS)
-    assert session_of(header, seal_key("another cluster")) is None
+    assert session_of(header, signing_key("another cluster")) is None
 
 
 @pytest.mark.parametrize(

@@ -3,6 +3,7 @@
 import hashlib
 import random
 
+import msgspec
 import pytest
 
 from dynafs.contents.chunker import BodyInfo, UploadPlan
@@ -181,3 +182,12 @@ async def chunk_ids(cluster) -> set[bytes]:
     """Return the chunks that are stored at any node."""
     pages = [await node.store.scan_chunks(b"", 1000) for node in cluster.nodes.values()]
     return {chunk.chunk_id for page in pages for chunk in page}
+
+
+def test_encrypted_session_keeps_its_stored_field_name():
+    """Under any other name, an upload that 0.4.0 began would continue in plain text."""
+    plain = {"bucket": "b", "path": "f", "content_type": "", "chunk_size_bytes": 1, "began_unix_ms": 1}
+    stored = plain | {"seal": [1, 7, b"salt", b"key", []]}
+    session = msgspec.msgpack.decode(msgspec.msgpack.encode(stored), type=UploadSession)
+    assert session.envelope.key_id == 7
+    assert msgspec.msgpack.decode(msgspec.msgpack.encode(session)) == stored

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from dynafs.config.master_key import key_fingerprint
-from dynafs.files.sealing import wrap_key
+from dynafs.files.file_key import wrap_key
 from dynafs.ring.store_keys import StoreKeys
 from dynafs.ring.transition import RingState
 from tests.recovery.test_export import export, files_in

@@ -14,7 +14,7 @@ from dynafs.sim.environment.loop import run_virtually
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.trace import Trace
 from dynafs.sim.environment.world import CHUNK_SIZE_BYTES, World
-from dynafs.sim.guard import sealed
+from dynafs.sim.guard import isolated
 from dynafs.sim.scenarios.collection import AGELESS
 from dynafs.sim.scenarios.shared_scans import RecordReads
 from dynafs.sim.scenarios.stage import Stage, chunk_count, stop_jobs, until
@@ -75,7 +75,7 @@ def counts_per_node(nodes, *, has_history=False):
         finally:
             world.cut_power(*world.names)
 
-    with sealed():
+    with isolated():
         return run_virtually(main())
 
 

@@ -87,7 +87,7 @@ def test_product_code_that_reaches_for_the_real_world_is_named(leak: str) -> Non
     """The guard raises an error for dynafs code only."""
     names = {"time": time, "random": random, "os": os, "threading": threading}
     code = compile(leak, "dynafs/coordinator/planted.py", "eval")
-    with guard.sealed():
+    with guard.isolated():
         time.monotonic()
         with pytest.raises(SimulationLeak, match=r"dynafs\.coordinator\.planted used"):
             eval(code, {**names, "__name__": "dynafs.coordinator.planted"})

@@ -14,7 +14,7 @@ from dynafs.ring import BRANCH_LEAVES, file_hash, leaf_of
 from dynafs.sim.environment.disk import DiskConditions, SimDisk
 from dynafs.sim.environment.loop import Life, run_virtually
 from dynafs.sim.environment.medium import Platter
-from dynafs.sim.guard import sealed
+from dynafs.sim.guard import isolated
 from dynafs.storage import LocalStore
 from dynafs.storage.directory import DataDirectory
 from dynafs.storage.offline_repair import rebuild_index
@@ -128,6 +128,6 @@ def test_power_cut_between_any_two_operations_leaves_exact_counts(seed: int) -> 
         await check(life.context.run(LocalStore, disk, StorageSettings(), lambda: 0), rng)
         life.end()
 
-    with sealed():
+    with isolated():
         for operation in range(1, 18):
             run_virtually(main(operation))

@@ -69,7 +69,7 @@ async def test_compaction_gives_space_back_and_keeps_what_lives(box) -> None:
     for chunk_id in chunk_ids:
         await store.drop_reference(store.reference(chunk_id, FIRST))
     (segment,) = store.segment_sizes()
-    await store.seal_segment(segment)
+    await store.close_segment(segment)
     await store.move_chunks([kept_id], segment)
     await store.remove_segment(segment)
     assert segment not in store.segment_sizes()

@@ -11,7 +11,7 @@ from dynafs.sim.checks.segments import saved_bytes_on
 from dynafs.sim.environment.disk import DiskConditions, SimDisk
 from dynafs.sim.environment.loop import Life, run_virtually
 from dynafs.sim.environment.medium import Platter
-from dynafs.sim.guard import sealed
+from dynafs.sim.guard import isolated
 from dynafs.storage import LocalStore
 from dynafs.wire.segments import chunk_id_of
 from tests.support.compression import text
@@ -71,7 +71,7 @@ class Machine:
     async def compact(self, store: LocalStore) -> None:
         """Compact the oldest segment, which compresses its text."""
         oldest = min(store.segment_sizes())
-        await store.seal_segment(oldest)
+        await store.close_segment(oldest)
         living = [one for one in await store.scan_chunks(b"", 1000) if one.segment == oldest]
         living.sort(key=lambda one: one.offset)
         while living:
@@ -136,7 +136,7 @@ def test_power_cut_at_every_operation_loses_nothing_that_was_acknowledged(seed: 
 
     count = operations_of(seed, 6)
     assert count > 20
-    with sealed():
+    with isolated():
         for operation in range(1, count + 1):
             run_virtually(main(operation))
 

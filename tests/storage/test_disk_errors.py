@@ -62,6 +62,6 @@ async def test_truncation_spares_a_hard_linked_backup(posix_box, tmp_path) -> No
     store = posix_box.open()
     await put(store, b"body")
     os.link(posix_box.path / "segments/00000001.segment", tmp_path / "backup")
-    await store.seal_segment(1)
+    await store.close_segment(1)
     await store.truncate_segment(1, 0)
     assert (tmp_path / "backup").read_bytes().endswith(b"body")

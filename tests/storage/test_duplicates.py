@@ -40,7 +40,7 @@ async def stored(box, form="plain", key=KEY):
     store = box.open()
     await store.put_chunk(CHUNK_ID, FIRST, key, BODY)
     if form == "compressed":
-        await store.seal_segment(1)
+        await store.close_segment(1)
         await store.move_chunks([CHUNK_ID], 1)
         await store.remove_segment(1)
         assert box.rows.index.chunk(CHUNK_ID).is_compressed

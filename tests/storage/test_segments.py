@@ -27,7 +27,7 @@ def test_space_is_preallocated_and_released(tmp_path: Path) -> None:
     path = tmp_path / "00000001.segment"
     assert medium.size_bytes(1) == path.stat().st_size == 1004
     assert allocated_bytes(path) >= PREALLOCATED_SIZE_BYTES
-    segments.seal(1)
+    segments.close_segment(1)
     assert allocated_bytes(path) < PREALLOCATED_SIZE_BYTES // 8
     assert segments.read(places[0]) == b"x" * 1000
 
@@ -41,7 +41,7 @@ def test_space_that_a_killed_process_had_preallocated_is_released(tmp_path: Path
     assert allocated_bytes(tmp_path / "00000001.segment") < PREALLOCATED_SIZE_BYTES // 8
 
 
-def test_next_append_after_a_seal_has_room_of_its_own(tmp_path: Path) -> None:
+def test_next_append_after_closing_has_room_of_its_own(tmp_path: Path) -> None:
     segments = SegmentFiles(PosixSegments(tmp_path), size_bytes_max=2000)
     for _ in range(3):
         segments.new.append([(b"head", b"y" * 2000)])

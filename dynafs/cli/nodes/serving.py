@@ -96,7 +96,7 @@ async def _serve(settings: Settings, launch: Launch) -> bool:
         loop.add_signal_handler(one, stopped.set)
     managed = None if launch.data is None else ManagedDirectory(launch.data)
     on_started = None if managed is None else partial(_welcome, managed, is_new=not managed.has_data)
-    alongside = SupervisorLink(stopped.set).admit_siblings if is_supervised() else None
+    alongside = SupervisorLink(stopped.set).admit_local_nodes if is_supervised() else None
     seat = seat_in(launch.data) if launch.data is not None and is_supervised() else None
     check, first_copies = InstalledVersion(launch, settings).check, seat.roster.first_copies if seat else None
     return await serve_node(settings, stopped, check, on_started, alongside, first_copies)
@@ -108,9 +108,9 @@ async def _welcome(managed: ManagedDirectory, services: Services, *, is_new: boo
         await provision(services, managed, provisions_of(managed, os.environ))
     except (DynafsError, OSError) as error:
         get_logger().error("node.not_provisioned", reason=message_of(error))
-    await services.siblings.wait_for_copies()
+    await services.local_nodes.wait_for_copies()
     if is_new and is_supervised():
-        await services.siblings.wait_for_disks(is_founder=bool(services.settings.cluster.members))
+        await services.local_nodes.wait_for_disks(is_founder=bool(services.settings.cluster.members))
     # The supervisor speaks for the machine, but a cluster that has expelled a node needs this one's address.
     if is_supervised() and (services.cluster.is_member or not services.register.state.keys.is_closed):
         return

@@ -9,7 +9,7 @@ import msgspec
 from dynafs.errors import DynafsError, RingChanged
 from dynafs.observe.events import get_logger
 from dynafs.observe.service_manager import SUPERVISOR_FD
-from dynafs.operations.siblings import Sibling
+from dynafs.operations.local_nodes import LocalNode
 from dynafs.services import Services
 
 MESSAGE_SIZE_BYTES_MAX = 1 << 16
@@ -37,13 +37,13 @@ class SupervisorLink:
             asyncio.get_running_loop().remove_reader(SUPERVISOR_FD)
             self._stop()
 
-    async def admit_siblings(self, services: Services) -> None:
+    async def admit_local_nodes(self, services: Services) -> None:
         """Bring new nodes of the machine into the ring, until cancelled."""
         logged = ""
         while await self._has_news.wait():
             self._has_news.clear()
             try:
-                await services.siblings.admit(msgspec.json.decode(self._latest, type=list[Sibling]))
+                await services.local_nodes.admit(msgspec.json.decode(self._latest, type=list[LocalNode]))
             except DynafsError as error:
                 if error.message != logged and not isinstance(error, RingChanged):
                     logged = error.message

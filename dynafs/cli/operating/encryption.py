@@ -25,7 +25,7 @@ from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import Screen, err, out
 from dynafs.config.master_key import key_fingerprint, parse_master_key, read_master_key
 from dynafs.config.user_files import user_path
-from dynafs.files.seal import KEY_SIZE_BYTES
+from dynafs.files.envelope import KEY_SIZE_BYTES
 
 encryption_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
 SavedKeyOption = Annotated[

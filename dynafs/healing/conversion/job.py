@@ -101,7 +101,7 @@ class Conversion:
             # Otherwise the new form would be appended to the old one, and keep its space from being freed.
             for usage in await segment_usage(self._store, job):
                 if usage.is_open:
-                    await self._store.seal_segment(usage.number)
+                    await self._store.close_segment(usage.number)
             self._code = view.ring.code
         with closing(Backlog(job, self._store, view)) as backlog:
             await self._work_through(job, view, backlog)

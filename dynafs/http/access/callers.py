@@ -25,7 +25,7 @@ from dynafs.catalog.buckets import MAKER
 from dynafs.catalog.sessions import Sessions
 from dynafs.errors import QuorumError, RequestInvalid, SessionRefused, Unauthorized
 from dynafs.gateway.authorization import NO_KEY, ROOT_KEY
-from dynafs.http.access.session import CookieSession, mark_of, seal_key, session_cookie, session_of
+from dynafs.http.access.session import CookieSession, mark_of, session_cookie, session_of, signing_key
 from dynafs.http.routing.parameters import query_pairs
 from dynafs.ports import Clock
 from dynafs.services import Services
@@ -105,7 +105,7 @@ class Callers:
         self._keys, self._clock, self._token, self._sessions = keys, clock, token, sessions
         signing = hmac.digest(cluster_secret.encode(), PURPOSE + token.encode(), "sha256").hex()
         self._everything = Caller(ROOT_KEY, signing)
-        self._seal_key = seal_key(cluster_secret)
+        self._signing_key = signing_key(cluster_secret)
 
     @property
     def needs_key(self) -> bool:
@@ -151,7 +151,7 @@ class Callers:
             return await self.log_in(read_credential(authorization))
         if "signature=" in query:
             return await self._signer(method, path, query)
-        session = session_of(headers.get("Cookie", ""), self._seal_key, headers.get(CONSOLE_HEADER, ""))
+        session = session_of(headers.get("Cookie", ""), self._signing_key, headers.get(CONSOLE_HEADER, ""))
         if session is not None and (caller := await self._of_session(session)) is not None:
             if method not in ("GET", "HEAD") and CONSOLE_HEADER not in headers:
                 raise Unauthorized(f"a session changes nothing without the header {CONSOLE_HEADER}")
@@ -186,7 +186,7 @@ class Callers:
     def session_fields(self, caller: Caller, *, is_secure: bool) -> dict[str, str]:
         """Return the header fields that begin a session of a caller. is_secure: the browser came by TLS."""
         now_ms = self._clock.wall_ms()
-        cookie = session_cookie(caller.reference, caller.secret, self._seal_key, now_ms, is_secure=is_secure)
+        cookie = session_cookie(caller.reference, caller.secret, self._signing_key, now_ms, is_secure=is_secure)
         return {"Set-Cookie": cookie, CONSOLE_HEADER: mark_of(caller.reference)}
 
     async def without_credential(self) -> Caller:

@@ -1,9 +1,9 @@
 """Sessions of the console: a cookie that a browser sends, and that no script can read (RFC 6265).
 
-    dynafs-session = ID.EXPIRES.MAC.SEAL
+    dynafs-session = ID.EXPIRES.MAC.SIGNATURE
 
-The MAC is made with the access key's own secret, so every node can check it, and a session ends with its key. The seal
-is made with the cluster secret: what no node has issued is refused before the key is looked up.
+The MAC is made with the access key's own secret, so every node can check it, and a session ends with its key. The
+signature is made with the cluster secret: what no node has issued is refused before the key is looked up.
 
 Browsers do not keep cookies apart by port, so a stored page on the S3 port can plant the session of its author.
 They do keep localStorage apart. There the console holds the mark of the key that it logged in with, and sends it with
@@ -20,7 +20,7 @@ from dynafs.wire.hashing import mac_of
 SESSION_COOKIE = "dynafs-session"
 LIFETIME_S = 12 * 3600
 PURPOSE = b"dynafs: sessions of the console, 1"
-SEAL_PURPOSE = b"dynafs: seals of sessions, 1"
+SIGNING_PURPOSE = b"dynafs: seals of sessions, 1"
 MARK_PREFIX = "mark="
 _COOKIE = re.compile(rf"(?:^|; ?){SESSION_COOKIE}=([A-Za-z0-9_.@+~-]+)(?=;|$)")
 
@@ -38,9 +38,9 @@ class CookieSession(NamedTuple):
         return now_ms < self.expires_unix_s * 1000 and hmac.compare_digest(right.encode(), self.mac.encode())
 
 
-def seal_key(cluster_secret: str) -> bytes:
-    """Return the key for the seals of a cluster's sessions."""
-    return mac_of(cluster_secret.encode(), SEAL_PURPOSE)
+def signing_key(cluster_secret: str) -> bytes:
+    """Return the key for the signatures of a cluster's sessions."""
+    return mac_of(cluster_secret.encode(), SIGNING_PURPOSE)
 
 
 def mark_of(key_id: str) -> str:
@@ -49,14 +49,14 @@ def mark_of(key_id: str) -> str:
 
 
 def session_of(cookies: str, key: bytes, mark: str = "") -> CookieSession | None:
-    """Return the session in a Cookie header; None without one, or for one that no node has issued. key: for seals.
+    """Return the session in a Cookie header; None without one, or for one that no node has issued. key: for signatures.
     mark: if it is one, only a session with it counts."""
     # Not by http.cookies: it takes a second for 16 KiB of backslashes in quotes (CVE-2024-7592).
     found = _COOKIE.findall(cookies) if SESSION_COOKIE in cookies else []
     # From the end: browsers send cookies with a longer path first, and those are not the console's.
     for cookie in reversed(found):
-        value, _, seal = cookie.rpartition(".")
-        if hmac.compare_digest(_seal(value, key), seal):
+        value, _, signature = cookie.rpartition(".")
+        if hmac.compare_digest(_signature(value, key), signature):
             key_id, expires, mac = value.rsplit(".", 2)
             if not mark.startswith(MARK_PREFIX) or mark == mark_of(key_id):
                 return CookieSession(key_id, int(expires), mac)
@@ -64,10 +64,10 @@ def session_of(cookies: str, key: bytes, mark: str = "") -> CookieSession | None
 
 
 def session_cookie(key_id: str, secret: str, key: bytes, now_ms: int, *, is_secure: bool) -> str:
-    """Return the value of Set-Cookie that begins a session. key: for seals. is_secure: the browser came by TLS."""
+    """Return the value of Set-Cookie that begins a session. key: for signatures. is_secure: the browser came by TLS."""
     expires_s = now_ms // 1000 + LIFETIME_S
     value = f"{key_id}.{expires_s}.{_mac(secret, key_id, expires_s)}"
-    return _set_cookie(f"{value}.{_seal(value, key)}", LIFETIME_S, is_secure=is_secure)
+    return _set_cookie(f"{value}.{_signature(value, key)}", LIFETIME_S, is_secure=is_secure)
 
 
 def end_of_session(*, is_secure: bool) -> str:
@@ -85,5 +85,5 @@ def _mac(secret: str, key_id: str, expires_s: int) -> str:
     return mac_of(key, f"{key_id}.{expires_s}".encode()).hex()
 
 
-def _seal(value: str, key: bytes) -> str:
+def _signature(value: str, key: bytes) -> str:
     return mac_of(key, value.encode()).hex()

@@ -10,9 +10,9 @@ from aiohttp import web
 from dynafs.access import Action
 from dynafs.errors import CustomerKeyRequired, NotFound, RequestInvalid
 from dynafs.files import FileName, Version
+from dynafs.files.envelope import Envelope
 from dynafs.files.name import folders_of
 from dynafs.files.ranges import ByteRange
-from dynafs.files.seal import Seal
 from dynafs.http.access.conditions import (
     VERSION_ID,
 )
@@ -76,28 +76,28 @@ class _Source:
         """Refuse an archive with a file that is forbidden or cannot be decrypted before it begins, while the client
         can still be told why."""
         access, count = self._access, 0
-        may_be_sealed = self._services.upgrade.may_be_enabled(features.ENCRYPTION)
+        may_be_encrypted = self._services.upgrade.may_be_enabled(features.ENCRYPTION)
         reads_all = not await access.differs_by_file(self._bucket) and await access.allows(
             Action.READ_BUCKET, self._bucket, prefix
         )
-        if reads_all and not may_be_sealed:
+        if reads_all and not may_be_encrypted:
             return
         async for path, listed in self._paths(prefix, names):
             if (count := count + 1) > FILES_MAX:
                 return
             if not reads_all:
                 await self._admit(path)
-            if may_be_sealed and (listed is None or listed.seal is not None):
+            if may_be_encrypted and (listed is None or listed.envelope is not None):
                 name = FileName(self._bucket, path)
                 with suppress(NotFound):
-                    self._check_key(name, (listed or await self._version(await self._admit(path), name)).seal)
+                    self._check_key(name, (listed or await self._version(await self._admit(path), name)).envelope)
 
-    def _check_key(self, name: FileName, seal: Seal | None) -> None:
-        if seal is None:
+    def _check_key(self, name: FileName, envelope: Envelope | None) -> None:
+        if envelope is None:
             return
-        if seal.has_customer_key:
+        if envelope.has_customer_key:
             raise CustomerKeyRequired(f"{name} is encrypted with a customer key (SSE-C); leave it out of the archive")
-        self._services.keyring.check_open(seal.key_id)
+        self._services.keyring.check_open(envelope.key_id)
 
     async def _admit(self, path: str) -> Access:
         """Authorize a file, and return the permissions for reading it."""
@@ -174,7 +174,7 @@ class _Source:
         return version
 
     async def _contents(self, name: FileName, version: Version) -> AsyncIterator[Data]:
-        if version.inline is not None and version.seal is None:
+        if version.inline is not None and version.envelope is None:
             yield version.inline
             return
         everything = [ByteRange(0, version.size_bytes)]

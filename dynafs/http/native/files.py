@@ -132,7 +132,7 @@ class FileRoutes:
     ) -> web.StreamResponse:
         """Send all of a version, or some ranges of it."""
         if ranges is None:
-            if version.inline is not None and version.seal is None:
+            if version.inline is not None and version.envelope is None:
                 return ReadyResponse(200, fields, version.inline)
             everything = [ByteRange(0, version.size_bytes)]
             return await self._sender.send(request, name, version, everything, web.StreamResponse(headers=fields))

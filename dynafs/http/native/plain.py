@@ -119,7 +119,7 @@ class NativeWrites:
             caller = self._find_caller("PUT", write.headers["Host"], write.headers)
         except DynafsError:
             caller = None
-        if caller is None or self._services.siblings.is_founding:
+        if caller is None or self._services.local_nodes.is_founding:
             return None
         sent = Sent(requests.next_id(), caller, connection.address, "PUT", write.path, len(write.body))
         error: DynafsError | None = None

@@ -111,7 +111,7 @@ class UploadRoutes:
         session = await self._find(call, call.target, Action.PUT_FILE)
         await call.access.check_preconditions(session)
         write = await write_of(call.access, session.name, call.request.headers, request_key(call.request))
-        if write.encryption and session.seal is None:
+        if write.encryption and session.envelope is None:
             raise RequestInvalid(ENCRYPTION, "the parts are not encrypted; send it when the upload begins")
         if write.replaces:
             session = replace(session, metadata=await acl_field_of_merge(call.access, write) | session.metadata)

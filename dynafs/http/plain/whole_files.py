@@ -135,7 +135,7 @@ class WholeFiles:
         fields["Content-Length"] = str(wanted.stop - wanted.start)
         if read.method == "HEAD":
             return status, fields, b""
-        if version.inline is not None and version.seal is None:
+        if version.inline is not None and version.envelope is None:
             return status, fields, version.inline[wanted.start : wanted.stop]
         if version.inline is not None:
             download = await self._files.open(name, version, [wanted])

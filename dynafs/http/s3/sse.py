@@ -9,7 +9,7 @@ from hashlib import md5
 
 from dynafs.config import HttpSettings, S3Settings
 from dynafs.errors import NotSupported
-from dynafs.files.seal import KEY_SIZE_BYTES, Seal
+from dynafs.files.envelope import KEY_SIZE_BYTES, Envelope
 from dynafs.gateway import SSE_S3, Encryption
 from dynafs.http.access.proxies import is_confidential
 from dynafs.http.fields import Headers
@@ -81,14 +81,14 @@ async def store_encryption(services: Services, bucket: str) -> Encryption | None
 
 
 def encryption_fields(
-    settings: S3Settings, seal: Seal | None = None, customer_key: bytes | None = None
+    settings: S3Settings, envelope: Envelope | None = None, customer_key: bytes | None = None
 ) -> Mapping[str, str]:
     """Return the response headers that report how a file or an upload is encrypted. customer_key: of the request."""
     if customer_key is not None:
         return {CUSTOMER.algorithm: AES256, CUSTOMER.md5: _md5_of(customer_key)}
-    if seal is not None and seal.has_customer_key:
+    if envelope is not None and envelope.has_customer_key:
         return {CUSTOMER.algorithm: AES256}
-    return ENCRYPTED if seal is not None or settings.has_encrypted_disks else {}
+    return ENCRYPTED if envelope is not None or settings.has_encrypted_disks else {}
 
 
 def _md5_of(key: bytes) -> str:

@@ -46,7 +46,7 @@ class SiteReader(NamedTuple):
         except DynafsError as error:
             await access.check_absence(error, Action.GET_FILE, self.bucket, key)
             raise
-        if version.seal is not None and version.seal.has_customer_key:
+        if version.envelope is not None and version.envelope.has_customer_key:
             raise Unauthorized("a website cannot serve a file that is encrypted with its client's key")
         return SiteFile(name, version, access.permit)
 
@@ -79,7 +79,7 @@ class SiteReader(NamedTuple):
         fields["Content-Type"] = version.content_type
         if request.method == "HEAD":
             return ReadyResponse(status, {**fields, "Content-Length": str(span.stop - span.start)})
-        if version.inline is not None and version.seal is None:
+        if version.inline is not None and version.envelope is None:
             return ReadyResponse(status, fields, version.inline[span.start : span.stop])
         request[PERMIT] = file.permit
         response = web.StreamResponse(status=status, headers=fields)

@@ -10,7 +10,7 @@ from dynafs.sim.scenarios.stage import LARGE, Stage, expect, resume_jobs, rot_al
 from dynafs.storage.recovery import forget_places, read_chunk_at, rebuild
 from dynafs.wire.segments import MAGIC
 
-TEXT = WorldOptions(has_text=True, caps={"SEAL_SIZE_BYTES_MIN": 1, "BATCH_BYTES_MAX": 8192})
+TEXT = WorldOptions(has_text=True, caps={"CLOSE_SIZE_BYTES_MIN": 1, "BATCH_BYTES_MAX": 8192})
 PATHS = tuple(f"f{number}" for number in range(8))
 #: Time in which a quiet node has compressed what it stores.
 COMPRESSED_S = 15.0

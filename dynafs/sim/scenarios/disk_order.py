@@ -106,7 +106,7 @@ async def sources_change_under_a_queued_refill(stage: Stage) -> None:
     await first.met()
     await second.met()
     for segment in store.segment_sizes():
-        await store.seal_segment(segment)
+        await store.close_segment(segment)
         await store.move_chunks(sorted(pieces), segment)
         await store.remove_segment(segment)
     second.lift()

@@ -37,7 +37,7 @@ async def bit_rot_under_ranges(stage: Stage) -> None:
     expect(states <= {"present"}, f"after being read in ranges, rotten copies are {states}")
 
 
-@scenario(WorldOptions(nodes=4, has_text=True, caps={**SLICED, "SEAL_SIZE_BYTES_MIN": 1}))
+@scenario(WorldOptions(nodes=4, has_text=True, caps={**SLICED, "CLOSE_SIZE_BYTES_MIN": 1}))
 async def bit_rot_under_slices(stage: Stage) -> None:
     """Large chunks are stored, and some compressed. A bit flips in each one on a disk before its first read, so only
     stored checksums can find it. Downloads by slices return no wrong byte."""

@@ -27,7 +27,7 @@ from dynafs.config.master_key import check_apart
 from dynafs.config.problems import Problems
 from dynafs.errors import ConfigError, DynafsError, StoreRefused
 from dynafs.observe.service_manager import is_supervised
-from dynafs.operations.siblings import Sibling
+from dynafs.operations.local_nodes import LocalNode
 from dynafs.ring.ring import Ring
 from dynafs.ring.survival import domains_of
 from dynafs.ring.transition import Step
@@ -45,7 +45,7 @@ class Stock(NamedTuple):
     """nodes: {directory: its node} of those that can start. problems: {directory: why it has none}. is_complete: False
     while further nodes wait for the first one to find its cluster."""
 
-    nodes: dict[Path, Sibling]
+    nodes: dict[Path, LocalNode]
     problems: dict[Path, str]
     is_complete: bool
 
@@ -226,7 +226,7 @@ class Directories:
         if self._is_new:
             data = Path(self.first.prepare().node.data_dir)
             ManagedDirectory(data).write_json(MACHINE_FILE, Seat(1, self.roster))
-            # Before the node starts, which would race with the setup of its siblings for it.
+            # Before the node starts, which would race with the setup of the other nodes for it.
             authority_in(data, datetime.now(UTC))
 
     def take_stock(self) -> Stock:
@@ -299,7 +299,7 @@ class Directories:
         if is_confirmed:
             (path / INIT_FILE).unlink()
 
-    def _node_in(self, data: Path, number: int, inventory: Inventory) -> Sibling | None:
+    def _node_in(self, data: Path, number: int, inventory: Inventory) -> LocalNode | None:
         seat = Seat(number, self.roster)
         if not _is_set_up(data):
             if inventory.is_member(number):
@@ -311,7 +311,7 @@ class Directories:
         with suppress(OSError):  # a node starts on a full disk, too
             ManagedDirectory(data).write_json(MACHINE_FILE, seat)
         node = self.launch_in(data).settings().node
-        return Sibling(node.name, own_address(node), public_key_in(data), node.disk, not (data / RING_FILE).exists())
+        return LocalNode(node.name, own_address(node), public_key_in(data), node.disk, not (data / RING_FILE).exists())
 
 
 def _folders(volume: Volume) -> dict[int, Path]:

@@ -1,4 +1,4 @@
-"""What a new node takes over from a sibling, in place of a join token."""
+"""What a new node takes over from another node of its machine, in place of a join token."""
 
 import os
 from datetime import UTC, datetime
@@ -31,9 +31,9 @@ class Inheritance(NamedTuple):
     authority: bytes
 
     @classmethod
-    def of(cls, sibling: Launch) -> Self:
+    def of(cls, local_node: Launch) -> Self:
         """Read it from a node's directory."""
-        settings = sibling.settings()
+        settings = local_node.settings()
         managed = ManagedDirectory(Path(settings.node.data_dir))
         kept = merged({"cluster": {"seeds": [own_address(settings.node)]}}, managed.kept())
         for of_founder in ("members", "n", "partitions"):

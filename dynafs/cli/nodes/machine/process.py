@@ -9,7 +9,7 @@ from dynafs.cli.nodes.interpreter import own_command, own_environment
 from dynafs.cli.nodes.launch import Launch
 from dynafs.http.connections.lent_sockets import is_retired, retire
 from dynafs.observe.service_manager import OPENING, SEEKING, SUPERVISED_VARIABLE
-from dynafs.operations.siblings import Sibling
+from dynafs.operations.local_nodes import LocalNode
 
 #: They are meant for the machine, not for each node.
 _WITHHELD = ("NOTIFY_SOCKET", "DYNAFS_JOIN_TOKEN", "DYNAFS_JOIN_TOKEN_FILE", "DYNAFS_NODES_PER_DISK", "DYNAFS_COPIES")
@@ -20,7 +20,7 @@ REST_VALID_S = 5.0
 class NodeProcess:
     """A started node. It writes to the supervisor's log, and keeps its process through an ordered restart."""
 
-    def __init__(self, launch: Launch, node: Sibling) -> None:
+    def __init__(self, launch: Launch, node: LocalNode) -> None:
         """Raises OSError."""
         self.node, self.started_s = node, time.monotonic()
         #: its readiness, or what it does instead

@@ -12,8 +12,8 @@ from dynafs.cli.nodes.machine.process import NodeProcess
 from dynafs.cli.output import message_of
 from dynafs.observe.events import get_logger
 from dynafs.observe.service_manager import FOUNDING, OPENING, SEEKING, UNSTAGED, StatusReporter, report_end
+from dynafs.operations.local_nodes import LocalNode
 from dynafs.operations.node_health import sendable
-from dynafs.operations.siblings import Sibling
 
 log = get_logger()
 
@@ -136,14 +136,14 @@ class Supervisor:
             if one.is_listening:
                 one.tell(message)
 
-    def _located(self, running: list[Sibling]) -> list[Sibling]:
+    def _located(self, running: list[LocalNode]) -> list[LocalNode]:
         """Return all nodes of the machine with their directories, so that those that run can name a failed disk."""
         roster, found = self._directories.roster, {one.node: one for one in running}
         for volume in (one for one in roster.volumes.values() if one.path):
             problems = [text for path, text in self._stock.problems.items() if path.is_relative_to(volume.path)]
             for name in map(roster.name_of, volume.numbers):
                 found[name] = msgspec.structs.replace(
-                    found.get(name) or Sibling(name, "", b"", volume.disk, is_blank=False),
+                    found.get(name) or LocalNode(name, "", b"", volume.disk, is_blank=False),
                     path=sendable(volume.path),
                     problem=sendable(problems[0]) if problems else "",
                 )

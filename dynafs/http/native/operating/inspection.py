@@ -49,7 +49,9 @@ class InspectionRoutes:
         ids = await services.files.chunk_ids(name, version, first, stop)
         # Without sizes, `dynafs sync` of every release compares bytes instead of chunk ids.
         chunks = [
-            ChunkCopies(i, one.chunk_id.hex(), one.copies, None if version.seal else layout.size_of(i), _fragments(one))
+            ChunkCopies(
+                i, one.chunk_id.hex(), one.copies, None if version.envelope else layout.size_of(i), _fragments(one)
+            )
             for i, one in enumerate(await services.inspector.whereabouts(ids, version), first)
         ]
         return json_response(

@@ -170,7 +170,7 @@ def _says_no_file(error: DynafsError) -> bool:
 
 
 class _Entry:
-    """One entry of DeleteObjects; see `gateway.deletion.DeletionEntry`. kind, report: the element that tells its outcome."""
+    """One entry of DeleteObjects; see `gateway.deletion.DeletionEntry`. kind, report: the element with its outcome."""
 
     def __init__(self, services: Services, call: S3Call, element: Element) -> None:
         self._services, self._call, self._element = services, call, element

@@ -97,7 +97,7 @@ class MultipartOperations:
             {"Bucket": name.bucket, "Key": name.path, "UploadId": upload_id},
             headers={
                 **checksum_fields,
-                **self._encrypted(session.seal, call.customer_key),
+                **self._encrypted(session.envelope, call.customer_key),
                 **confirmed,
                 **await abortion_of(self._services, name, session.began_unix_ms),
             },
@@ -112,14 +112,14 @@ class MultipartOperations:
         version = await self._uploads.put_part(
             upload_id, number, session, info, body.pieces(), call.access.permit.recheck, call.customer_key
         )
-        encrypted = self._encrypted(session.seal, call.customer_key)
+        encrypted = self._encrypted(session.envelope, call.customer_key)
         return web.Response(headers={"ETag": shown_etag(self._services, version), **checksum, **encrypted})
 
     async def copy_part(self, call: S3Call) -> web.StreamResponse:
         """Make a part of a range of another file; between plain files, whole chunks do not move."""
         services, source = self._services, await source_of(call, self._services)
         upload_id, session, number = await self._find_for_part(call)
-        report_early(call, encrypted := self._encrypted(session.seal, call.customer_key))
+        report_early(call, encrypted := self._encrypted(session.envelope, call.customer_key))
         async with reading_copy_source(call.access, source):
             version = await services.gateway.newest(source.name, source.version_id)
         await check_source(call, source, version)
@@ -155,7 +155,7 @@ class MultipartOperations:
         services, name = self._services, call.name
         upload_id, session = await self._find(call)
         await call.access.check_preconditions(session)
-        report_early(call, encrypted := self._encrypted(session.seal, call.customer_key))
+        report_early(call, encrypted := self._encrypted(session.envelope, call.customer_key))
         listed = (await call.document(services, "CompleteMultipartUpload", has_checksum=False)).all("Part")
         wanted = _listed_parts(listed)
         _check_same_type(call.headers, session)

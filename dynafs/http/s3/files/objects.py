@@ -91,7 +91,7 @@ class ObjectOperations:
         version = (await written(services.gateway.put(write, info, body.pieces()), name)).receipt.version
         fields = new_version_field(version.version_id) | await expiration_of(services, name, version)
         encrypted = self._of_plain_files
-        if version.seal is not None:
+        if version.envelope is not None:
             version, encrypted = self._unlocked(version, call.customer_key)
         return ReadyResponse(
             200, {"ETag": shown_etag(services, version), **checksums_of(version), **encrypted, **fields}
@@ -99,7 +99,7 @@ class ObjectOperations:
 
     def _unlocked(self, version: Version, customer_key: bytes | None) -> tuple[Version, Mapping[str, str]]:
         """Check the key of a request; return the version with readable checksums, and the headers of its encryption."""
-        return self._services.gateway.unlock(version, customer_key), self._encrypted(version.seal, customer_key)
+        return self._services.gateway.unlock(version, customer_key), self._encrypted(version.envelope, customer_key)
 
     async def get(self, call: S3Call) -> web.StreamResponse:
         """Send a file, or a range of it, or only its header fields."""
@@ -124,7 +124,7 @@ class ObjectOperations:
             fields = checksums_of(version) | fields
         if request.method == "HEAD":
             return ReadyResponse(status, {**fields, "Content-Length": str(chosen.stop - chosen.start)})
-        if version.inline is not None and version.seal is None:
+        if version.inline is not None and version.envelope is None:
             return ReadyResponse(status, fields, version.inline[chosen.start : chosen.stop])
         response = web.StreamResponse(status=status, headers=fields)
         return await self._sender.send(request, name, version, [chosen], response, call.customer_key)
@@ -144,7 +144,7 @@ class ObjectOperations:
         reading = action_on(Action.GET_FILE, version_id)
         await access.confirm(reading, name, version)
         encrypted = self._of_plain_files
-        if version.seal is not None or customer_key is not None:
+        if version.envelope is not None or customer_key is not None:
             version, encrypted = self._unlocked(version, customer_key)
         fields = self._fields(version, sender, query)
         fields |= encrypted
@@ -234,7 +234,7 @@ class ObjectOperations:
     ) -> Attributes:
         """Return the attributes of a copy of this version. Raises PreconditionFailed if it is not to be copied."""
         await check_source(call, source, version)
-        if version.seal is not None and source.customer_key is None and call.customer_key is None:
+        if version.envelope is not None and source.customer_key is None and call.customer_key is None:
             report_early(call, ENCRYPTED)  # the copy of an SSE-S3 file stays encrypted
         given = given._replace(redirect=(await redirect_field(self._services, call.headers)).get(REDIRECT_FIELD, ""))
         if given.acl is None:

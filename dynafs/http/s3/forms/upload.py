@@ -105,7 +105,7 @@ class FormUploads:
         customer_key = customer_key_in(headers, request, self._services.settings.http)
         receipt = await self._store(access, name, headers, sized(form.pieces(), policy), pace, customer_key)
         request[DETAILS] = [stored_file(name, receipt)]
-        encrypted = encryption_fields(self._services.settings.s3, receipt.version.seal, customer_key)
+        encrypted = encryption_fields(self._services.settings.s3, receipt.version.envelope, customer_key)
         return _response(request, parsed, fields, receipt.version, encrypted)
 
     async def _caller_of(self, claim: FormClaim | None, token: str) -> Caller:

@@ -32,7 +32,7 @@ WAIT_S_MAX, WAIT_PAUSE_S = 60.0, 0.05
 HOLD_S_MAX = 20.0
 
 
-class Sibling(msgspec.Struct, frozen=True):
+class LocalNode(msgspec.Struct, frozen=True):
     """A node of this machine. An upgraded node reads this from an older supervisor: only add fields, with defaults.
 
     is_blank: it had never seen the ring when it started. can_join: it listens, and no other new node is still starting.
@@ -52,7 +52,7 @@ class Sibling(msgspec.Struct, frozen=True):
     is_listening: bool = False
 
 
-class Siblings:
+class LocalNodes:
     """Admits the nodes of this node's machine."""
 
     def __init__(
@@ -61,14 +61,14 @@ class Siblings:
         self._status = status
         self._cluster, self._consensus, self._changes, self._trust = cluster, consensus, changes, trust
         #: as the supervisor last told
-        self._told: Sequence[Sibling] = ()
+        self._told: Sequence[LocalNode] = ()
 
     @property
     def directories(self) -> dict[str, Directory]:
         """{node of this machine: its directory}."""
         return {one.node: Directory(one.path, one.problem, self._is_starting(one)) for one in self._told if one.path}
 
-    def _is_starting(self, one: Sibling) -> bool:
+    def _is_starting(self, one: LocalNode) -> bool:
         return one.is_awaited and (not one.is_listening or self._is_new(one.node))
 
     def _is_new(self, node: str) -> bool:
@@ -119,17 +119,17 @@ class Siblings:
                 while is_incomplete():  # noqa: ASYNC110
                     await asyncio.sleep(WAIT_PAUSE_S)
 
-    async def admit(self, siblings: Sequence[Sibling]) -> None:
+    async def admit(self, local_nodes: Sequence[LocalNode]) -> None:
         """Accept the keys of replaced disks; the machine's first running member also adds new ones. Raises
         DynafsError."""
-        self._told = siblings
-        siblings = [one for one in siblings if one.key]
+        self._told = local_nodes
+        local_nodes = [one for one in local_nodes if one.key]
         cluster, state = self._cluster, self._consensus.state
         members = {one.node: one for one in state.ring.members}
-        leader = next((one.node for one in siblings if one.node in members and cluster.is_up(one.node)), None)
+        leader = next((one.node for one in local_nodes if one.node in members and cluster.is_up(one.node)), None)
         if (me := members.get(cluster.me)) is None or not me.machine:
             return
-        for one in siblings:
+        for one in local_nodes:
             is_replaced = one.is_blank and one.node in cluster.view.machines[me.machine] and not cluster.is_up(one.node)
             if is_replaced and state.keys.is_approved(one.node) and state.keys.pinned[one.node] != one.key:
                 await self._trust_replacement(one, is_leader=leader == cluster.me)
@@ -137,20 +137,20 @@ class Siblings:
             return
         joins = [
             Change("join", one.node, "", me.weight, me.zone, one.address, one.key, machine=me.machine, disk=one.disk)
-            for one in siblings
+            for one in local_nodes
             if one.can_join and self._is_new(one.node)
         ]
         if not self.is_founding:
             await self._join(joins)
-        elif any(one.can_join for one in siblings):
+        elif any(one.can_join for one in local_nodes):
             await self._found(joins)
 
-    async def _trust_replacement(self, sibling: Sibling, *, is_leader: bool) -> None:
+    async def _trust_replacement(self, local_node: LocalNode, *, is_leader: bool) -> None:
         if is_leader:
-            await self._trust.trust_key(sibling.node, sibling.key)
+            await self._trust.trust_key(local_node.node, local_node.key)
         else:
             # This node may have started after the leader passed the key on.
-            self._trust.accept_here(sibling.node, sibling.key)
+            self._trust.accept_here(local_node.node, local_node.key)
 
     async def _found(self, joins: Sequence[Change]) -> None:
         state, count = self._consensus.state, self._status.first_copies.n

@@ -1,9 +1,9 @@
-"""Seals: what the version of an encrypted file says about its key, and where its blocks are.
+"""Envelopes: what the version of an encrypted file says about its key, and where its blocks are.
 
     | nonce, 12 | up to 65,508 encrypted bytes | tag, 16 |
 
 Each part of a file is cut into such blocks, and their row is what chunks or the record store. A full block has 64 KiB,
-so none crosses the end of a chunk. `files.sealing` has the cryptography.
+so none crosses the end of a chunk. `files.file_key` has the cryptography.
 """
 
 from collections.abc import Iterable, Iterator
@@ -11,7 +11,7 @@ from typing import NamedTuple, Self
 
 import msgspec
 
-SEAL_FORMAT = 1
+ENVELOPE_FORMAT = 1
 KEY_SIZE_BYTES, SALT_SIZE_BYTES = 32, 16
 NONCE_SIZE_BYTES, TAG_SIZE_BYTES = 12, 16
 OVERHEAD_BYTES = NONCE_SIZE_BYTES + TAG_SIZE_BYTES
@@ -40,7 +40,7 @@ class Block(NamedTuple):
     size_bytes: int
 
 
-class Seal(msgspec.Struct, frozen=True, array_like=True):
+class Envelope(msgspec.Struct, frozen=True, array_like=True):
     """key_id: of the store key that wraps the file's data key. parts: those that are not empty; a file that was sent at
     once is part 1. A listing row has only the first two fields."""
 
@@ -61,7 +61,7 @@ class Seal(msgspec.Struct, frozen=True, array_like=True):
         return sum(count * stored_size_bytes(size_bytes) for _, count, size_bytes in self.parts)
 
     def with_parts(self, parts: Iterable[tuple[int, int]]) -> Self:
-        """Return the seal of a file of these (number, plain size)."""
+        """Return the envelope of a file of these (number, plain size)."""
         runs: list[PartRun] = []
         for number, size_bytes in parts:
             first, count, run_size_bytes = runs[-1] if runs else (0, 0, -1)

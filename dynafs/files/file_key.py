@@ -13,16 +13,16 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.hazmat.primitives.keywrap import InvalidUnwrap, aes_key_unwrap, aes_key_wrap
 
 from dynafs.errors import CustomerKeyWrong, DecryptionFailed
-from dynafs.files.seal import (
+from dynafs.files.envelope import (
+    ENVELOPE_FORMAT,
     KEY_SIZE_BYTES,
     NONCE_SIZE_BYTES,
     OVERHEAD_BYTES,
     SALT_SIZE_BYTES,
-    SEAL_FORMAT,
     Block,
-    Seal,
+    Envelope,
 )
-from dynafs.files.version import CHECKSUM_FIELDS, PART_CHECKSUMS_FIELD, SEALED_FIELD, Version
+from dynafs.files.version import CHECKSUM_FIELDS, ENCRYPTED_CHECKSUMS_FIELD, PART_CHECKSUMS_FIELD, Version
 
 #: The authenticated data of a block: its part and its number in that. Part 0 is that of checksums.
 _POSITION = struct.Struct(">IQ")
@@ -52,27 +52,27 @@ def _wrapping_key(key: bytes, salt: bytes) -> bytes:
 
 
 class FileKey:
-    """The data key of one file, and its seal."""
+    """The data key of one file, and its envelope."""
 
-    def __init__(self, seal: Seal, data_key: bytes) -> None:
-        self.seal, self._cipher = seal, AESGCM(data_key)
+    def __init__(self, envelope: Envelope, data_key: bytes) -> None:
+        self.envelope, self._cipher = envelope, AESGCM(data_key)
 
     @classmethod
     def new(cls, key_id: int, by: bytes, random_bytes: RandomBytes) -> Self:
         """Return a random key, wrapped by a customer's key or by a store key with this id."""
         data_key, salt = random_bytes(KEY_SIZE_BYTES), random_bytes(SALT_SIZE_BYTES)
-        return cls(Seal(SEAL_FORMAT, key_id, salt, wrap_key(data_key, by, salt)), data_key)
+        return cls(Envelope(ENVELOPE_FORMAT, key_id, salt, wrap_key(data_key, by, salt)), data_key)
 
     @classmethod
-    def of(cls, seal: Seal, by: bytes) -> Self:
-        """Return the key in a seal. Raises CustomerKeyWrong, DecryptionFailed."""
-        if seal.format != SEAL_FORMAT:
-            raise DecryptionFailed(f"the file is encrypted in format {seal.format}, which needs a later release")
-        if (data_key := unwrap_key(seal.wrapped_key, by, seal.salt)) is not None:
-            return cls(seal, data_key)
-        if seal.has_customer_key:
+    def of(cls, envelope: Envelope, by: bytes) -> Self:
+        """Return the key in an envelope. Raises CustomerKeyWrong, DecryptionFailed."""
+        if envelope.format != ENVELOPE_FORMAT:
+            raise DecryptionFailed(f"the file is encrypted in format {envelope.format}, which needs a later release")
+        if (data_key := unwrap_key(envelope.wrapped_key, by, envelope.salt)) is not None:
+            return cls(envelope, data_key)
+        if envelope.has_customer_key:
             raise CustomerKeyWrong("the file is encrypted with another customer key")
-        raise DecryptionFailed(f"store key {seal.key_id} does not open the key of the file")
+        raise DecryptionFailed(f"store key {envelope.key_id} does not open the key of the file")
 
     def encrypt_block(self, part: int, number: int, nonce: bytes, plain: Buffer, room: memoryview) -> None:
         """Write a block into room of its exact size. nonce: random, since a part may be sent more than once."""
@@ -89,33 +89,33 @@ class FileKey:
 
     def concealed(self, version: Version, random_bytes: RandomBytes) -> Version:
         """Return a version as it is stored: under a customer's key, with encrypted checksums."""
-        if not self.seal.has_customer_key or not (telling := version.fields_in(_TELLING_FIELDS)):
+        if not self.envelope.has_customer_key or not (telling := version.fields_in(_TELLING_FIELDS)):
             return version
         nonce = random_bytes(NONCE_SIZE_BYTES)
-        sealed = b64encode(nonce + self._cipher.encrypt(nonce, msgspec.json.encode(telling), _CHECKSUMS)).decode()
+        encrypted = b64encode(nonce + self._cipher.encrypt(nonce, msgspec.json.encode(telling), _CHECKSUMS)).decode()
         metadata = {name: value for name, value in version.metadata.items() if name not in telling}
-        return msgspec.structs.replace(version, metadata=metadata | {SEALED_FIELD: sealed})
+        return msgspec.structs.replace(version, metadata=metadata | {ENCRYPTED_CHECKSUMS_FIELD: encrypted})
 
     def revealed(self, version: Version) -> Version:
         """Undo `concealed`. Raises DecryptionFailed."""
         metadata = dict(version.metadata)
-        if (text := metadata.pop(SEALED_FIELD, None)) is None:
+        if (text := metadata.pop(ENCRYPTED_CHECKSUMS_FIELD, None)) is None:
             return version
         try:
-            sealed = b64decode(text)
-            plain = self._cipher.decrypt(sealed[:NONCE_SIZE_BYTES], sealed[NONCE_SIZE_BYTES:], _CHECKSUMS)
+            encrypted = b64decode(text)
+            plain = self._cipher.decrypt(encrypted[:NONCE_SIZE_BYTES], encrypted[NONCE_SIZE_BYTES:], _CHECKSUMS)
         except (InvalidTag, ValueError):
             raise DecryptionFailed("the checksums of the file were changed") from None
         return msgspec.structs.replace(version, metadata=metadata | msgspec.json.decode(plain))
 
 
 class RangeDecryptor:
-    """Turns the bytes of `Seal.stored_range`, in pieces of any size, into the plain range."""
+    """Turns the bytes of `Envelope.stored_range`, in pieces of any size, into the plain range."""
 
     def __init__(self, key: FileKey, start: int, stop: int, allocate: Callable[[int], bytearray] = bytearray) -> None:
         """allocate: returns a buffer, which need not be cleared."""
         self._key, self._start, self._stop, self._allocate = key, start, stop, allocate
-        self._blocks = key.seal.blocks(start, stop)
+        self._blocks = key.envelope.blocks(start, stop)
         self._next, self._rest = next(self._blocks, None), b""
 
     def feed(self, data: Buffer) -> memoryview:
@@ -137,4 +137,4 @@ class RangeDecryptor:
     def finish(self) -> None:
         """Raise DecryptionFailed unless exactly the blocks of the range were fed."""
         if self._next is not None or self._rest:
-            raise DecryptionFailed("the file has other blocks than its seal lists")
+            raise DecryptionFailed("the file has other blocks than its envelope lists")
