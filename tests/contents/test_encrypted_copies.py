@@ -68,6 +68,6 @@ def test_export_tries_both_keys_that_a_recovery_has_given_one_id():
     for version in (1, 2):
         store_key = os.urandom(32)
         stored = StoreKeys(((b"salt", wrap_key(store_key, KEY, b"salt")),))
-        sources.append(SimpleNamespace(ring=SimpleNamespace(version=version, store_keys=stored)))
+        sources.append(SimpleNamespace(ring=SimpleNamespace(version=version, store_keys=stored), kept_keys=()))
         envelopes.append(FileKey.new(1, store_key, os.urandom).envelope)
     assert [ExportKeys(sources, [KEY], []).of(one).envelope for one in envelopes] == envelopes
