@@ -32,7 +32,7 @@ async def test_compaction_that_overlooks_a_live_chunk_removes_nothing(cluster, m
     await request(cluster, "n1", "/v1/files/demo/f?w=3", "PUT", data=BODY)
     store, job = cluster.nodes["n2"].store, cluster.nodes["n2"].services.jobs["compaction"]
     (segment,) = store.segment_sizes()
-    await store.seal_segment(segment)
+    await store.close_segment(segment)
 
     async def find_none(_segment):
         return LiveChunks([], 0)
