@@ -1,6 +1,7 @@
-"""Downloads: streams of chunks as bodies of responses."""
+"""Downloads: the response to a GET or HEAD of a version, for every API."""
 
-from collections.abc import AsyncIterator, Sequence
+import time
+from collections.abc import AsyncIterator, Callable, Sequence
 from secrets import token_hex
 from typing import NamedTuple
 
@@ -9,10 +10,20 @@ from aiohttp import web
 from dynafs.config import HttpSettings
 from dynafs.contents.download import Download
 from dynafs.files import FileName, Version
+from dynafs.files.conditions import Conditions, Validators, needs_contents, select_ranges
 from dynafs.files.ranges import ByteRange
 from dynafs.gateway import FileGateway
 from dynafs.http.connections.outflow import Data, Outflow
-from dynafs.http.responses import part_headers
+from dynafs.http.plain.ready import ReadyResponse
+from dynafs.http.responses import not_modified_response, part_headers
+
+#: An API's choice among the ranges that a request selects. No ranges stand for the whole file.
+RangeRule = Callable[[Sequence[ByteRange]], Sequence[ByteRange]]
+
+
+def single_range(ranges: Sequence[ByteRange]) -> Sequence[ByteRange]:
+    """The rule of Amazon S3, which sends the whole file for several ranges."""
+    return ranges if len(ranges) == 1 else ()
 
 
 class _Multipart(NamedTuple):
@@ -29,16 +40,49 @@ class Sender:
     def __init__(self, files: FileGateway, settings: HttpSettings) -> None:
         self._files, self._settings = files, settings
 
+    async def respond(
+        self,
+        request: web.BaseRequest,
+        name: FileName,
+        version: Version,
+        fields: dict[str, str],
+        conditions: Conditions | None,
+        rule: RangeRule = tuple,
+        customer_key: bytes | None = None,
+    ) -> web.StreamResponse:
+        """Answer with 200, 206 or 304. fields: of a response with the whole file, without its length. Raises
+        PreconditionFailed, RangeNotSatisfiable, and like `send`."""
+        ranges: Sequence[ByteRange] = ()
+        if conditions is not None:
+            current, now_s = Validators(version.etag, version.modified_ms // 1000), time.time()
+            if not needs_contents(conditions, current, now_s):
+                return not_modified_response(fields)
+            ranges = select_ranges(conditions, current, version.size_bytes, now_s) or ()
+        ranges = rule(ranges)
+        if len(ranges) == 1:
+            fields["Content-Range"] = ranges[0].content_range(version.size_bytes)
+        return await self.send(request, name, version, 206 if ranges else 200, fields, ranges, customer_key)
+
     async def send(
         self,
         request: web.BaseRequest,
         name: FileName,
         version: Version,
-        ranges: Sequence[ByteRange],
-        response: web.StreamResponse,
+        status: int,
+        fields: dict[str, str],
+        ranges: Sequence[ByteRange] = (),
         customer_key: bytes | None = None,
     ) -> web.StreamResponse:
-        """Send one range as the body of the response, or several as multipart/byteranges. Every chunk is read once."""
+        """Send the whole file, one range, or several as multipart/byteranges. Every chunk is read once. A HEAD may have
+        one range at most."""
+        ranges = ranges or [ByteRange(0, version.size_bytes)]
+        if len(ranges) == 1:
+            start, stop = ranges[0]
+            if request.method == "HEAD":
+                return ReadyResponse(status, {**fields, "Content-Length": str(stop - start)})
+            if version.inline is not None and version.envelope is None:
+                return ReadyResponse(status, fields, version.inline[start:stop])
+        response = web.StreamResponse(status=status, headers=fields)
         frame = _frame(version, ranges, part_headers(response.headers)) if len(ranges) > 1 else None
         size_bytes = sum(stop - start for start, stop in ranges)
         if frame is not None:

@@ -11,8 +11,6 @@ from dynafs.api.headers import CONTEXT, SESSION, VERSION
 from dynafs.errors import NotFound, RequestInvalid
 from dynafs.events.event import FindActor
 from dynafs.files import FileName, Record, Version
-from dynafs.files.conditions import Validators, needs_contents, select_ranges
-from dynafs.files.ranges import ByteRange
 from dynafs.gateway import BodyInfo, QuorumOverride, Write, Written
 from dynafs.http.access.audit import subject_of
 from dynafs.http.access.callers import share_of
@@ -30,7 +28,6 @@ from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.request_keys import request_key
 from dynafs.http.responses import (
     file_url,
-    not_modified_response,
     siblings_response,
     stored_file,
     version_headers,
@@ -99,46 +96,22 @@ class FileRoutes:
         await call.access.confirm(Action.GET_FILE if version_id is None else Action.GET_VERSION, name, *record.files)
         if len(record.files) > 1 and query.version is None:
             return siblings_response(name, record, services.context_tokens.issue(name.key, record))
-        version, now_s = _chosen(name, record, query.version), time.time()
-        fields = self._fields(name, record, version, now_s)
-        current, conditions = Validators(version.etag, version.modified_ms // 1000), conditions_of(request.headers)
-        if conditions is not None and not needs_contents(conditions, current, now_s):
-            return not_modified_response(fields)
-        if request.method == "HEAD":
-            fields["Content-Length"] = str(version.size_bytes)
-            return ReadyResponse(200, fields)
-        ranges = None if conditions is None else select_ranges(conditions, current, version.size_bytes, now_s)
-        return await self._send_some(request, name, version, ranges, fields)
+        version, conditions = _chosen(name, record, query.version), conditions_of(request.headers)
+        if conditions is not None and request.method == "HEAD":
+            conditions = conditions._replace(ranges=None)  # RFC 9110 section 14.2
+        return await self._sender.respond(request, name, version, self._fields(name, record, version), conditions)
 
     async def get_plain(self, name: FileName) -> tuple[dict[str, str], Version] | None:
         """Return a file's newest version, and the fields of a response with all of it; None if it has siblings."""
         record = await self._services.gateway.stat(name)
         versions = record.files
-        return None if len(versions) > 1 else (self._fields(name, record, versions[0], time.time()), versions[0])
+        return None if len(versions) > 1 else (self._fields(name, record, versions[0]), versions[0])
 
-    def _fields(self, name: FileName, record: Record, version: Version, now_s: float) -> dict[str, str]:
-        fields = version_headers(version, now_s) | owners_header(self._services, name)
+    def _fields(self, name: FileName, record: Record, version: Version) -> dict[str, str]:
+        fields = version_headers(version, time.time()) | owners_header(self._services, name)
         if version.keeps_both:
             fields[CONTEXT] = self._services.context_tokens.issue(name.key, record)
         return fields
-
-    async def _send_some(
-        self,
-        request: web.BaseRequest,
-        name: FileName,
-        version: Version,
-        ranges: list[ByteRange] | None,
-        fields: dict[str, str],
-    ) -> web.StreamResponse:
-        """Send all of a version, or some ranges of it."""
-        if ranges is None:
-            if version.inline is not None and version.envelope is None:
-                return ReadyResponse(200, fields, version.inline)
-            everything = [ByteRange(0, version.size_bytes)]
-            return await self._sender.send(request, name, version, everything, web.StreamResponse(headers=fields))
-        if len(ranges) == 1:
-            fields["Content-Range"] = ranges[0].content_range(version.size_bytes)
-        return await self._sender.send(request, name, version, ranges, web.StreamResponse(status=206, headers=fields))
 
     async def delete(self, call: Call[FileName, DeleteQuery, None]) -> web.StreamResponse:
         """Write a tombstone or a delete marker, or remove the version that the query names."""

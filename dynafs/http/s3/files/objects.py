@@ -1,7 +1,7 @@
 """Operations on single files: put, get, head, copy."""
 
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import partial
 
 from aiohttp import web
@@ -9,7 +9,6 @@ from aiohttp import web
 from dynafs.access import Action
 from dynafs.errors.counts import counted
 from dynafs.files import FileName, Version
-from dynafs.files.conditions import Validators, needs_contents, select_ranges
 from dynafs.files.encoded_words import encoded
 from dynafs.files.ranges import ByteRange
 from dynafs.files.tags import tags_of
@@ -17,10 +16,10 @@ from dynafs.files.version import CHECKSUM_TYPE_FIELD, REDIRECT_FIELD, S3_HEADER_
 from dynafs.gateway import SSE_S3, UNCHANGED, Attributes, BodyInfo, CopySource
 from dynafs.http.access.permissions import Access
 from dynafs.http.acls import acl_of_copy
-from dynafs.http.download import Sender
+from dynafs.http.download import Sender, single_range
 from dynafs.http.fields import Headers
 from dynafs.http.plain.ready import ReadyResponse
-from dynafs.http.responses import http_date, not_modified_response
+from dynafs.http.responses import http_date
 from dynafs.http.s3 import authentication
 from dynafs.http.s3.call import (
     META_PREFIX,
@@ -103,31 +102,13 @@ class ObjectOperations:
 
     async def get(self, call: S3Call) -> web.StreamResponse:
         """Send a file, or a range of it, or only its header fields."""
-        request, name, now_s = call.request, call.name, time.time()
+        name = call.name
         version, fields = await self.find(
             call.access, name, call.sender, call.parsed.query, call.version_id, call.customer_key
         )
         fields |= exact_values(call.headers, version)
-        current, conditions = Validators(version.etag, version.modified_ms // 1000), read_conditions_of(call)
-        if conditions is not None and not needs_contents(conditions, current, now_s):
-            return not_modified_response(fields)
-        ranges = None if conditions is None else select_ranges(conditions, current, version.size_bytes, now_s)
-        if "partNumber" in call.parsed.query:
-            ranges = [_part_of(call, version, fields)] if version.size_bytes else None
-        if ranges is None or len(ranges) > 1:
-            # Amazon sends the whole file for several ranges, too.
-            status, chosen = 200, ByteRange(0, version.size_bytes)
-        else:
-            status, chosen = 206, ranges[0]
-            fields["Content-Range"] = chosen.content_range(version.size_bytes)
-        if not chosen.start and chosen.stop == version.size_bytes and wants_checksum(call.headers):
-            fields = checksums_of(version) | fields
-        if request.method == "HEAD":
-            return ReadyResponse(status, {**fields, "Content-Length": str(chosen.stop - chosen.start)})
-        if version.inline is not None and version.envelope is None:
-            return ReadyResponse(status, fields, version.inline[chosen.start : chosen.stop])
-        response = web.StreamResponse(status=status, headers=fields)
-        return await self._sender.send(request, name, version, [chosen], response, call.customer_key)
+        conditions, rule = read_conditions_of(call), partial(_range_to_send, call, version, fields)
+        return await self._sender.respond(call.request, name, version, fields, conditions, rule, call.customer_key)
 
     async def find(
         self,
@@ -255,6 +236,18 @@ def _tagging_directive(headers: Headers) -> str:
     if directive not in ("COPY", "REPLACE"):
         raise S3Error("InvalidArgument", "Unknown tagging directive.")
     return directive
+
+
+def _range_to_send(
+    call: S3Call, version: Version, fields: dict[str, str], selected: Sequence[ByteRange]
+) -> Sequence[ByteRange]:
+    """The `RangeRule` of a read. It adds the file's checksum to the fields if all bytes are sent. Raises S3Error."""
+    ranges = single_range(selected)
+    if "partNumber" in call.parsed.query:
+        ranges = [_part_of(call, version, fields)] if version.size_bytes else ()
+    if (not ranges or ranges[0] == (0, version.size_bytes)) and wants_checksum(call.headers):
+        fields |= checksums_of(version) | fields
+    return ranges
 
 
 def _part_of(call: S3Call, version: Version, fields: dict[str, str]) -> ByteRange:
