@@ -1,10 +1,9 @@
 """Steps on a bucket that every member has to take, because each of them caches it. One that is out drops its
 caches before it returns."""
 
-import asyncio
 from collections.abc import Mapping
 
-from dynafs.errors import BucketInUse, NotSafe, failure_code
+from dynafs.errors import BucketInUse, NotSafe
 from dynafs.membership.cluster import Cluster
 from dynafs.ports.peers import R
 from dynafs.quorum import QuorumPolicy
@@ -55,17 +54,11 @@ async def ask_all_members(
     cluster: Cluster, doing: str, bucket: str, request: Question[R], body: bytes = b""
 ) -> dict[str, R]:
     """Return {member: its reply}. Raises BucketInUse if one is still writing, NotSafe if one fails otherwise."""
-    nodes, replies, failed = cluster.view.required, {}, {}
-    results = await asyncio.gather(*(cluster.call(node, request, body) for node in nodes), return_exceptions=True)
-    for node, result in zip(nodes, results, strict=True):
-        if isinstance(result, BaseException):
-            failed[node] = failure_code(result)
-        else:
-            replies[node] = result.message
-    if BucketInUse.code in failed.values():
+    asked = await cluster.ask_all(cluster.view.required, request, body, tolerates_bugs=True)
+    if BucketInUse.code in asked.codes.values():
         raise BucketInUse(bucket)
-    _refuse(doing, failed)
-    return replies
+    _refuse(doing, asked.codes)
+    return {node: answer.message for node, answer in asked.replies.items()}
 
 
 def _refuse(doing: str, failed: Mapping[str, str]) -> None:

@@ -1,6 +1,5 @@
 """Pages of listing rows: requested from nodes, decoded and checked."""
 
-import asyncio
 from collections.abc import Awaitable, Iterable, Mapping, Sequence
 from itertools import islice
 from typing import NamedTuple, TypeVar
@@ -10,10 +9,11 @@ from msgspec.structs import replace
 
 from dynafs.catalog.page_round import Paces, Replies
 from dynafs.catalog.page_shares import ring_share, rows_for
-from dynafs.errors import DynafsError, RemoteProtocolError
+from dynafs.errors import RemoteProtocolError
 from dynafs.files import Record
 from dynafs.files.name import common_prefix
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.poll import poll
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring.view import RingView
 from dynafs.wire.messages.bulk import ROWS_MAX
@@ -131,13 +131,7 @@ class RowSource:
     ) -> dict[str, dict[str, Record]]:
         """Return {node: {path: record}} of the nodes that reply. paths_of: {node: paths to request}."""
         calls = {node: self._rows_of(node, bucket, paths, ring_version) for node, paths in paths_of.items()}
-        found = {}
-        for node, rows in zip(calls, await asyncio.gather(*calls.values(), return_exceptions=True), strict=True):
-            if not isinstance(rows, BaseException):
-                found[node] = rows
-            elif not isinstance(rows, DynafsError):
-                raise rows
-        return found
+        return (await poll(calls)).replies
 
     async def _rows_of(self, node: str, bucket: str, paths: Sequence[str], ring_version: int) -> dict[str, Record]:
         found: dict[str, Record] = {}

@@ -12,13 +12,13 @@ the sum is divided by n: copies for other nodes count too until they are handed 
 n is being raised the sum is divided by the new one, so that no quota refuses a write because of the new copies.
 """
 
-import asyncio
 from collections.abc import Iterable, Sequence
 from functools import partial
 
 from dynafs.coordinator.ring_retry import with_current_ring
-from dynafs.errors import DynafsError, ReadQuorumLost, RemoteProtocolError, RingOutdated, failure_code
+from dynafs.errors import ReadQuorumLost, RemoteProtocolError, RingOutdated
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.poll import poll
 from dynafs.ports import Usage
 from dynafs.ring.view import RingView
 from dynafs.wire.messages.listings import COUNTED_BUCKETS_MAX, COUNTED_SLICES, CountFiles
@@ -47,16 +47,11 @@ class UsageReader:
         left: Iterable[int] = range(COUNTED_SLICES)
         while left:
             shares = dict.fromkeys(present, left) if is_divided else self._shares(view, left, failures)
-            calls = [self._count(node, request, slices) for node, slices in shares.items()]
-            left = []
-            for node, counts in zip(shares, await asyncio.gather(*calls, return_exceptions=True), strict=True):
-                if isinstance(counts, DynafsError):
-                    failures[node] = failure_code(counts)
-                    left += shares[node]
-                elif isinstance(counts, BaseException):
-                    raise counts
-                else:
-                    totals = [Usage(a + c, b + d) for (a, b), (c, d) in zip(totals, counts, strict=True)]
+            asked = await poll({node: self._count(node, request, slices) for node, slices in shares.items()})
+            for counts in asked.replies.values():
+                totals = [Usage(a + c, b + d) for (a, b), (c, d) in zip(totals, counts, strict=True)]
+            failures |= asked.codes
+            left = [number for node in asked.failures for number in shares[node]]
             if failures and (is_divided or RingOutdated.code in failures.values()):
                 raise ReadQuorumLost(len(present) if is_divided else 1, [*shares.keys() - failures.keys()], failures)
         if not is_divided:

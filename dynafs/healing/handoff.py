@@ -22,14 +22,13 @@ import asyncio
 from collections.abc import Collection, Iterable, Sequence
 from functools import partial
 
-import msgspec
-
 from dynafs.config import HealingSettings
 from dynafs.coordinator.chunk_reads import ChunkBytes
 from dynafs.coordinator.copies import repair_chunk, send_copy
 from dynafs.errors import PeerRefused, PeerTimeout, PeerUnreachable, RingOutdated
 from dynafs.files.history.upkeep import is_reapable
 from dynafs.healing.cold_rows import load_rows
+from dynafs.healing.record_comparison import differing_keys
 from dynafs.healing.rescue import RescueGuard
 from dynafs.healing.transfer import Transfers
 from dynafs.healing.verification import verified_hash
@@ -48,7 +47,6 @@ from dynafs.wire.erasure import encode
 from dynafs.wire.messages.chunks import StoreChunk
 from dynafs.wire.messages.records import StoreRecord
 from dynafs.wire.messages.references import ConfirmReferences
-from dynafs.wire.messages.trees import CompareRecords
 from dynafs.wire.records import record_digest
 from dynafs.wire.segments import chunk_id_of
 
@@ -226,9 +224,8 @@ class Handoff:
         # A returning member may still withdraw what it has.
         if not is_stray or len(data) < COMPARED_SIZE_BYTES_MIN or hint.target in self._cluster.view.away:
             return False
-        rows = msgspec.msgpack.encode([(hint.key, record_digest(data))])
         try:
-            return not (await self._cluster.call(hint.target, CompareRecords(), rows)).message.rows
+            return not await differing_keys(self._cluster, hint.target, [(hint.key, record_digest(data))])
         except PeerRefused:
             return False
 

@@ -26,8 +26,6 @@ Tested by the model in `tests/model/absence`, and by the scenarios in `sim.scena
 from collections.abc import Awaitable, Callable, Sequence
 from typing import NamedTuple
 
-import msgspec
-
 from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.commit_modes import CommitModes
 from dynafs.causality.stamp import hybrid_time
@@ -55,6 +53,7 @@ from dynafs.files.history.upkeep import is_reapable
 from dynafs.files.name import SYSTEM_BUCKETS, file_key
 from dynafs.files.version import EMPTY
 from dynafs.healing.cold_rows import load_rows
+from dynafs.healing.record_comparison import differing_keys
 from dynafs.healing.transfer import Merge, merge_pulled
 from dynafs.jobs.job import Job
 from dynafs.jobs.tasks import gather_bounded
@@ -67,7 +66,6 @@ from dynafs.ring import file_hash
 from dynafs.storage.index.stored import stored_record
 from dynafs.wire.messages.records import ReadRecord
 from dynafs.wire.messages.ring import AskStatus
-from dynafs.wire.messages.trees import CompareRecords
 from dynafs.wire.records import decode_record, encode_record, record_digest
 
 log = get_logger()
@@ -154,8 +152,7 @@ class ReturnReview:
             else:
                 keys.append(key)
         for node, digests in asked.items():
-            answer = await self._cluster.call(node, CompareRecords(), msgspec.msgpack.encode(digests))
-            keys += [digests[row][0] for row in answer.message.rows if 0 <= row < len(digests)]
+            keys += await differing_keys(self._cluster, node, digests)
         return keys
 
     async def _ask_others(self, key: bytes) -> _Others:

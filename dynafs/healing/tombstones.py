@@ -24,6 +24,7 @@ from dynafs.coordinator.backdated_delete import written_by_ms
 from dynafs.errors import DynafsError, StoreCorrupt
 from dynafs.files.history.upkeep import is_reapable
 from dynafs.healing.cold_rows import load_rows
+from dynafs.healing.record_comparison import differing_keys
 from dynafs.healing.stray_survey import NODES_AT_ONCE, StraySurvey
 from dynafs.jobs.tasks import gather_bounded
 from dynafs.membership import DiskHistory
@@ -39,7 +40,6 @@ from dynafs.storage.index.stored import stored_record
 from dynafs.wire.messages.bulk import checked_rows
 from dynafs.wire.messages.message import Stored
 from dynafs.wire.messages.records import ReapRecords
-from dynafs.wire.messages.trees import CompareRecords
 from dynafs.wire.records import record_digest
 
 log = get_logger()
@@ -117,10 +117,9 @@ class TombstoneReaper:
         owners = self._cluster.owners
         rows = [(key, digest if node in owners(file_hash(key)) else b"") for key, digest in digests.items()]
         try:
-            answer = await self._cluster.call(node, CompareRecords(), msgspec.msgpack.encode(rows))
+            return await differing_keys(self._cluster, node, rows)
         except DynafsError:
-            return [key for key, _ in rows]
-        return [rows[number][0] for number in answer.message.rows if 0 <= number < len(rows)]
+            return list(digests)
 
     async def serve(self, body: bytes) -> Answer[Stored]:
         """Remove tombstones that every owner holds, unless they are too young by this node's clock."""

@@ -16,12 +16,11 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 
-import msgspec
-
 from dynafs.errors import ReplicaIncomplete, StoreCorrupt
 from dynafs.files.history.upkeep import is_reapable, may_be_deleted
 from dynafs.files.version import Record, Version
 from dynafs.healing.cold_rows import load_rows
+from dynafs.healing.record_comparison import differing_keys
 from dynafs.healing.rescue import RescueGuard
 from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
@@ -32,7 +31,6 @@ from dynafs.ring.view import RingView
 from dynafs.storage.index.stored import stored_record
 from dynafs.wire.messages.records import ReadRecord
 from dynafs.wire.messages.ring import AskStatus, NodeStatus
-from dynafs.wire.messages.trees import CompareRecords
 from dynafs.wire.records import decode_record, encode_record, record_digest
 
 log = get_logger()
@@ -140,8 +138,7 @@ class ZombieSweep:
         """Return a peer's records of those keys that it owns."""
         copies = {key: data for key, data in rows if node in view.readers(file_hash(key))}
         if digests := [(key, record_digest(data)) for key, data in copies.items()]:
-            answer = await self._cluster.call(node, CompareRecords(), msgspec.msgpack.encode(digests))
-            for key in [digests[row][0] for row in answer.message.rows if 0 <= row < len(digests)]:
+            for key in await differing_keys(self._cluster, node, digests):
                 # The ring version keeps a former owner, which has handed the record over, from answering.
                 reply = await self._cluster.call(node, ReadRecord(key, whole=True, ring_version=view.version))
                 copies[key] = bytes(reply.body)

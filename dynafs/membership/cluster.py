@@ -8,14 +8,16 @@ from typing import Literal
 from dynafs.config.time_limits import TimeLimits
 from dynafs.errors import StoreError
 from dynafs.membership import Calls, RingConsensus, RingRegister
-from dynafs.ports import Membership
+from dynafs.membership.poll import Poll, poll
+from dynafs.ports import Answer, Membership
+from dynafs.ports.peers import R
 from dynafs.ring import Ring
 from dynafs.ring.view import RingView
 from dynafs.timing.deadlines import Deadlines
 from dynafs.timing.hedging import Hedges
 from dynafs.timing.latency import PeakLatency, PeerLatency
 from dynafs.wire.features import Feature, GatedFeature
-from dynafs.wire.messages.message import Message
+from dynafs.wire.messages.message import Message, Question
 
 #: What a node may be too old for.
 Capability = Feature | GatedFeature | type[Message]
@@ -54,6 +56,12 @@ class Cluster:
     def view(self) -> RingView:
         """The current ring state."""
         return self._register.view
+
+    async def ask_all(
+        self, nodes: Iterable[str], request: Question[R], body: bytes = b"", *, tolerates_bugs: bool = False
+    ) -> Poll[Answer[R]]:
+        """Send one request to these nodes, and wait for all of them; see `poll`."""
+        return await poll({node: self.call(node, request, body) for node in nodes}, tolerates_bugs=tolerates_bugs)
 
     async def catch_up(self, nodes: Sequence[str]) -> None:
         """Fetch the ring state from nodes that have a newer one."""

@@ -1,9 +1,7 @@
 """Copies of one file: which owners hold its record and its chunks, and in what state."""
 
-import asyncio
 from collections.abc import Sequence
 
-from dynafs.errors import failure_code
 from dynafs.files import FileName, Version
 from dynafs.membership.cluster import Cluster
 from dynafs.operations.chunk_survey import ChunkSurvey, read_fragment
@@ -28,28 +26,20 @@ class CopyInspector:
         """Return {owner: "current", "stale", "missing", or the error code of a node that did not answer} for a file's
         record."""
         owners = self._cluster.owners(file_hash(name.key))
-        calls = [self._cluster.call(node, ReadRecord(name.key, whole=True)) for node in owners]
-        states = {}
-        for node, answer in zip(owners, await asyncio.gather(*calls, return_exceptions=True), strict=True):
-            if isinstance(answer, BaseException):
-                states[node] = failure_code(answer)
-                continue
+        asked = await self._cluster.ask_all(owners, ReadRecord(name.key, whole=True), tolerates_bugs=True)
+        states = asked.codes
+        for node, answer in asked.replies.items():
             held = decode_record(answer.body).newest
             states[node] = "missing" if held is None else "current" if held.stamp == version.stamp else "stale"
-        return states
+        return {node: states[node] for node in owners}
 
     async def hints(self) -> dict[str, dict[str, tuple[int, int, int]] | str]:
         """Return {node with hints: {target: (count, bytes, since ms)}}, or an error code for a node that did not
         answer."""
         nodes = [self._cluster.me, *self._cluster.others]
-        calls = [self._cluster.call(node, CountHints()) for node in nodes]
-        found: dict[str, dict[str, tuple[int, int, int]] | str] = {}
-        for node, answer in zip(nodes, await asyncio.gather(*calls, return_exceptions=True), strict=True):
-            if isinstance(answer, BaseException):
-                found[node] = failure_code(answer)
-            else:
-                found[node] = answer.message.targets
-        return found
+        asked = await self._cluster.ask_all(nodes, CountHints(), tolerates_bugs=True)
+        codes = asked.codes
+        return {node: codes[node] if node in codes else asked.replies[node].message.targets for node in nodes}
 
     async def whereabouts(self, chunk_ids: Sequence[bytes], version: Version | None = None) -> list[ChunkWhereabouts]:
         """Return the state of each copy and fragment of these chunks. version: that lists them, if known."""

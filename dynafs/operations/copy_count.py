@@ -239,14 +239,8 @@ class CopyCount:
     async def _records_now(self, key: bytes) -> dict[str, Record]:
         """Return {owner: its record}, without owners that do not answer."""
         owners = [node for node in self._cluster.owners(file_hash(key)) if node not in self._report.silent]
-        calls = [self._cluster.call(node, ReadRecord(key, whole=True)) for node in owners]
-        found = {}
-        for node, answer in zip(owners, await asyncio.gather(*calls, return_exceptions=True), strict=True):
-            if not isinstance(answer, BaseException):
-                found[node] = decode_record(answer.body)
-            elif not isinstance(answer, DynafsError):
-                raise answer
-        return found
+        asked = await self._cluster.ask_all(owners, ReadRecord(key, whole=True))
+        return {node: decode_record(answer.body) for node, answer in asked.replies.items()}
 
 
 def _update_states(entry: _Unsettled, records: Mapping[str, Record]) -> None:

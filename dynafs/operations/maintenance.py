@@ -177,15 +177,8 @@ class Maintenance:
         view = self._cluster.view
         newcomers = [change.newcomer for change in view.state.staged if change.newcomer]
         nodes = tuple(dict.fromkeys((*view.nodes, *newcomers)))
-        request = LimitJob(name, bytes_per_s_max)
-        outcomes = await asyncio.gather(*(self._cluster.call(node, request) for node in nodes), return_exceptions=True)
-        failed = {}
-        for node, outcome in zip(nodes, outcomes, strict=True):
-            if isinstance(outcome, DynafsError):
-                failed[node] = outcome.message
-            elif isinstance(outcome, BaseException):
-                raise outcome
-        return failed
+        asked = await self._cluster.ask_all(nodes, LimitJob(name, bytes_per_s_max))
+        return {node: error.message for node, error in asked.failures.items()}
 
     async def check_changes(self, changes: Iterable[Change], plan: Plan) -> None:
         """Raise NotSafe if a change removes a node that is still needed.

@@ -1,7 +1,6 @@
 """What other nodes report to operators: the client requests of the last hour, the latest entries of the audit log, when
 access keys were used, and background jobs."""
 
-import asyncio
 from itertools import chain
 from typing import TypeVar
 
@@ -11,7 +10,7 @@ from dynafs.api.keys import KeyUses
 from dynafs.api.operating.activity import Activity, NodeActivity
 from dynafs.api.operating.audit import AuditEntries, AuditEntry
 from dynafs.api.operating.jobs import Jobs, JobStatus
-from dynafs.errors import NotFound, RemoteProtocolError, RequestInvalid, failure_code
+from dynafs.errors import NotFound, RemoteProtocolError, RequestInvalid
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.activity import INTERVAL_S, ActivityLog
@@ -149,15 +148,8 @@ class NodeJobs:
 
 async def _ask_all(cluster: Cluster, request: Question[Report], kind: type[T]) -> tuple[dict[str, T], dict[str, str]]:
     """Return the reports of all nodes, and {node: code of why it did not answer}."""
-    nodes = cluster.view.nodes
-    calls = [cluster.call(node, request) for node in nodes]
-    found, silent = dict[str, T](), dict[str, str]()
-    for node, answer in zip(nodes, await asyncio.gather(*calls, return_exceptions=True), strict=True):
-        if isinstance(answer, BaseException):
-            silent[node] = failure_code(answer)
-        else:
-            found[node] = decode_report(answer.body, kind)
-    return found, silent
+    asked = await cluster.ask_all(cluster.view.nodes, request, tolerates_bugs=True)
+    return {node: decode_report(answer.body, kind) for node, answer in asked.replies.items()}, asked.codes
 
 
 def _report(value: object) -> Answer[Report]:

@@ -165,17 +165,10 @@ class Rebalancer:
     async def _pulled(self, view: RingView, needed: int) -> dict[str, list[int]]:
         """Return {new owner: partitions that it has pulled completely}, without nodes that do not answer."""
         nodes = [member.node for member in view.ring.members]
-        request = ReadPulled(view.ring.epoch, needed)
-        answers = await asyncio.gather(*(self._cluster.call(node, request) for node in nodes), return_exceptions=True)
-        done: dict[str, list[int]] = {}
-        for node, answer in zip(nodes, answers, strict=True):
-            if isinstance(answer, DynafsError):
-                self.job.note(answer)
-            elif isinstance(answer, BaseException):
-                raise answer
-            else:
-                done[node] = unpacked(bytes(answer.body))
-        return done
+        asked = await self._cluster.ask_all(nodes, ReadPulled(view.ring.epoch, needed))
+        for error in asked.failures.values():
+            self.job.note(error)
+        return {node: unpacked(bytes(answer.body)) for node, answer in asked.replies.items()}
 
     async def _up_to_date(self, state: RingState) -> list[str]:
         """Return the nodes that have this ring state; send it to those with an older one."""

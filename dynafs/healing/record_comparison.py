@@ -1,0 +1,15 @@
+"""Compares single records with those of another node, by their digests."""
+
+from collections.abc import Sequence
+
+import msgspec
+
+from dynafs.membership.cluster import Cluster
+from dynafs.wire.messages.trees import CompareRecords
+
+
+async def differing_keys(cluster: Cluster, node: str, digests: Sequence[tuple[bytes, bytes]]) -> list[bytes]:
+    """Return the keys whose durable record on a node has another digest. digests: [(key, digest)]. Raises
+    DynafsError."""
+    answer = await cluster.call(node, CompareRecords(), msgspec.msgpack.encode(digests))
+    return [digests[row][0] for row in answer.message.rows if 0 <= row < len(digests)]
