@@ -1,10 +1,11 @@
 """What `dynafs status` says about going on without a member: what waits for it, and what happens next."""
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from dynafs.api.operating.status import Problem
-from dynafs.operations.node_health import Survey
+from dynafs.operations.node_health import NodeHealth, Survey
 from dynafs.operations.remedies import give_up
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring.absence import can_vacate, is_healing_change, why_needed
@@ -13,6 +14,8 @@ from dynafs.ring.view import RingView
 #: Buckets that a problem names.
 NAMED_BUCKETS_MAX = 5
 TURN_ON = "run `dynafs ring healing on`"
+#: Wire version 7 has no `NodeHealth.blocked_rebuild`. These are the words of that release, whatever this one says.
+_BLOCKED_IN_WIRE_7 = re.compile("rebuilding the data of (.+?) is not safe now")
 
 
 class HealingRules(NamedTuple):
@@ -21,11 +24,6 @@ class HealingRules(NamedTuple):
     is_on: bool
     quorum: QuorumPolicy
     unmet: Sequence[str] = ()
-
-
-def rebuilding(nodes: Sequence[str]) -> str:
-    """Return the words with which a node begins to say why it cannot rebuild around these members."""
-    return f"rebuilding the data of {', '.join(nodes)}"
 
 
 def absence_problems(survey: Survey, rules: HealingRules) -> Iterator[Problem]:
@@ -62,10 +60,18 @@ def _rebuild_problem(survey: Survey, nodes: list[str], rules: HealingRules) -> P
         return Problem("degraded", f"{data} cannot be rebuilt: too few disks are left", "add a disk or a machine")
     if not rules.is_on:
         return Problem("degraded", f"{data} is not rebuilt, since self-healing is off", TURN_ON)
-    if any(one.text.startswith(rebuilding(nodes)) for health in survey.healths.values() for one in health.problems):
+    if any(_is_blocked(health, nodes) for health in survey.healths.values()):
         return None  # it is due, and that node says what stands in its way
     when = "`healing.rebuild_after_s` has passed" if view.is_stable else "the ring has finished its change"
     return Problem("degraded", f"{data} will be rebuilt on the others when {when}")
+
+
+def _is_blocked(health: NodeHealth, nodes: Sequence[str]) -> bool:
+    """Return whether a node has found the rebuild of these members due, but not safe."""
+    if health.blocked_rebuild is not None:
+        return set(health.blocked_rebuild) == set(nodes)
+    said = (_BLOCKED_IN_WIRE_7.match(one.text) for one in health.problems)
+    return any(match and set(match[1].split(", ")) == set(nodes) for match in said)
 
 
 def hidden_problems(view: RingView, buckets: Mapping[str, QuorumPolicy], default: QuorumPolicy) -> list[Problem]:

@@ -43,7 +43,8 @@ class NodeHealth(msgspec.Struct, frozen=True):
     """directories: of the node, and of the others of its machine, which cannot speak for a dead disk.
     is_failed: its disk is gone. watermark: see `Store.reached_mark`. jobs: those that are at work.
     census_age_ms: since the start of its latest census. Unlike a time, it compares across clocks.
-    refused: the peers that try to connect with a key that it does not accept. behind: see `AntiEntropy`."""
+    refused: the peers that try to connect with a key that it does not accept. behind: see `AntiEntropy`.
+    blocked_rebuild: see `Rebuilds.blocked`; None from wire version 7."""
 
     directories: dict[str, Directory] = {}
     is_failed: bool = False
@@ -54,6 +55,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
     census_age_ms: int = 0
     refused: list[str] = []
     behind: list[str] = []
+    blocked_rebuild: list[str] | None = None
 
 
 class Survey(NamedTuple):
@@ -130,6 +132,7 @@ class OwnHealth(NamedTuple):
     census: Callable[[], Census | None]
     refused: Callable[[], Iterable[str]]
     behind: Iterable[str]
+    blocked_rebuild: Callable[[], list[str]]
 
 
 class HealthSurvey:
@@ -159,6 +162,7 @@ class HealthSurvey:
             self._clock.wall_ms() - census.started_unix_ms if census else 0,
             list(own.refused()),
             sorted(own.behind),
+            own.blocked_rebuild(),
         )
         return Answer(Report(), msgspec.msgpack.encode(health))
 

@@ -9,7 +9,6 @@ from dynafs.errors import DynafsError, NotSafe
 from dynafs.membership import RingConsensus
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
-from dynafs.operations.absence_problems import rebuilding
 from dynafs.operations.maintenance import Maintenance
 from dynafs.operations.node_status import StatusSurvey
 from dynafs.operations.room import is_negligible, shortages
@@ -47,10 +46,13 @@ class Rebuilds:
         self._stalled_s: float | None = None
         #: why the last rebuild that was due has not begun, else empty
         self.obstacle = ""
+        #: the members whose rebuild is due and not safe, which is then what `obstacle` says
+        self.blocked: list[str] = []
 
     def on_ring_learned(self, before: RingState, state: RingState) -> None:
         """Do not repeat a cancelled change at once: an operator may want another one, or it has run out of room."""
         self.obstacle, self._stalled_s = "", None
+        self.blocked = []
         is_cancelled = state.step is Step.STABLE and state.ring.epoch == before.ring.epoch
         if is_cancelled and is_healing_change(before) and not is_overtaken(before):
             self._not_before_s = self._clock.monotonic_s() + self._after_s
@@ -65,10 +67,12 @@ class Rebuilds:
         elif now_s < self._not_before_s:
             return
         elif state.step is Step.STABLE:
+            due = self._due(state) if is_on else []
             try:
-                await self._begin(state, is_on=is_on)
+                await self._begin(state, due)
             except DynafsError as error:
                 self.obstacle, self._not_before_s = error.message, now_s + self._retry_s
+                self.blocked = due if isinstance(error, NotSafe) else []
                 raise
         elif state.step is Step.MOVING and is_healing_change(state):
             self._not_before_s = now_s + self._retry_s
@@ -84,10 +88,9 @@ class Rebuilds:
         elif now_s - self._stalled_s >= self._after_s:
             await self._consensus.propose(state.cancelled())
 
-    async def _begin(self, state: RingState, *, is_on: bool) -> None:
+    async def _begin(self, state: RingState, due: Sequence[str]) -> None:
         """Propose the change that is due, a change back first. Raises DynafsError if none can be made."""
-        due, back = self._due(state) if is_on else [], _back(state)
-        if back:
+        if back := _back(state):
             try:
                 await self._propose(state, back=back)
             except NotSafe:
@@ -101,7 +104,7 @@ class Rebuilds:
     async def _propose(self, state: RingState, *, due: Sequence[str] = (), back: Sequence[str] = ()) -> None:
         """Vacate members, or give them their share back. Raises NotSafe if that cannot end."""
         plan = await self._run_apart(plan_vacating, state, {*state.ring.vacated, *due}.difference(back))
-        doing = rebuilding(due) if due else f"moving data back to {', '.join(back)}"
+        doing = f"rebuilding the data of {', '.join(due)}" if due else f"moving data back to {', '.join(back)}"
         reports = await self._surveyor.ask(needs_forms=bool(state.ring.holders))
         gaining = {move.to for move in (*plan.moves, *plan.slot_moves)}
         if down := sorted(node for node in gaining if reports[node].problem or node in state.away):

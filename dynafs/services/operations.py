@@ -185,6 +185,7 @@ class OperationServices(HealingServices):
             self.census.result,
             self.trust.refused,
             self.anti_entropy.behind,
+            lambda: self.rebuilds.blocked,
         )
         self.health = HealthSurvey(self.cluster, self.clock, self.surveyor, self.inspector, own)
         self.changes = Changes(self.health, self.newcomers, self.node_jobs, self.activity.log, self.usage)

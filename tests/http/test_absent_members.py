@@ -4,11 +4,16 @@ import asyncio
 import json
 import os
 
+import msgspec
 import pytest
 
 from dynafs.api.operating.ring_changes import SetZone
+from dynafs.api.operating.status import Problem
 from dynafs.config.time_limits import TimeLimits
 from dynafs.healing.return_review import ReturnReview
+from dynafs.operations.node_health import HealthSurvey
+from dynafs.ports import Answer
+from dynafs.services import Services
 from tests.support import coding
 from tests.support.local_cluster import shares_cluster
 from tests.support.lost_nodes import request, run, wait_for
@@ -161,7 +166,28 @@ async def test_only_the_conversion_back_waits_for_a_member_whose_data_is_rebuilt
     await wait_for(cluster, "ring transfers", "converting to whole copies.*n4: no response")
 
 
-async def test_the_status_promises_no_rebuild_that_a_bucket_prevents(make_cluster):
+def reword_obstacle(monkeypatch):
+    def reworded(self):
+        return [Problem(one.level, f"reworded: {one.text}") for one in own_problems(self)]
+
+    own_problems = Services.own_problems
+    monkeypatch.setattr(Services, "own_problems", reworded)
+
+
+def report_like_wire_7(monkeypatch):
+    def without_fact(self, request):
+        answer = serve(self, request)
+        health = msgspec.msgpack.decode(answer.body)
+        del health["blocked_rebuild"]
+        return Answer(answer.message, msgspec.msgpack.encode(health))
+
+    serve = HealthSurvey._serve
+    monkeypatch.setattr(HealthSurvey, "_serve", without_fact)
+
+
+@pytest.mark.parametrize("other_release", [reword_obstacle, report_like_wire_7])
+async def test_the_status_promises_no_rebuild_that_a_bucket_prevents(make_cluster, monkeypatch, other_release):
+    other_release(monkeypatch)
     cluster = make_cluster(count=4, healing=AT_ONCE)
     await cluster.start()
     await run(cluster, "mb strict --r 1 --w 3")
