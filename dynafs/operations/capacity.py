@@ -19,7 +19,7 @@ def capacity_of(view: RingView, reports: Mapping[str, NodeReport]) -> Capacity:
     """Estimate the capacity of the ring, or of the one that a change leads to."""
     ring, incoming = view.ring, Counter(_incoming_bytes(view, reports)) + Counter(_coded_growth_bytes(view, reports))
     loaded = {node: reports[node] for node in sorted(ring.loads) if ring.loads[node] or ring.slot_loads[node]}
-    writable = {node: one.disk.space.writable_bytes for node, one in loaded.items() if one.disk.space}
+    writable = {node: one.status.disk.space.writable_bytes for node, one in loaded.items() if one.status.disk.space}
     groups = by_file_system(loaded)
 
     def limit(loads: Mapping[str, int], pieces: int) -> tuple[int | None, list[str]]:
@@ -43,7 +43,7 @@ def _coded_growth_bytes(view: RingView, reports: Mapping[str, NodeReport]) -> di
     return {
         node: max(coded.converted_bytes(view.ring, node) - one.forms.fragment_bytes, 0)
         for node, one in reports.items()
-        if one.disk.forms and (not view.ring.code or view.state.step is Step.MOVING or not one.is_intact)
+        if one.status.disk.forms and (not view.ring.code or view.state.step is Step.MOVING or not one.is_intact)
     }
 
 
@@ -53,10 +53,10 @@ def _incoming_bytes(view: RingView, reports: Mapping[str, NodeReport]) -> dict[s
     before = view.state.ring.loads
     # The smallest, because nodes that have begun to fetch hold more than their old partitions.
     partition_bytes = min(
-        (live[node] / before[node] for node in live if before.get(node) and reports[node].is_whole), default=0
+        (live[node] / before[node] for node in live if before.get(node) and reports[node].status.is_whole), default=0
     )
     return {
         node: max(int(partition_bytes * view.ring.loads.get(node, 0)) - live[node], 0)
         for node in live
-        if view.state.step is Step.MOVING or not reports[node].is_whole
+        if view.state.step is Step.MOVING or not reports[node].status.is_whole
     }

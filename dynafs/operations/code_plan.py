@@ -21,7 +21,7 @@ def tolerance_of(ring: Ring, reports: Mapping[str, NodeReport], without: Collect
 
     without: nodes that are lost already; -1 means that data is unreadable then.
     """
-    spaces = {node: one.disk.space for node, one in reports.items() if one.disk.space}
+    spaces = {node: one.status.disk.space for node, one in reports.items() if one.status.disk.space}
     machines, disks = {}, {}
     for one in ring.members:
         space = spaces.get(one.node)
@@ -37,7 +37,7 @@ def check_convertible(plan: Plan, reports: Mapping[str, NodeReport], out: Collec
     staying = {node: reports[node] for node in plan.after.zones if node in plan.before.zones and node not in out}
     if down := [node for node, one in staying.items() if one.problem]:
         raise ChangeRefused(what, f"start {', '.join(down)} first: the conversion needs every member")
-    if busy := [node for node, one in staying.items() if one.disk.forms is None]:
+    if busy := [node for node, one in staying.items() if one.status.disk.forms is None]:
         raise ChangeRefused(what, f"the chunks on {', '.join(busy)} are still being counted; try again in a minute")
 
 

@@ -35,8 +35,8 @@ def code_status(view: RingView, reports: Mapping[str, NodeReport]) -> CodeStatus
 
 def _left_bytes(view: RingView, report: NodeReport) -> int | None:
     # A node that has not reached this ring speaks of the conversion before.
-    return report.coding.left_bytes if report.epoch == view.ring.epoch else None
+    return report.status.coding.left_bytes if report.status.epoch == view.ring.epoch else None
 
 
 def _obstacle(report: NodeReport) -> str:
-    return "no response" if report.problem else report.coding.obstacle
+    return "no response" if report.problem else report.status.coding.obstacle

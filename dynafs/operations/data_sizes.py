@@ -29,7 +29,7 @@ class PartitionSize(NamedTuple):
 def partition_size(ring: Ring, reports: Mapping[str, NodeReport], *, needs_forms: bool = True) -> PartitionSize:
     """Return the mean over the members that have their data. needs_forms: prefer those that have counted it."""
     intact = {node: one for node, one in reports.items() if node in ring.loads and one.is_intact}
-    intact = {node: one for node, one in intact.items() if one.disk.forms or not needs_forms} or intact
+    intact = {node: one for node, one in intact.items() if one.status.disk.forms or not needs_forms} or intact
     copies, slots = (max(sum(loads[node] for node in intact), 1) for loads in (ring.loads, ring.slot_loads))
     return PartitionSize(
         sum(one.copy_bytes for one in intact.values()) // copies,
@@ -42,6 +42,6 @@ def by_file_system(reports: Mapping[str, NodeReport]) -> list[list[str]]:
     """Return the nodes that report their space, grouped by the file system that they share."""
     groups: dict[str, list[str]] = {}
     for node, one in sorted(reports.items()):
-        if space := one.disk.space:
+        if space := one.status.disk.space:
             groups.setdefault(space.file_system or node, []).append(node)
     return list(groups.values())

@@ -114,7 +114,7 @@ class EncryptionControl:
             raise NotSafe(_GIVING_UP, [f"{node} {advice.format(node)}" for node in silent])
         check_all_upgraded(self._cluster, _GIVING_UP, replace(features.GIVING_UP_KEYS, name="this"))
         version = self._cluster.view.version
-        await self._cluster.catch_up([node for node, one in reports.items() if one.version > version])
+        await self._cluster.catch_up([node for node, one in reports.items() if one.status.version > version])
         return MasterKeys(reports, self._keyring.stored)
 
     def _new_key(self, keys: MasterKeys) -> str:

@@ -18,7 +18,9 @@ def _added_up(
     nodes: Sequence[MemberStatus], reports: Mapping[str, NodeReport], starting: Mapping[str, list[str]]
 ) -> MachineStatus:
     up = [one for one in nodes if not one.problem]
-    spaces = {space.file_system or one.disk or one.node: space for one in up if (space := reports[one.node].disk.space)}
+    spaces = {
+        space.file_system or one.disk or one.node: space for one in up if (space := reports[one.node].status.disk.space)
+    }
     return MachineStatus(
         machine=nodes[0].machine,
         zone=nodes[0].zone,

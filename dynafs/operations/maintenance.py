@@ -107,7 +107,7 @@ class Maintenance:
         if lacking := await self._hint_targets(nodes):
             reasons.append(f"{', '.join(lacking)} lack writes that other nodes store hints for (dynafs hints wait)")
         self._raise(what, reasons)
-        fresh = [node for node in ordered if node not in reports or not reports[node].is_draining]
+        fresh = [node for node in ordered if node not in reports or not reports[node].status.is_draining]
         try:
             for node in ordered:
                 await self._cluster.call(node, SetDraining(is_on=True))
@@ -256,4 +256,6 @@ def _away(reports: Mapping[str, NodeReport], but: Sequence[str] = ()) -> list[st
 def _why_away(report: NodeReport) -> str:
     if report.problem:
         return "is down"
-    return "is being drained" if report.is_draining else "is returning" if report.is_returning else "refills its disk"
+    if report.status.is_draining:
+        return "is being drained"
+    return "is returning" if report.is_returning else "refills its disk"

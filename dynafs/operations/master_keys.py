@@ -32,16 +32,16 @@ class MasterKeys:
             if one.ids:
                 self.ids.setdefault(one.fingerprint, set()).update(one.ids)
         for report in reports.values():
-            for fingerprint, last_id in report.master_key.kept:
+            for fingerprint, last_id in report.status.master_key.kept:
                 self.ids.setdefault(fingerprint, set()).update(range(1, last_id + 1))
 
     def of_members(self, out: Collection[str]) -> dict[str, MasterKeyStatus]:
         """Return the keys of each member that is not out."""
-        return {node: report.master_key for node, report in self.reports.items() if node not in out}
+        return {node: report.status.master_key for node, report in self.reports.items() if node not in out}
 
     def holders(self, fingerprint: str) -> list[str]:
         """Return the nodes that answer and have a master key."""
-        keys = {node: report.master_key for node, report in sorted(self.reports.items())}
+        keys = {node: report.status.master_key for node, report in sorted(self.reports.items())}
         return [node for node, key in keys.items() if fingerprint in (key.present, key.previous)]
 
     @property
@@ -63,7 +63,8 @@ class MasterKeys:
             store_keys=len(stored.wrapped),
             is_unfinished=stored.is_pending,
             nodes=[
-                NodeMasterKey(node, self._state(node), one.master_key.present) for node, one in self.reports.items()
+                NodeMasterKey(node, self._state(node), one.status.master_key.present)
+                for node, one in self.reports.items()
             ],
             other_keys=self._others(),
             is_giving_up=stored.is_giving_up,
@@ -75,7 +76,7 @@ class MasterKeys:
 
     def _state(self, node: str) -> str:
         report = self.reports[node]
-        key = report.master_key
+        key = report.status.master_key
         if not key.present:
             return "down" if report.problem else "keyless" if key.is_keyless else "missing"
         if self.stored.fingerprint in ("", key.present):

@@ -23,9 +23,7 @@ from dynafs.wire.messages.ring import (
     AskStatus,
     ChunkForms,
     CodingStatus,
-    DiskStatus,
     LearnRing,
-    MasterKeyStatus,
     NodeStatus,
     TransferStatus,
 )
@@ -43,33 +41,25 @@ BRIEF_GRACE_S = 1.0
 class NodeReport(NamedTuple):
     """The status of one node as another node received it.
 
-    clock_offset_ms: how far its clock is ahead of the local one, accurate to half the round trip. problem: error code
-    if it did not answer, else empty. unreached: those of the nodes named in the request that it cannot reach.
-    is_returning: it answers, but is not in; `is_whole` is then false, whatever its disk holds.
+    status: has the defaults if it did not answer. problem: then the error code, else empty. clock_offset_ms: how far
+    its clock is ahead of the local one, accurate to half the round trip. is_returning: it answers, but is not in;
+    `status.is_whole` is then false, whatever its disk holds.
     """
 
-    version: int = 0
-    epoch: int = 0
-    stored_bytes: int = 0
-    clock_offset_ms: int = 0
+    status: NodeStatus = NodeStatus(version=0, epoch=0, stored_bytes=0, wall_ms=0)
     problem: str = ""
-    unreached: tuple[str, ...] = ()
-    is_draining: bool = False
-    is_whole: bool = True
-    started_ms: int = 0
-    http: str = ""
-    has_old_records: bool = False
-    is_voting: bool = True
-    disk: DiskStatus = DiskStatus()
-    disk_problem: str = ""
-    transfers: tuple[RunningTransfer, ...] = ()
-    location: Location = Location()
-    coding: CodingStatus = CodingStatus()
-    is_full: bool = False
-    backend_problem: str = ""
-    waits_for_room: bool = False
+    clock_offset_ms: int = 0
     is_returning: bool = False
-    master_key: MasterKeyStatus = MasterKeyStatus()
+
+    @property
+    def location(self) -> Location:
+        """Its machine and disk."""
+        return Location(*self.status.location)
+
+    @property
+    def transfers(self) -> tuple[RunningTransfer, ...]:
+        """Its jobs that copy data now."""
+        return tuple(RunningTransfer(*msgspec.structs.astuple(one)) for one in self.status.transfers)
 
     def transfer_of(self, job: str) -> RunningTransfer | None:
         """Return how far a job is, None unless it copies data now."""
@@ -78,33 +68,33 @@ class NodeReport(NamedTuple):
     @property
     def plain_bytes(self) -> int:
         """What the node would store without compression, and what it sends to others."""
-        return self.stored_bytes + (self.disk.saved_bytes or 0)
+        return self.status.stored_bytes + (self.status.disk.saved_bytes or 0)
 
     @property
     def forms(self) -> ChunkForms:
         """The sizes of its fragments and codable chunks, zero if unknown."""
-        return self.disk.forms or ChunkForms()
+        return self.status.disk.forms or ChunkForms()
 
     @property
     def copy_bytes(self) -> int:
         """The plain size of its live records and whole chunks."""
-        return max(self.plain_bytes - (self.disk.dead_bytes or 0) - self.forms.fragment_bytes, 0)
+        return max(self.plain_bytes - (self.status.disk.dead_bytes or 0) - self.forms.fragment_bytes, 0)
 
     @property
     def is_intact(self) -> bool:
         """Whether the node answers, and has the fragments of its slots."""
-        return not self.problem and self.is_whole and not self.coding.is_refilling
+        return not self.problem and self.status.is_whole and not self.status.coding.is_refilling
 
     @property
     def is_refilling(self) -> bool:
         """Whether the node answers, but has yet to get back what it lost with a disk."""
-        is_lacking = self.coding.is_refilling or not (self.is_whole or self.is_returning)
+        is_lacking = self.status.coding.is_refilling or not (self.status.is_whole or self.is_returning)
         return not self.problem and (is_lacking or self.transfer_of("refill") is not None)
 
     @property
     def is_serving(self) -> bool:
         """Whether the node's data counts for reads and writes."""
-        return not self.problem and not self.is_draining and self.is_whole
+        return not self.problem and not self.status.is_draining and self.status.is_whole
 
 
 class StatusSurvey:
@@ -221,9 +211,9 @@ class StatusSurvey:
                 if one.problem
             ]
             gaps += [
-                f"{node} does not reach {', '.join(one.unreached)}"
+                f"{node} does not reach {', '.join(one.status.unreached)}"
                 for node, one in zip(nodes, reports, strict=True)
-                if one.unreached
+                if one.status.unreached
             ]
             if not gaps or self._clock.monotonic_s() > deadline_s:
                 return gaps
@@ -234,7 +224,7 @@ class StatusSurvey:
         cluster = self._cluster
         waiting = [node for node in cluster.others if cluster.is_up(node)] if cluster.is_member else []
         while waiting:
-            waiting = [node for node, one in (await self.ask((cluster.me,), waiting)).items() if one.unreached]
+            waiting = [node for node, one in (await self.ask((cluster.me,), waiting)).items() if one.status.unreached]
             await asyncio.sleep(REACHED_PAUSE_S if waiting else 0)
 
     async def check_newcomers(self, newcomers: Sequence[str]) -> None:
@@ -247,7 +237,7 @@ class StatusSurvey:
             if report.problem:
                 gap = f"{node} does not answer ({report.problem})"
                 raise NodesApart(f"{gap}; nothing was changed", gaps=[gap])
-            if report.has_old_records:
+            if report.status.has_old_records:
                 raise NewcomerHoldsRecords(node)
 
     async def _send_ring(self, node: str) -> None:
@@ -261,27 +251,5 @@ class StatusSurvey:
         except DynafsError as error:
             return NodeReport(problem=failure_code(error))
         status, middle_ms = answer.message, (asked_ms + self._clock.wall_ms()) // 2
-        offset_ms = status.wall_ms - middle_ms
-        return NodeReport(
-            status.version,
-            status.epoch,
-            status.stored_bytes,
-            offset_ms,
-            unreached=status.unreached,
-            is_draining=status.is_draining,
-            is_whole=status.is_whole,
-            started_ms=status.started_ms,
-            http=status.http,
-            has_old_records=status.has_old_records,
-            is_voting=status.is_voting,
-            disk=status.disk,
-            disk_problem=status.disk_problem,
-            location=Location(*status.location),
-            coding=status.coding,
-            transfers=tuple(RunningTransfer(*msgspec.structs.astuple(one)) for one in status.transfers),
-            is_full=status.is_full,
-            backend_problem=status.backend_problem,
-            waits_for_room=status.waits_for_room,
-            is_returning=node in self._cluster.view.away,
-            master_key=status.master_key,
-        )
+        is_returning = node in self._cluster.view.away
+        return NodeReport(status, clock_offset_ms=status.wall_ms - middle_ms, is_returning=is_returning)

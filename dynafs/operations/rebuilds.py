@@ -81,7 +81,7 @@ class Rebuilds:
     async def _cancel_if_stalled(self, state: RingState, now_s: float) -> None:
         """Give clients back the space that a rebuild has taken in vain."""
         reports = await self._surveyor.ask(among=self._cluster.view.required)
-        if not any(one.waits_for_room for one in reports.values()):
+        if not any(one.status.waits_for_room for one in reports.values()):
             self._stalled_s = None
         elif self._stalled_s is None:
             self._stalled_s = now_s

@@ -116,7 +116,7 @@ class RingChanges:
             return
         reports = await self.survey(plan)
         for node in plan.after.zones:
-            if problem := reports[node].backend_problem:
+            if problem := reports[node].status.backend_problem:
                 raise ChangeRefused("erasure coding", f"on {node}, {problem}; then restart it")
         if plan.changes_code:
             check_convertible(plan, reports, self._cluster.view.out)

@@ -173,7 +173,7 @@ def _replace(machine: str, directory: Directory) -> str:
 
 
 def _drained(view: RingView, answering: Mapping[str, NodeReport]) -> Iterator[Problem]:
-    left = [node for node, one in answering.items() if one.is_draining]
+    left = [node for node, one in answering.items() if one.status.is_draining]
     for machine, nodes in view.machines.items():
         if (up := answering.keys() & nodes) and up.issubset(left):
             left = [node for node in left if node not in up]
@@ -187,15 +187,15 @@ def _drained(view: RingView, answering: Mapping[str, NodeReport]) -> Iterator[Pr
 
 
 def _waits_for_room(view: RingView, answering: Mapping[str, NodeReport]) -> Iterator[Problem]:
-    for node in (node for node, one in answering.items() if one.waits_for_room):
+    for node in (node for node, one in answering.items() if one.status.waits_for_room):
         ways = [f"free space on the disk of {node}"]
-        if stops_at_soft_mark(view.state) and not answering[node].is_full:
+        if stops_at_soft_mark(view.state) and not answering[node].status.is_full:
             # With staged changes, the command would be about those.
             first = "`dynafs ring clear`, then " if view.state.staged else ""
             ways.append(f"let it fill up to storage.hard_mark with {first}`dynafs ring commit --force`")
         if not view.state.is_recovery:
             ways.append("run `dynafs ring cancel` and add a disk")
-        mark, action = "hard" if answering[node].is_full else "soft", ", or ".join(ways)
+        mark, action = "hard" if answering[node].status.is_full else "soft", ", or ".join(ways)
         text = f"the ring change waits for room on {node}, whose disk is above storage.{mark}_mark: {action}"
         yield Problem("warning", text, action)
 
@@ -205,22 +205,22 @@ def _changes(count: int) -> str:
 
 
 def _node_problems(node: str, report: NodeReport, survey: Survey) -> Iterator[Problem]:
-    yield from disk_problems(node, report.disk)
+    yield from disk_problems(node, report.status.disk)
     level: Level = "warning" if node in survey.view.vacated else "degraded"
     if survey.healths[node].is_failed:
         action = f"for {survey.directories[node].path}: {remount_or_replace(node)}"
-        yield Problem(level, report.disk_problem, action)
+        yield Problem(level, report.status.disk_problem, action)
         return
-    if node in survey.view.away and not report.disk_problem:
+    if node in survey.view.away and not report.status.disk_problem:
         job = next((one for one in survey.healths[node].jobs if one.name == "return"), None)
         why = f"; it waits: {job.last_error}" if job is not None and job.last_error else ""
         yield Problem(level, f"{node} is back, and reviews its records before it serves again{why}")
-    elif report.disk_problem:
+    elif report.status.disk_problem:
         # A node that catches up needs only its peers, and one that is down is a problem of its own.
-        yield Problem("degraded", report.disk_problem, "" if report.is_refilling else report.disk_problem)
-    elif not report.is_whole or report.transfer_of("refill"):
+        yield Problem("degraded", report.status.disk_problem, "" if report.is_refilling else report.status.disk_problem)
+    elif not report.status.is_whole or report.transfer_of("refill"):
         yield Problem("degraded", f"{node} lost its disk and is being refilled: `dynafs ring status` shows how far")
-    elif report.coding.is_refilling:
+    elif report.status.coding.is_refilling:
         text = f"{node} lost its disk and is rebuilding its fragments: `dynafs ring status` shows how far"
         yield Problem("degraded", text)
     if waiting := survey.hints[node]:
@@ -234,12 +234,12 @@ def _disagreements(
     """Yield the nodes that differ from the rest, which may be the one that is asked."""
     if not answering:
         return
-    newest = max(one.version for one in answering.values())
+    newest = max(one.status.version for one in answering.values())
     offsets_ms = [one.clock_offset_ms for one in answering.values()]
     is_apart = max(offsets_ms) - min(offsets_ms) > clock_skew_ms_max // 2
     for node, one in answering.items():
-        if one.version != newest and node not in away:
-            yield Problem("warning", f"{node} has version {one.version} of the ring, others have {newest}")
+        if one.status.version != newest and node not in away:
+            yield Problem("warning", f"{node} has version {one.status.version} of the ring, others have {newest}")
         ahead_ms = one.clock_offset_ms - median_low(offsets_ms)
         if is_apart and abs(ahead_ms) > clock_skew_ms_max // 4:
             side = "ahead of" if ahead_ms > 0 else "behind"

@@ -100,7 +100,7 @@ class RingRecovery:
         if me not in survivors:
             raise _refused(f"{me} is not a working member; send this to a node that has the data")
         is_empty = self._disk.must_refill and not self._disk.is_lost
-        if is_empty and not any(one.is_whole for one in survivors.values()):
+        if is_empty and not any(one.status.is_whole for one in survivors.values()):
             raise _refused(f"{me} reaches no member with data; send this to a node that has the data")
 
     def _check_gone(self, reports: Mapping[str, NodeReport], survivors: Mapping[str, NodeReport]) -> None:
@@ -110,7 +110,7 @@ class RingRecovery:
                 continue
             if command := self._trust.command_for(node):
                 raise _refused(f"{node} is running with a new key; stop it, or accept it first: `{command}`")
-            seen_by = [name for name, one in survivors.items() if node not in one.unreached]
+            seen_by = [name for name, one in survivors.items() if node not in one.status.unreached]
             if seen_by or reports[node].problem != PeerUnreachable.code:
                 where = ", ".join(seen_by) or self._cluster.me
                 raise _refused(f"{node} does not answer, but is still connected to {where}; repair it or stop it")
@@ -191,7 +191,7 @@ def _check_needed(state: RingState, survivors: Mapping[str, NodeReport], needed:
 
 def _copies_left(ring: Ring, survivors: Mapping[str, NodeReport]) -> list[int]:
     """Return the number of surviving owners with complete data, for each partition."""
-    whole = {node for node, one in survivors.items() if one.is_whole}
+    whole = {node for node, one in survivors.items() if one.status.is_whole}
     return [len(whole.intersection(owners)) for owners in ring.owners]
 
 

@@ -23,39 +23,39 @@ def member_statuses(survey: Survey, trips_s: Mapping[str, float]) -> list[Member
         else:
             phase = "J" if node not in before else "L" if node not in after else "M"
         owned = view.ring.loads.get(node, 0)
-        space, directory = report.disk.space, directories.get(node, Directory(""))
+        space, directory = report.status.disk.space, directories.get(node, Directory(""))
         rows.append(
             MemberStatus(
                 node,
                 ("D" if report.problem else "U") + phase,
                 member.zone,
                 member.weight,
-                report.is_draining,
-                report.started_ms,
+                report.status.is_draining,
+                report.status.started_ms,
                 owned,
                 owned / (view.partition_count * view.ring.n),
-                report.stored_bytes,
-                report.epoch,
-                report.version,
+                report.status.stored_bytes,
+                report.status.epoch,
+                report.status.version,
                 report.clock_offset_ms,
-                report.http,
+                report.status.http,
                 report.problem,
-                dead_bytes=report.disk.dead_bytes,
+                dead_bytes=report.status.disk.dead_bytes,
                 disk_bytes=space.total_bytes if space else None,
                 free_bytes=space.free_bytes if space else None,
                 index_free_bytes=space.index_free_bytes if space else None,
-                saved_bytes=report.disk.saved_bytes,
+                saved_bytes=report.status.disk.saved_bytes,
                 transfers=list(report.transfers),
                 machine=member.machine,
                 disk=member.disk,
                 slots=view.ring.slot_loads[node],
-                fragment_bytes=report.forms.fragment_bytes if report.disk.forms else None,
+                fragment_bytes=report.forms.fragment_bytes if report.status.disk.forms else None,
                 round_trip_ms=round(1000 * trips_s[node], 1) if node in trips_s else None,
                 path=directory.path,
                 path_problem=directory.problem if report.problem else "",
                 is_refilling=report.is_refilling,
                 is_shut_out=node in shut_out,
-                waits_for_room=report.waits_for_room,
+                waits_for_room=report.status.waits_for_room,
                 absence="out" if node in view.out else "returning" if node in view.away else "",
                 is_vacated=node in view.vacated,
             )
@@ -70,5 +70,5 @@ def unreadable_partitions(view: RingView, reports: Mapping[str, NodeReport]) -> 
 
 def has_voting_majority(state: RingState, reports: Mapping[str, NodeReport]) -> bool:
     """Return whether the nodes that have reported can decide the next ring state by majority."""
-    voting = {node for node, report in reports.items() if not report.problem and report.is_voting}
+    voting = {node for node, report in reports.items() if not report.problem and report.status.is_voting}
     return 2 * len(voting.intersection(state.voters)) > len(state.voters)

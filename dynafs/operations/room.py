@@ -34,7 +34,7 @@ def shortages(plan: Plan, reports: Mapping[str, NodeReport]) -> list[str]:
         needed_bytes = sum(gains[node] for node in nodes)
         if needed_bytes or plan.changes_code:
             needed_bytes = max(needed_bytes, sum(growths[node] for node in nodes))
-        room_bytes = min(map(_room_bytes, filter(None, (reports[node].disk.space for node in nodes))))
+        room_bytes = min(map(_room_bytes, filter(None, (reports[node].status.disk.space for node in nodes))))
         if needed_bytes > room_bytes:
             found.append(
                 f"the disk of {', '.join(nodes)} would need {human_size(needed_bytes)} more, and has room for "

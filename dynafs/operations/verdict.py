@@ -46,7 +46,7 @@ class Standards(NamedTuple):
 def has_quorum(survey: Survey, quorum: QuorumPolicy, without: Collection[str] = ()) -> bool:
     """Return whether enough owners of every partition serve, whichever node has asked."""
     view, reports = survey.view, survey.reports
-    up = {node for node, one in reports.items() if not one.problem and one.is_whole}.difference(without)
+    up = {node for node, one in reports.items() if not one.problem and one.status.is_whole}.difference(without)
     is_enough = all(len(up & owners) >= quorum.at(len(owners)).needed for owners in view.owner_sets)
     return is_enough and not unreadable_partitions(view, reports)
 
@@ -148,7 +148,7 @@ def _returns(survey: Survey) -> Iterator[Problem]:
 
 
 def _space_problems(survey: Survey, quorum: QuorumPolicy, *, is_serving: bool) -> Iterator[Problem]:
-    full = [node for node, one in survey.reports.items() if one.is_full]
+    full = [node for node, one in survey.reports.items() if one.status.is_full]
     if is_serving and not has_quorum(survey, quorum, without=full):
         yield Problem("unavailable", "uploads fail: too many disks are full")
     yield from room_problems(full)
@@ -188,7 +188,7 @@ def _survives(survey: Survey, census: Census | None) -> Tolerance | None:
     found = tolerance_of(survey.view.reading_ring, reports, away)
     counts = [found.zones, found.machines, found.disks]
     # Which data is behind is unknown, so assume the worst.
-    lacking = {node for node in reports.keys() - away if survey.hints[node] or reports[node].disk.quarantined}
+    lacking = {node for node in reports.keys() - away if survey.hints[node] or reports[node].status.disk.quarantined}
     behind = len(lacking | survey.behind)
     counts = [max(one - behind, 0) if one > 0 else one for one in counts]
     if census is not None and not census.is_whole and not census.silent and (least := census.survives):
@@ -222,9 +222,9 @@ def _disks(survey: Survey) -> list[Disk]:
     for (machine, path), nodes in sorted(groups.items()):
         reports = [survey.reports[node] for node in nodes]
         state = _disk_state(survey, nodes, directories)
-        space = next((one.disk.space for one in reports if one.disk.space and state != "failed"), None)
+        space = next((one.status.disk.space for one in reports if one.status.disk.space and state != "failed"), None)
         sizes = (space.total_bytes, space.free_bytes) if space else (None, None)
-        stored_bytes, cause = sum(one.stored_bytes for one in reports), _failure(survey, nodes, directories)
+        stored_bytes, cause = sum(one.status.stored_bytes for one in reports), _failure(survey, nodes, directories)
         disks.append(Disk(machine, path, nodes, state, stored_bytes, sizes[0], sizes[1], cause))
     return disks
 
@@ -236,9 +236,9 @@ def _failure(survey: Survey, nodes: Sequence[str], directories: Mapping[str, Dir
         if report.problem and node in directories and directories[node].problem:
             return directories[node].problem
         if survey.healths[node].is_failed:
-            return report.disk_problem or f"{node} confirms no writes"
-        if report.disk.index:
-            return disk_problems(node, report.disk)[0].text
+            return report.status.disk_problem or f"{node} confirms no writes"
+        if report.status.disk.index:
+            return disk_problems(node, report.status.disk)[0].text
     return ""
 
 
@@ -249,7 +249,7 @@ def _disk_state(survey: Survey, nodes: Sequence[str], directories: Mapping[str, 
         "failed": bool(_failure(survey, nodes, directories)),
         "down": bool(down),
         "refilling": any(one.is_refilling for one in reports),
-        "full": any(one.is_full for one in reports),
+        "full": any(one.status.is_full for one in reports),
         "filling": any(one.watermark for one in healths),
     }
     return next((state for state, is_so in states.items() if is_so), "ok")

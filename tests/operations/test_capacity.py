@@ -11,15 +11,15 @@ from dynafs.operations.node_status import NodeReport
 from dynafs.ring import Member, place
 from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
-from dynafs.wire.messages.ring import DiskSpace, DiskStatus
+from dynafs.wire.messages.ring import DiskSpace, DiskStatus, NodeStatus
 from tests.cli.in_process import dynafs
 
 DOWN, OLD = NodeReport(problem="peer_unreachable"), NodeReport()
 
 
-def node(writable, file_system="", stored=0, saved=None):
+def node(writable, file_system="", stored=0, saved=None, *, is_whole=True):
     space = DiskSpace(9000, 5000, writable, file_system)
-    return NodeReport(stored_bytes=stored, disk=DiskStatus(space=space, saved_bytes=saved))
+    return NodeReport(NodeStatus(0, 0, stored, 0, is_whole=is_whole, disk=DiskStatus(space=space, saved_bytes=saved)))
 
 
 def members(names):
@@ -36,7 +36,7 @@ def members(names):
         (3, [node(900), node(900), node(0)], 0, "c", ""),
         (3, [node(900), DOWN, OLD], 900, "a", "bc"),
         (1, [DOWN], None, "", "a"),
-        (2, [node(900, stored=500), node(1000, stored=100)._replace(is_whole=False)], 600, "b", ""),
+        (2, [node(900, stored=500), node(1000, stored=100, is_whole=False)], 600, "b", ""),
     ],
 )
 def test_the_first_file_system_to_fill_sets_the_limit(n, reports, fits, limited_by, unknown):

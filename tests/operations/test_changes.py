@@ -5,13 +5,14 @@ from unittest.mock import AsyncMock
 
 from dynafs.operations import changes
 from dynafs.operations.node_status import NodeReport
+from dynafs.wire.messages.ring import NodeStatus
 from tests.support.waiting import WAIT_S_MAX
 
 
 async def test_node_that_learns_of_a_staged_change_is_a_change(monkeypatch):
     """Until then the console warns that it has another version of the ring."""
     monkeypatch.setattr(changes, "PERIOD_S", 0.01)
-    reports = {"n1": NodeReport(version=2, epoch=1), "n2": NodeReport(version=1, epoch=1)}
+    reports = {"n1": NodeReport(NodeStatus(2, 1, 0, 0)), "n2": NodeReport(NodeStatus(1, 1, 0, 0))}
     subjects = changes.Changes(
         health=SimpleNamespace(take=AsyncMock(return_value=(SimpleNamespace(version=2), reports, {}, {}))),
         newcomers=SimpleNamespace(waiting={}),

@@ -11,7 +11,7 @@ from dynafs.operations.room import check_room, shortages
 from dynafs.ring import Member, place
 from dynafs.ring.change import Change
 from dynafs.ring.plan import make_plan
-from dynafs.wire.messages.ring import ChunkForms, DiskSpace, DiskStatus
+from dynafs.wire.messages.ring import ChunkForms, DiskSpace, DiskStatus, NodeStatus
 
 MB = 10**6
 
@@ -22,7 +22,7 @@ def plan_for(members):
 
 def report(file_system, stored=0, writable=10**9):
     space = DiskSpace(stored + writable, writable, writable, file_system, None, writable)
-    return NodeReport(stored_bytes=stored, disk=DiskStatus(space=space, forms=ChunkForms(0, stored, stored)))
+    return NodeReport(NodeStatus(0, 0, stored, 0, disk=DiskStatus(space=space, forms=ChunkForms(0, stored, stored))))
 
 
 @pytest.mark.parametrize(
@@ -68,7 +68,7 @@ def test_small_disk_with_an_equal_share_of_slots_must_have_room():
     assert "zone a gets 17% of the fragments with 2% of the weight" in plan.warnings[-1]
     # The others are full, but only shrink.
     reports = {name: report(name, MB * load, 0) for name, load in plan.before.loads.items()}
-    stored = reports["a"].stored_bytes
+    stored = reports["a"].status.stored_bytes
     check_room(plan, reports | {"a": report("a", stored, 17 * MB - stored)})
     with pytest.raises(ChangeRefused, match=r"would not fit .* the disk of a would need"):
         check_room(plan, reports | {"a": report("a", stored, 15 * MB - stored)})

@@ -33,7 +33,7 @@ async def _wait_at_the_soft_mark(stage: Stage) -> None:
     files = [key for key in platter.index.tables["records"] if key.endswith((b"small", b"copies", b"stripes"))]
     expect(not platter.index.tables["chunks"] and not files, "an unforced change has passed the soft mark")
     reports = await stage.client.ask("n1", lambda services: services.surveyor.ask())
-    expect(reports and reports["n4"].waits_for_room, "nobody is told that the change waits")
+    expect(reports and reports["n4"].status.waits_for_room, "nobody is told that the change waits")
     expect(await stage.put("n2", "new", "y", LARGE), "a write fails while a change waits for room")
     for name in world.running:
         world.nodes[name].services.conversion.job.resume()

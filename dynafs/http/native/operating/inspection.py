@@ -100,7 +100,7 @@ class InspectionRoutes:
                 ring.zones[node],
                 services.addresses.get(node, ""),
                 services.cluster.membership.is_up(node),
-                reports[node].http,
+                reports[node].status.http,
             )
             for i, node in enumerate(ring.preference_list(partition))
         ]

@@ -83,13 +83,13 @@ class OwnerRoutes:
     def _node(self, node: str, view: RingView, reports: dict[str, NodeReport], *, is_near: bool) -> OwnerNode:
         report = reports.get(node, NodeReport(problem="not_asked"))
         peers = "" if node == self._services.cluster.me else self._services.addresses.get(node, "")
-        http = report.http if is_for_client(report.http, peers, is_near=is_near) else ""
-        keys, held = view.state.store_keys, report.master_key
+        http = report.status.http if is_for_client(report.status.http, peers, is_near=is_near) else ""
+        keys, held = view.state.store_keys, report.status.master_key
         if keys.current_id and keys.fingerprint not in (held.present, held.previous):
             # It would refuse encrypted files, and a client cannot send the body of a write twice.
             http = ""
-        instance = instance_of(self._services, node, report.started_ms)
-        return OwnerNode(node, view.zones[node], http, not report.problem, report.is_draining, instance)
+        instance = instance_of(self._services, node, report.status.started_ms)
+        return OwnerNode(node, view.zones[node], http, not report.problem, report.status.is_draining, instance)
 
     def _rows(self, ring: Ring) -> list[list[int]]:
         if self._described is None or self._described[0] is not ring:

@@ -128,7 +128,7 @@ class RingRoutes:
                 len(set(wanted).intersection(done[node])) if node in done else None,
                 sorted(set(wanted) - set(done.get(node, ())))[:PENDING_MAX],
                 reports[node].transfer_of("ring") if node in reports else None,
-                node in reports and reports[node].waits_for_room,
+                node in reports and reports[node].status.waits_for_room,
             )
             for node in view.nodes
             if (wanted := view.state.gains(node))

@@ -28,14 +28,14 @@ class StatusRoutes:
         """Return the status of every member as it reports it, and the ring's problems."""
         services, survey = self._services, await self._services.health.take()
         view, reports = survey.view, survey.reports
-        can_serve = services.has_quorum(without=[node for node, one in reports.items() if not one.is_whole])
+        can_serve = services.has_quorum(without=[node for node, one in reports.items() if not one.status.is_whole])
         can_serve = can_serve and not unreadable_partitions(view, reports)
         if (refusal := services.register.refusal) is not None:
             # From here, all others seem to be down.
             problems = [refusal_problem(refusal)]
         else:
             problems = ring_problems(survey, has_quorum=can_serve, clock_skew_ms_max=self._skew_ms_max)
-            problems += room_problems([node for node, one in reports.items() if one.is_full])
+            problems += room_problems([node for node, one in reports.items() if one.status.is_full])
         problems += services.own_problems()
         problems += await services.access_problems() if can_serve else []
         members = member_statuses(survey, services.cluster.round_trips_s())
