@@ -22,33 +22,47 @@ _READ_AT_START = ("LD_", "PYTHON", "LC_", "LANG", "TZ", "MALLOC_")
 
 
 class ForkServer:
-    """Forks commands while it is enabled. Benchmarks leave it off, since forked nodes share memory."""
+    """Forks commands while it is enabled, from one process for each checkout. Benchmarks leave it off, since forked
+    nodes share memory."""
 
     def __init__(self):
-        self._stack = self._requests = None
+        self._stack = None
         self._at_start = {}
+        #: {checkout: the socket of its process}
+        self._requests = {}
 
     @contextmanager
     def enabled(self):
         with ExitStack() as stack:
-            self._stack, self._at_start = stack, _read_at_start(_environment(ROOT))
+            self._stack, self._at_start = stack, _read_at_start(os.environ)
             try:
                 yield
             finally:
-                self._stack = self._requests = None
+                self._stack = None
+                self._requests.clear()
 
-    def can_fork(self, environment):
-        return self._stack is not None and _read_at_start(environment) == self._at_start
+    def can_fork(self, source, environment):
+        if source.is_symlink():  # a test that upgrades an installation points it at other code
+            return False
+        return self._stack is not None and _read_at_start(environment) == self._environment_of(source)
 
-    def fork(self, arguments, environment, descriptors):
-        if self._requests is None:
-            ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
-            command = [sys.executable, "-P", str(Path(__file__).with_name("fork_server.py"))]
-            with theirs:
-                server = subprocess.Popen(command, stdin=theirs, stdout=subprocess.DEVNULL, env=self._at_start, cwd="/")
-            self._stack.enter_context(server)
-            self._requests = self._stack.enter_context(ours)
-        socket.send_fds(self._requests, [json.dumps([arguments, environment, os.getcwd()]).encode()], descriptors)
+    def fork(self, source, arguments, environment, descriptors):
+        if source not in self._requests:
+            self._requests[source] = self._start(source)
+        request = json.dumps([arguments, environment, os.getcwd()]).encode()
+        socket.send_fds(self._requests[source], [request], descriptors)
+
+    def _environment_of(self, source):
+        return self._at_start | {"PYTHONPATH": str(source)}
+
+    def _start(self, source):
+        ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        command = [sys.executable, "-P", str(Path(__file__).with_name("fork_server.py"))]
+        environment = self._environment_of(source)
+        with theirs:
+            server = subprocess.Popen(command, stdin=theirs, stdout=subprocess.DEVNULL, env=environment, cwd="/")
+        self._stack.enter_context(server)
+        return self._stack.enter_context(ours)
 
 
 FORK_SERVER = ForkServer()
@@ -94,7 +108,7 @@ async def start_command(
 ):
     """Start `dynafs`. Streams: a file, PIPE (see `communicate`) or STDOUT. source: the checkout whose code runs."""
     arguments, environment = [*map(str, arguments)], _environment(source) | dict(variables)
-    if not (is_forked and python == sys.executable and FORK_SERVER.can_fork(environment)):
+    if not (is_forked and python == sys.executable and FORK_SERVER.can_fork(source, environment)):
         return await asyncio.create_subprocess_exec(
             python, "-P", "-m", "dynafs", *arguments, stdin=stdin, stdout=stdout, stderr=stderr, env=environment
         )
@@ -112,7 +126,7 @@ async def start_command(
                 other = (stream or stack.enter_context(open(os.devnull, "r+b"))).fileno()
             ours.append(own)
             theirs.append(other)
-        FORK_SERVER.fork(arguments, environment, theirs)
+        FORK_SERVER.fork(source, arguments, environment, theirs)
     reports = await _reader(ours.pop())
     return ForkedProcess(int(await reports.readline()), reports, ours)
 

@@ -2,38 +2,58 @@
 
 A request is one packet on standard input: arguments, environment and working directory as JSON, with four descriptors:
 the command's standard streams, and a pipe that gets its process id and later its exit code, a line each.
+
+The dynafs is that of PYTHONPATH, which may be an earlier release.
 """
 
 import gc
 import importlib
 import json
 import os
+import runpy
 import signal
 import socket
 import sys
 from contextlib import suppress
-
-from tests.support import patience, stalls
+from pathlib import Path
 
 REQUEST_BYTES_MAX = 1 << 20
+SOURCE = Path(os.environ["PYTHONPATH"])
+#: An earlier release runs as it was released: `patience` and `stalls` know only the code of this checkout.
+IS_THIS_CHECKOUT = Path(__file__).parents[2] == SOURCE
+
+if IS_THIS_CHECKOUT:
+    from tests.support import patience, stalls
+
+
+def has_module(name):
+    return (SOURCE / f"{name.replace('.', '/')}.py").exists()
 
 
 def preload():
-    importlib.import_module("dynafs.cli.main")
-    importlib.import_module("dynafs.cli.nodes.serving")
-    table = importlib.import_module("dynafs.cli.command_table")
-    for name in table.ENTRIES:
-        table.load(name)
+    for name in filter(has_module, ("dynafs.cli.main", "dynafs.node", "dynafs.cli.nodes.serving")):
+        importlib.import_module(name)
+    if has_module("dynafs.cli.command_table"):
+        table = importlib.import_module("dynafs.cli.command_table")
+        for name in table.ENTRIES:
+            table.load(name)
     # The command looks at its terminal and environment as it is imported, so each process imports that part itself.
     for name in [name for name in sys.modules if name.startswith("dynafs.cli")]:
         del sys.modules[name]
     gc.freeze()
 
 
+def reap(*_):
+    """Wait for the children that have ended. If the kernel discarded them, their processor time would count nowhere."""
+    with suppress(ChildProcessError):
+        while os.waitpid(-1, os.WNOHANG)[0]:
+            pass
+
+
 def serve():
     """Fork for each request. Return the request in the new process; exit when the client has gone."""
     requests = socket.socket(fileno=os.dup(0))
-    signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+    signal.signal(signal.SIGCHLD, reap)
     while True:
         request, descriptors, _, _ = socket.recv_fds(requests, REQUEST_BYTES_MAX, 4)
         if not request:
@@ -70,15 +90,17 @@ def report(pipe, number):
 def main():
     # Ctrl-C is for the tests, which still need the exit codes of the nodes that they stop.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
+    gc.disable()
     preload()
+    gc.enable()
     arguments, environment, directory = serve()
     signal.signal(signal.SIGINT, signal.default_int_handler)
     os.chdir(directory)
     os.environ.clear()
     os.environ.update(environment)
-    if stalls.VARIABLE in environment:
+    if IS_THIS_CHECKOUT and stalls.VARIABLE in environment:
         stalls.install()
-    if patience.VARIABLE in environment:
+    if IS_THIS_CHECKOUT and patience.VARIABLE in environment:
         patience.install()
     sys.argv[:] = ["dynafs", *arguments]
     # The old objects remember what kind of file they were opened on.
@@ -86,7 +108,7 @@ def main():
         stream = open(number, "w" if number else "r", buffering=1, closefd=False)  # noqa: SIM115
         setattr(sys, name, stream)
         setattr(sys, f"__{name}__", stream)
-    importlib.import_module("dynafs.__main__").run()
+    runpy.run_module("dynafs", run_name="__main__")
 
 
 if __name__ == "__main__":

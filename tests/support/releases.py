@@ -1,14 +1,12 @@
 """The code of released versions, from the history of this repository."""
 
-import asyncio
 import os
-import subprocess
-import sys
 from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
+from tests.support.commands import PIPE, start_command
 from tools.checkout import UnknownRevision, checked_out
 
 #: Oldest first.
@@ -33,8 +31,7 @@ def release(commit: str, tmp_path: Path) -> Path:
 
 async def run_released(source: Path, *words: object, text: str = "") -> str:
     """Run the command of a checkout, which must succeed; return its output. text: its input."""
-    command = [sys.executable, "-Pm", "dynafs", *map(str, words)]
-    environment = os.environ | {"PYTHONPATH": str(source)}
-    done = await asyncio.to_thread(subprocess.run, command, env=environment, input=text, capture_output=True, text=True)
-    assert done.returncode == 0, done.stderr
-    return done.stdout
+    process = await start_command(*words, stdin=PIPE, stdout=PIPE, stderr=PIPE, source=source)
+    out, err = await process.communicate(text.encode())
+    assert process.returncode == 0, err.decode()
+    return out.decode()
