@@ -5,14 +5,13 @@ from collections.abc import Iterable, Iterator
 from ipaddress import ip_network
 from typing import Annotated, get_args, get_origin
 
-import msgspec
 from msgspec import Meta
 
 from dynafs.config.addresses import is_loopback, is_unspecified, split_address
 from dynafs.config.defaults import gossip_port_for
 from dynafs.config.master_key import check_encryption
 from dynafs.config.problems import Problems
-from dynafs.config.sections import Section, Settings
+from dynafs.config.sections import Section, Settings, fields_of
 from dynafs.errors import PolicyRefused, RequestInvalid
 from dynafs.errors.counts import counted
 from dynafs.files.layout import read_size_bytes
@@ -59,7 +58,7 @@ def check_sections(settings: Settings, problems: Problems) -> None:
 
 def ranged_numbers(section: Section, path: str = "") -> Iterator[tuple[str, float, Meta]]:
     """Yield (field, value, range) for every number in a section and its subsections."""
-    for info in msgspec.structs.fields(section):
+    for info in fields_of(type(section)):
         where, value = f"{path}.{info.name}".lstrip("."), getattr(section, info.name)
         if isinstance(value, Section):
             yield from ranged_numbers(value, where)

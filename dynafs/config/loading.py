@@ -18,7 +18,7 @@ from dynafs.config.overrides import Tables, merged
 from dynafs.config.paths import with_expanded_paths
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import fill_secrets
-from dynafs.config.sections import Section, Settings
+from dynafs.config.sections import Section, Settings, fields_of
 from dynafs.config.user_files import decode_text, user_path
 from dynafs.errors import ConfigError, RequestInvalid
 from dynafs.ring.names import excerpt
@@ -89,7 +89,7 @@ def _section(kind: type[Any], raw: object, path: str, problems: Problems) -> Any
     if not isinstance(raw, Mapping):
         problems.add(path, f"use a table, not {raw!r:.40}")
         raw = {}
-    fields = {field.name: field for field in msgspec.structs.fields(kind)}
+    fields = {field.name: field for field in fields_of(kind)}
     for name in raw.keys() - fields.keys():
         near = difflib.get_close_matches(name, fields, 1)
         hint = f"did you mean {near[0]}?" if near else f"choose from {', '.join(fields)}"

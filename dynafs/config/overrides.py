@@ -5,20 +5,16 @@ import tomllib
 from collections.abc import Iterable, Mapping
 from typing import Any, Literal, get_origin
 
-import msgspec
-
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import SECRETS
-from dynafs.config.sections import SECRET_FIELDS, Settings
+from dynafs.config.sections import SECRET_FIELDS, Settings, fields_of
 from dynafs.ring.names import excerpt
 
 #: Parsed TOML: {section: {field: value}}, not validated yet.
 Tables = dict[str, Any]
 
 _TYPES = {
-    (section.name, field.name): field.type
-    for section in msgspec.structs.fields(Settings)
-    for field in msgspec.structs.fields(section.type)
+    (section.name, field.name): field.type for section in fields_of(Settings) for field in fields_of(section.type)
 }
 _VARIABLES = {f"DYNAFS_{section}_{field}".upper(): (section, field) for section, field in _TYPES}
 

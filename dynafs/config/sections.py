@@ -4,6 +4,7 @@ Field names contain the unit. The defaults suit three nodes on ordinary machines
 settings.
 """
 
+from functools import cache
 from typing import Annotated, Literal
 
 import msgspec
@@ -35,6 +36,12 @@ class Section(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
         shown = {name: getattr(self, name) for name in self.__struct_fields__}
         shown |= {name: "..." for name in SECRET_FIELDS if shown.get(name)}
         return f"{type(self).__name__}({', '.join(f'{name}={value!r}' for name, value in shown.items())})"
+
+
+@cache
+def fields_of(kind: type[Section]) -> tuple[msgspec.structs.FieldInfo, ...]:
+    """Return the fields of a kind of section. msgspec would evaluate their annotations again for each call."""
+    return msgspec.structs.fields(kind)
 
 
 class MemberSettings(Section, frozen=True):
