@@ -1,7 +1,7 @@
 """The `dynafs` command as a real process, for nodes and client commands alike.
 
 Most of a start goes into imports, so tests fork it from a process that has done them (`fork_server.py`). Tests of the
-start itself, of terminals and of process limits run the interpreter instead.
+start and the end themselves, of terminals and of process limits run the interpreter instead.
 """
 
 import asyncio

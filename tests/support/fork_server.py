@@ -6,6 +6,7 @@ the command's standard streams, and a pipe that gets its process id and later it
 The dynafs is that of PYTHONPATH, which may be an earlier release.
 """
 
+import atexit
 import gc
 import importlib
 import json
@@ -14,16 +15,17 @@ import runpy
 import signal
 import socket
 import sys
+import threading
 from contextlib import suppress
 from pathlib import Path
 
 REQUEST_BYTES_MAX = 1 << 20
 SOURCE = Path(os.environ["PYTHONPATH"])
-#: An earlier release runs as it was released: `patience` and `stalls` know only the code of this checkout.
+#: An earlier release runs as it was released: these modules know only the code of this checkout.
 IS_THIS_CHECKOUT = Path(__file__).parents[2] == SOURCE
 
 if IS_THIS_CHECKOUT:
-    from tests.support import patience, stalls
+    from tests.support import patience, stalls, warm_start
 
 
 def has_module(name):
@@ -37,8 +39,10 @@ def preload():
         table = importlib.import_module("dynafs.cli.command_table")
         for name in table.ENTRIES:
             table.load(name)
+    if IS_THIS_CHECKOUT:
+        warm_start.warm_up()
     # The command looks at its terminal and environment as it is imported, so each process imports that part itself.
-    for name in [name for name in sys.modules if name.startswith("dynafs.cli")]:
+    for name in [name for name in sys.modules if f"{name}.".startswith("dynafs.cli.")]:
         del sys.modules[name]
     gc.freeze()
 
@@ -87,6 +91,17 @@ def report(pipe, number):
         os.write(pipe, b"%d\n" % number)
 
 
+def exit_early(code):
+    """End as the interpreter does, but leave the modules standing: to free them would copy all inherited memory, which
+    costs more than most commands. If output cannot be written, return, so that the interpreter reports it."""
+    threading._shutdown()
+    atexit._run_exitfuncs()
+    with suppress(OSError, ValueError):
+        sys.stdout.flush()
+        sys.stderr.flush()
+        os._exit(code)
+
+
 def main():
     # Ctrl-C is for the tests, which still need the exit codes of the nodes that they stop.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
@@ -108,7 +123,13 @@ def main():
         stream = open(number, "w" if number else "r", buffering=1, closefd=False)  # noqa: SIM115
         setattr(sys, name, stream)
         setattr(sys, f"__{name}__", stream)
-    runpy.run_module("dynafs", run_name="__main__")
+    try:
+        runpy.run_module("dynafs", run_name="__main__")
+    except SystemExit as ending:
+        if isinstance(ending.code, int | None):
+            exit_early(ending.code or 0)
+        raise
+    exit_early(0)
 
 
 if __name__ == "__main__":
