@@ -84,7 +84,7 @@ def read_tables(path: Path) -> Tables:
         raise ConfigError([f"{path}: not valid TOML: {error}"]) from None
 
 
-def _section(kind: type[Any], raw: object, path: str, problems: Problems) -> Any:
+def _section(kind: type[Section], raw: object, path: str, problems: Problems) -> Any:
     """Return a section. Missing and invalid settings get their default or "", and are added to `problems`."""
     if not isinstance(raw, Mapping):
         problems.add(path, f"use a table, not {raw!r:.40}")
