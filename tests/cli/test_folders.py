@@ -9,6 +9,7 @@ import pytest
 from dynafs.api.buckets import NewBucket
 from dynafs.client import DynafsClient
 from tests.cli.in_process import dynafs
+from tests.support.local_cluster import shares_cluster
 
 FILES = {"a.txt": b"a", "deep/er/b.bin": os.urandom(200_000), "deep/c d.txt": b"", "deep/\u00e9.txt": b"accent"}
 
@@ -37,30 +38,32 @@ async def names(url: str, bucket: str, prefix: str = "") -> list[str]:
         return [file.path async for file in client.list(bucket, prefix)]
 
 
-async def test_folders_go_up_and_come_back(cluster, tmp_path: Path) -> None:
+@shares_cluster
+async def test_folders_go_up_and_come_back(cluster, own_bucket, tmp_path: Path) -> None:
     """With the names that cp -r gives them; what is equal is not sent again, in either direction."""
     url, source = cluster.url(), make_folder(tmp_path / "photos")
-    code, out, err = await dynafs("put", "-r", source, "demo/2026/", url=url)
+    code, out, err = await dynafs("put", "-r", source, f"{own_bucket}/2026/", url=url)
     assert (code, "4 added, 0 replaced" in out) == (0, True), err
-    assert await names(url, "demo") == sorted((f"2026/photos/{name}" for name in FILES), key=str.encode)
+    assert await names(url, own_bucket) == sorted((f"2026/photos/{name}" for name in FILES), key=str.encode)
     (source / "a.txt").write_bytes(b"b")
-    code, out, _ = await dynafs("put", "-r", source, "demo/2026/", "--json", url=url)
+    code, out, _ = await dynafs("put", "-r", source, f"{own_bucket}/2026/", "--json", url=url)
     report = json.loads(out)
     assert (code, report["replaced"], report["added"], report["unchanged"]) == (0, ["photos/a.txt"], [], 3)
     target = tmp_path / "back"
     target.mkdir()
-    assert (await dynafs("get", "-r", "demo/2026/photos", target, url=url))[0] == 0
+    assert (await dynafs("get", "-r", f"{own_bucket}/2026/photos", target, url=url))[0] == 0
     assert files_in(target / "photos") == FILES | {"a.txt": b"b"}
     (target / "photos/deep/er/b.bin").unlink()
-    code, out, _ = await dynafs("get", "-r", "demo/2026/photos", target, url=url)
+    code, out, _ = await dynafs("get", "-r", f"{own_bucket}/2026/photos", target, url=url)
     assert (code, "1 added, 0 replaced, 0 deleted, 3 unchanged" in out) == (0, True)
-    assert (await dynafs("get", "-r", "demo/2026", tmp_path / "new name", url=url))[0] == 0
+    assert (await dynafs("get", "-r", f"{own_bucket}/2026", tmp_path / "new name", url=url))[0] == 0
     assert files_in(tmp_path / "new name/photos") == FILES | {"a.txt": b"b"}
-    code, _, err = await dynafs("get", "-r", "demo/20", tmp_path, url=url)
-    assert (code, "folder not found: demo/20/" in err) == (1, True), err
+    code, _, err = await dynafs("get", "-r", f"{own_bucket}/20", tmp_path, url=url)
+    assert (code, f"folder not found: {own_bucket}/20/" in err) == (1, True), err
 
 
-async def test_nothing_outside_the_folder_is_read_or_written(cluster, tmp_path: Path) -> None:
+@shares_cluster
+async def test_nothing_outside_the_folder_is_read_or_written(cluster, own_bucket, tmp_path: Path) -> None:
     """Names with .., and links that lead out, in both directions. Everything else is still transferred."""
     url, outside = cluster.url(), make_folder(tmp_path / "outside", {"secret": b"secret"})
     source = make_folder(tmp_path / "source", {"fine": b"fine"})
@@ -68,9 +71,9 @@ async def test_nothing_outside_the_folder_is_read_or_written(cluster, tmp_path: 
     (source / "folder").symlink_to(outside)
     (source / "inside").symlink_to("fine")
     os.mkfifo(source / "fifo")
-    code, _, err = await dynafs("put", "-r", source, "demo/x", url=url)
+    code, _, err = await dynafs("put", "-r", source, f"{own_bucket}/x", url=url)
     assert (code, err.count("is skipped")) == (0, 3), err
-    assert await names(url, "demo") == ["x/fine", "x/inside"]
+    assert await names(url, own_bucket) == ["x/fine", "x/inside"]
     async with DynafsClient(url) as client:
         for name in ("../up", "a/../../up", "/root", "folder/written", "b/", "c//d", "good", "z" * 300):
             await client.put("hostile", name, b"x")
@@ -130,6 +133,7 @@ async def test_folders_are_moved_copied_measured_and_deleted(cluster) -> None:
     assert (await dynafs("rm", "-r", "demo/new", url=url))[0] == 1
 
 
+@shares_cluster
 async def test_a_bucket_is_made_with_a_policy(cluster) -> None:
     """Sizes as people write them; a bucket is made once."""
     url = cluster.url()
@@ -139,6 +143,7 @@ async def test_a_bucket_is_made_with_a_policy(cluster) -> None:
     assert (await dynafs("mb", "films", "--chunk-size", "big", url=url))[0] == 2
 
 
+@shares_cluster
 async def test_concurrent_versions_are_left_to_people(cluster, tmp_path: Path) -> None:
     """In a bucket that keeps them: a change replaces the present version, and files with several are reported."""
     url, source = cluster.url(), make_folder(tmp_path / "x", {"a": b"1", "b": b"1"})
@@ -190,19 +195,24 @@ async def test_marked_folders_move(cluster, tmp_path: Path) -> None:
     assert files_in(tmp_path / "out") == {"n/x": b"x"}
 
 
-async def test_dry_run_of_rm_deletes_nothing(cluster) -> None:
+@shares_cluster
+async def test_dry_run_of_rm_deletes_nothing(cluster, own_bucket) -> None:
     url, stored = cluster.url(), ["old/", "old/a\nb", "older"]
     async with DynafsClient(url) as client:
         for name in stored:
-            await client.put("demo", name, b"" if name.endswith("/") else b"xy")
-    code, out, _ = await dynafs("rm", "-r", "--dry-run", "--yes", "demo/old", url=url)
-    assert (code, out) == (0, "delete   demo/old/\ndelete   demo/old/a\\nb\n2 files would be deleted; 2 B\n")
-    code, out, _ = await dynafs("rm", "-rn", "--json", "demo/old", url=url)
-    assert json.loads(out) == [{"bucket": "demo", "path": name} for name in stored[:2]]
-    assert (await dynafs("rm", "-n", "demo/old", "demo/older", url=url))[:2] == (1, "delete   demo/older\n")
-    assert (await dynafs("rm", "-n", "--if-match", "other", "demo/older", url=url))[0] == 1
-    assert await names(url, "demo") == stored
-    assert json.loads((await dynafs("rm", "-r", "--json", "demo/old", url=url))[1]) == json.loads(out)
+            await client.put(own_bucket, name, b"" if name.endswith("/") else b"xy")
+    code, out, _ = await dynafs("rm", "-r", "--dry-run", "--yes", f"{own_bucket}/old", url=url)
+    assert (code, out) == (
+        0,
+        f"delete   {own_bucket}/old/\ndelete   {own_bucket}/old/a\\nb\n2 files would be deleted; 2 B\n",
+    )
+    code, out, _ = await dynafs("rm", "-rn", "--json", f"{own_bucket}/old", url=url)
+    assert json.loads(out) == [{"bucket": own_bucket, "path": name} for name in stored[:2]]
+    code, listed, _ = await dynafs("rm", "-n", f"{own_bucket}/old", f"{own_bucket}/older", url=url)
+    assert (code, listed) == (1, f"delete   {own_bucket}/older\n")
+    assert (await dynafs("rm", "-n", "--if-match", "other", f"{own_bucket}/older", url=url))[0] == 1
+    assert await names(url, own_bucket) == stored
+    assert json.loads((await dynafs("rm", "-r", "--json", f"{own_bucket}/old", url=url))[1]) == json.loads(out)
 
 
 async def test_dot_segments_are_part_of_the_name(cluster, session, tmp_path: Path) -> None:

@@ -14,21 +14,23 @@ from dynafs.client.body import Body
 from tests.cli.in_process import dynafs
 from tests.cli.test_folders import FILES, _own_home, files_in, make_folder, names
 from tests.s3.conftest import TOKEN, own, start_s3
+from tests.support.local_cluster import shares_cluster
 
 __all__ = ["_own_home", "own", "start_s3"]
 
 
-async def test_only_differences_move(cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@shares_cluster
+async def test_only_differences_move(cluster, own_bucket, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Up and down; deletes only when asked; a second run reads and sends nothing; a dry run changes nothing."""
     monkeypatch.setattr(checksums, "SETTLED_NS", 0)
     url, here, there = cluster.url(), make_folder(tmp_path / "here"), tmp_path / "there"
-    assert (await dynafs("sync", here, "demo/x", url=url))[0] == 0
-    assert (await dynafs("sync", "demo/x", there, url=url))[0] == 0
+    assert (await dynafs("sync", here, f"{own_bucket}/x", url=url))[0] == 0
+    assert (await dynafs("sync", f"{own_bucket}/x", there, url=url))[0] == 0
     assert files_in(there) == FILES
     (there / "a.txt").unlink()
     make_folder(there, {"new/one": b"new", "deep/c d.txt": b"changed", "deep/\u00e9.txt": b"Accent"})
-    before = await names(url, "demo")
-    code, out, _ = await dynafs("sync", "--delete", "--dry-run", there, "demo/x", url=url)
+    before = await names(url, own_bucket)
+    code, out, _ = await dynafs("sync", "--delete", "--dry-run", there, f"{own_bucket}/x", url=url)
     assert (code, out.splitlines()) == (
         0,
         [
@@ -39,42 +41,44 @@ async def test_only_differences_move(cluster, tmp_path: Path, monkeypatch: pytes
             "would be 1 added, 2 replaced, 1 deleted, 1 unchanged; 16 B",
         ],
     )
-    assert await names(url, "demo") == before
-    assert (await dynafs("sync", there, "demo/x", url=url))[0] == 0
-    assert "x/a.txt" in await names(url, "demo")
-    assert (await dynafs("sync", there, "demo/x", "--delete", url=url))[0] == 0
-    assert "x/a.txt" not in await names(url, "demo")
-    code, out, _ = await dynafs("sync", "demo/x", here, "--delete", "--json", url=url)
+    assert await names(url, own_bucket) == before
+    assert (await dynafs("sync", there, f"{own_bucket}/x", url=url))[0] == 0
+    assert "x/a.txt" in await names(url, own_bucket)
+    assert (await dynafs("sync", there, f"{own_bucket}/x", "--delete", url=url))[0] == 0
+    assert "x/a.txt" not in await names(url, own_bucket)
+    code, out, _ = await dynafs("sync", f"{own_bucket}/x", here, "--delete", "--json", url=url)
     report = json.loads(out)
     assert (code, report["deleted"], report["added"], len(report["replaced"])) == (0, ["a.txt"], ["new/one"], 2)
     assert files_in(here) == files_in(there)
     monkeypatch.delattr(comparison, "etag_of_file")
-    for sides in ((here, "demo/x"), ("demo/x", here)):
+    for sides in ((here, f"{own_bucket}/x"), (f"{own_bucket}/x", here)):
         code, out, _ = await dynafs("sync", *sides, url=url)
         assert (code, "0 added, 0 replaced, 0 deleted, 4 unchanged" in out) == (0, True)
 
 
-async def test_nothing_is_deleted_when_something_was_left_out(cluster, tmp_path: Path) -> None:
+@shares_cluster
+async def test_nothing_is_deleted_when_something_was_left_out(cluster, own_bucket, tmp_path: Path) -> None:
     """Neither what a skipped link stands for, nor anything after a failure, nor everything by mistake."""
     url, here = cluster.url(), make_folder(tmp_path / "here", {"a": b"a", "z/b": b"b"})
     async with DynafsClient(url) as client:
         for name in ("link", "z/b", "old"):
-            await client.put("demo", name, b"x")
+            await client.put(own_bucket, name, b"x")
     (here / "link").symlink_to("/etc/hostname")
-    assert (await dynafs("sync", here, "demo", "--delete", url=url))[0] == 0
-    assert await names(url, "demo") == ["a", "link", "z/b"]
+    assert (await dynafs("sync", here, own_bucket, "--delete", url=url))[0] == 0
+    assert await names(url, own_bucket) == ["a", "link", "z/b"]
     (here / "z/caf\udce9").write_bytes(b"")
     (here / "a").unlink()
-    code, _, err = await dynafs("sync", here, "demo", "--delete", url=url)
+    code, _, err = await dynafs("sync", here, own_bucket, "--delete", url=url)
     assert (code, "1 file is not deleted" in err, "not valid UTF-8" in err) == (2, True, True), err
-    assert await names(url, "demo") == ["a", "link", "z/b"]
+    assert await names(url, own_bucket) == ["a", "link", "z/b"]
     (tmp_path / "empty").mkdir()
-    code, _, err = await dynafs("sync", tmp_path / "empty", "demo", "--delete", url=url)
-    assert (code, "has no files; to delete everything: dynafs rm -r demo" in err) == (2, True)
-    assert (await dynafs("sync", "demo/none", here, "--delete", url=url))[0] == 1
+    code, _, err = await dynafs("sync", tmp_path / "empty", own_bucket, "--delete", url=url)
+    assert (code, f"has no files; to delete everything: dynafs rm -r {own_bucket}" in err) == (2, True)
+    assert (await dynafs("sync", f"{own_bucket}/none", here, "--delete", url=url))[0] == 1
     assert len(files_in(here)) == 3
 
 
+@shares_cluster
 async def test_a_copy_from_a_bucket_with_other_chunks_is_equal(cluster, tmp_path: Path) -> None:
     """Its ETag is that of the chunks it had."""
     url, here = cluster.url(), make_folder(tmp_path / "here", {"film": os.urandom(300_000)})
@@ -117,47 +121,51 @@ async def test_wrong_sides_are_wrong_usage(tmp_path: Path, monkeypatch, sides, c
     assert (found, message in err) == (code, True), err
 
 
-async def test_link_and_its_target_stay_two_files(cluster, tmp_path: Path) -> None:
+@shares_cluster
+async def test_link_and_its_target_stay_two_files(cluster, own_bucket, tmp_path: Path) -> None:
     """A download must not write one through the other."""
     url, here = cluster.url(), make_folder(tmp_path / "here", {"report": b"old"})
     (here / "latest").symlink_to("report")
-    assert (await dynafs("sync", here, "demo", url=url))[0] == 0
+    assert (await dynafs("sync", here, own_bucket, url=url))[0] == 0
     async with DynafsClient(url) as client:
-        await client.put("demo", "report", b"new")
+        await client.put(own_bucket, "report", b"new")
     for _ in range(3):
-        assert (await dynafs("sync", "demo", here, url=url))[0] == 0
+        assert (await dynafs("sync", own_bucket, here, url=url))[0] == 0
     assert files_in(here) == {"report": b"new", "latest": b"old"}
 
 
-async def test_file_that_became_a_folder(cluster, tmp_path: Path) -> None:
+@shares_cluster
+async def test_file_that_became_a_folder(cluster, own_bucket, tmp_path: Path) -> None:
     """And the other way round: with --delete, what is in the way goes first."""
     url, here = cluster.url(), make_folder(tmp_path / "here", {"x/y": b"1", "z": b"2"})
     async with DynafsClient(url) as client:
         for name in ("x", "z/a"):
-            await client.put("demo", name, b"new")
-    assert (await dynafs("sync", "demo", here, url=url))[0] == 2
-    assert (await dynafs("sync", "--delete", "demo", here, url=url))[0] == 0
+            await client.put(own_bucket, name, b"new")
+    assert (await dynafs("sync", own_bucket, here, url=url))[0] == 2
+    assert (await dynafs("sync", "--delete", own_bucket, here, url=url))[0] == 0
     assert files_in(here) == {"x": b"new", "z/a": b"new"}
 
 
-async def test_nothing_is_written_through_a_link_to_a_folder(cluster, tmp_path: Path) -> None:
+@shares_cluster
+async def test_nothing_is_written_through_a_link_to_a_folder(cluster, own_bucket, tmp_path: Path) -> None:
     """A file of the bucket below the link would replace the one in the folder that the link names."""
     url, here = cluster.url(), make_folder(tmp_path / "here", {"v2/index": b"two"})
     (here / "latest").symlink_to("v2")
     async with DynafsClient(url) as client:
-        await client.put("demo", "latest/index", b"latest")
-        await client.put("demo", "v2/index", b"two")
-    code, _, err = await dynafs("sync", "demo", here, url=url)
+        await client.put(own_bucket, "latest/index", b"latest")
+        await client.put(own_bucket, "v2/index", b"two")
+    code, _, err = await dynafs("sync", own_bucket, here, url=url)
     assert (code, "a symbolic link to another folder" in err) == (2, True), err
     assert (here / "v2/index").read_bytes() == b"two"
 
 
-async def test_file_takes_the_place_of_empty_folders(cluster, tmp_path: Path) -> None:
+@shares_cluster
+async def test_file_takes_the_place_of_empty_folders(cluster, own_bucket, tmp_path: Path) -> None:
     url, here = cluster.url(), tmp_path / "here"
     (here / "a/b").mkdir(parents=True)
     async with DynafsClient(url) as client:
-        await client.put("demo", "a", b"file")
-    assert (await dynafs("sync", "--delete", "demo", here, url=url))[0] == 0
+        await client.put(own_bucket, "a", b"file")
+    assert (await dynafs("sync", "--delete", own_bucket, here, url=url))[0] == 0
     assert files_in(here) == {"a": b"file"}
 
 
@@ -202,6 +210,7 @@ async def test_uneven_parts_are_compared_beyond_one_page_of_chunks(make_cluster,
     assert await changes("sync", "-n", here, "demo", url=url) == {"replaced": ["k"]}
 
 
+@shares_cluster
 async def test_one_download_leaves_every_link_right(cluster, tmp_path: Path) -> None:
     cases = {
         "target-deleted": ({"latest": "v1"}, {"latest": b"1"}),
@@ -226,25 +235,28 @@ async def test_one_download_leaves_every_link_right(cluster, tmp_path: Path) -> 
     assert (tmp_path / "untouched/latest").is_symlink()
 
 
-async def test_folder_markers_follow_local_folders(cluster, tmp_path: Path) -> None:
+@shares_cluster
+async def test_folder_markers_follow_local_folders(cluster, own_bucket, tmp_path: Path) -> None:
     url, here = cluster.url(), tmp_path / "here"
     async with DynafsClient(url) as client:
         for name in ("", "empty/", "file/", "link/", "old/", "old/k", "stays"):
-            await client.put("demo", f"x/{name}", b"")
-    assert await changes("sync", "-n", "demo/x", here, url=url) == {"added": ["old/k", "stays"]}
+            await client.put(own_bucket, f"x/{name}", b"")
+    assert await changes("sync", "-n", f"{own_bucket}/x", here, url=url) == {"added": ["old/k", "stays"]}
     assert not here.exists()
-    await changes("sync", "demo/x", here, url=url)
-    assert await changes("sync", "--delete", here, "demo/x", url=url) == {}
+    await changes("sync", f"{own_bucket}/x", here, url=url)
+    assert await changes("sync", "--delete", here, f"{own_bucket}/x", url=url) == {}
     (here / "old/k").unlink()
     for name in ("old", "file", "link"):
         (here / name).rmdir()
     (here / "file").touch()
     (here / "link").symlink_to("empty")
-    assert await changes("sync", here, "demo/x", url=url) == {"added": ["file"]}
-    assert await changes("sync", "--delete", here, "demo/x", url=url) == {"deleted": ["file/", "old/", "old/k"]}
-    assert await names(url, "demo") == ["x/", "x/empty/", "x/file", "x/link/", "x/stays"]
+    assert await changes("sync", here, f"{own_bucket}/x", url=url) == {"added": ["file"]}
+    assert await changes("sync", "--delete", here, f"{own_bucket}/x", url=url) == {
+        "deleted": ["file/", "old/", "old/k"]
+    }
+    assert await names(url, own_bucket) == ["x/", "x/empty/", "x/file", "x/link/", "x/stays"]
     (here / "empty/extra").touch()
-    assert await changes("sync", "--delete", "demo/x", here, url=url) == {"deleted": ["empty/extra"]}
-    await changes("get", "-r", "demo/x/empty", tmp_path, url=url)
+    assert await changes("sync", "--delete", f"{own_bucket}/x", here, url=url) == {"deleted": ["empty/extra"]}
+    await changes("get", "-r", f"{own_bucket}/x/empty", tmp_path, url=url)
     assert ((here / "empty").is_dir(), (tmp_path / "empty").is_dir()) == (True, True)
-    assert (await dynafs("sync", "--delete", "demo/x/empty", here, url=url))[0] == 1
+    assert (await dynafs("sync", "--delete", f"{own_bucket}/x/empty", here, url=url))[0] == 1

@@ -19,48 +19,57 @@ from dynafs.contents.publish import WriteTarget
 from dynafs.errors import DigestMismatch
 from dynafs.files import BucketPolicy, FileName, Version
 from dynafs.http.download import whole
+from tests.support.local_cluster import shares_cluster
 
 KIB = 1 << 10
 CHUNK = 128 * KIB
 
 
-async def store(cluster, path: str, data: bytes, size_bytes: int | None, **plan: object) -> Version:
+async def store(cluster, bucket: str, path: str, data: bytes, size_bytes: int | None, **plan: object) -> Version:
     services = cluster.nodes["n1"].services
-    await services.buckets.find_or_make("s")
+    await services.buckets.find_or_make(bucket)
     wanted = UploadPlan(
-        WriteTarget(FileName("s", path), services.own_quorum), CHUNK, BodyInfo(size_bytes, has_md5_etag=True, **plan)
+        WriteTarget(FileName(bucket, path), services.own_quorum), CHUNK, BodyInfo(size_bytes, has_md5_etag=True, **plan)
     )
     return (await services.uploader.upload(wanted, whole(data))).version
 
 
+@shares_cluster
 @pytest.mark.parametrize("size", [0, 5, 64 * KIB, 64 * KIB + 1, CHUNK, 3 * CHUNK + 7])
-async def test_etag_is_the_md5_of_the_body(cluster, session: ClientSession, size: int) -> None:
+async def test_etag_is_the_md5_of_the_body(cluster, own_bucket, session: ClientSession, size: int) -> None:
     """Whether or not its size was announced. It stays with copies, which may have other metadata, and the client
     compares what it reads with it."""
     data = random.Random(size).randbytes(size)
     md5 = hashlib.md5(data).hexdigest()
     for path, announced in (("a", size), ("b", None)):
-        version = await store(cluster, path, data, announced, metadata={"year": "1843"})
+        version = await store(cluster, own_bucket, path, data, announced, metadata={"year": "1843"})
         assert (version.etag, version.user_metadata) == (md5, {"year": "1843"})
-    copy = {"from_bucket": "s", "from_path": "a", "to_bucket": "s", "to_path": "c", "metadata": {"year": "1844"}}
+    copy = {
+        "from_bucket": own_bucket,
+        "from_path": "a",
+        "to_bucket": own_bucket,
+        "to_path": "c",
+        "metadata": {"year": "1844"},
+    }
     async with session.post(f"{cluster.url()}/v1/copies", json=copy) as response:
         assert (await response.json())["etag"] == md5
-    async with session.get(cluster.file_url("s/c", "n2")) as response:
+    async with session.get(cluster.file_url(f"{own_bucket}/c", "n2")) as response:
         assert response.headers["ETag"] == f'"{md5}"'
-    async with DynafsClient(cluster.url("n3")) as client, client.open("s", "c") as file:
+    async with DynafsClient(cluster.url("n3")) as client, client.open(own_bucket, "c") as file:
         assert b"".join([piece async for piece in file.pieces()]) == data
 
 
-async def test_wrong_digests_are_found_in_threads_too(cluster) -> None:
+@shares_cluster
+async def test_wrong_digests_are_found_in_threads_too(cluster, own_bucket) -> None:
     """The MD5 that the client announces and the one of the ETag are the same hash."""
     data = random.Random(1).randbytes(3 * CHUNK + 7)
     right = (
         ExpectedDigest("a", "md5", hashlib.md5(data).digest()),
         ExpectedDigest("b", "sha-256", hashlib.sha256(data).digest()),
     )
-    await store(cluster, "a", data, None, expected=right)
+    await store(cluster, own_bucket, "a", data, None, expected=right)
     with pytest.raises(DigestMismatch):
-        await store(cluster, "a", data[:-1] + b"\0", None, expected=right)
+        await store(cluster, own_bucket, "a", data[:-1] + b"\0", None, expected=right)
 
 
 async def test_large_pieces_are_hashed_beside_the_event_loop() -> None:
@@ -77,11 +86,12 @@ async def test_large_pieces_are_hashed_beside_the_event_loop() -> None:
     assert threads == {digests.DIRECT_SIZE_BYTES_MAX + 1}
 
 
-async def test_sync_finds_equal_files_by_their_md5(cluster, tmp_path: Path) -> None:
+@shares_cluster
+async def test_sync_finds_equal_files_by_their_md5(cluster, own_bucket, tmp_path: Path) -> None:
     data, path = b"x" * (CHUNK + 1), tmp_path / "a"
     path.write_bytes(data)
-    await store(cluster, "a", data, None)
-    folder = Folder("s", "")
+    await store(cluster, own_bucket, "a", data, None)
+    folder = Folder(own_bucket, "")
     async with DynafsClient(cluster.url("n2")) as client:
         comparison = Comparison(client, folder, BucketPolicy(r=2, w=2), Checksums(tmp_path / "checksums"))
         remote = await list_folder(client, folder)

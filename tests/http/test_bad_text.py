@@ -5,6 +5,7 @@ import json
 import pytest
 
 from tests.http.raw_http import ask
+from tests.support.local_cluster import shares_cluster
 
 ROUTES = [
     ("PUT", "/v1/buckets/new"),
@@ -23,6 +24,7 @@ BODIES = [
 ]
 
 
+@shares_cluster
 @pytest.mark.parametrize(("method", "path"), ROUTES)
 async def test_bodies_that_are_no_json_are_refused(cluster, events: list[dict], method: str, path: str) -> None:
     """Nested too deep, not UTF-8, not finite, not an object: a field of the body is at fault, and not the node."""
@@ -45,12 +47,13 @@ NAMES = (
 )  # fmt: skip
 
 
+@shares_cluster
 @pytest.mark.parametrize("method", ["GET", "HEAD", "PUT", "POST", "DELETE", "OPTIONS"])
-async def test_any_byte_in_any_header_is_no_server_error(cluster, method: str, events: list[dict]) -> None:
+async def test_any_byte_in_any_header_is_no_server_error(cluster, own_bucket, method: str, events: list[dict]) -> None:
     """Error texts may quote it; they are JSON all the same."""
     port = cluster.http_ports["n1"]
     for name in NAMES:
-        for path in ("/v1/files/demo/f", "/v1/files", "/v1/buckets/demo"):
+        for path in (f"/v1/files/{own_bucket}/f", "/v1/files", f"/v1/buckets/{own_bucket}"):
             answer = await ask(port, method, path, (name, b"\xff\xfe\x80"), body=b"x" if method == "PUT" else None)
             assert answer.status < 500 or answer.status == 501, (name, path)
             if answer.status >= 400 and method != "HEAD" and answer.value("Content-Type") == "application/json":
@@ -59,19 +62,22 @@ async def test_any_byte_in_any_header_is_no_server_error(cluster, method: str, e
 
 
 TARGETS = (
-    "/v1/files/demo/%s", "/v1/files/%s/x", "/v1/files/demo?prefix=%s", "/v1/files/demo?cursor=%s",
-    "/v1/files/demo?%s=1", "/v1/chunks/%s", "/v1/metadata/demo/%s", "/%s", "/v1/jobs/%s/start", "/v1/nodes/%s/drain",
-    "/v1/buckets/%s",
-    "/v1/files/demo/x?version=%s", "/v1/ring/locate/demo/%s", "/v1/explain/demo/%s",
+    "/v1/files/BUCKET/%s", "/v1/files/%s/x", "/v1/files/BUCKET?prefix=%s", "/v1/files/BUCKET?cursor=%s",
+    "/v1/files/BUCKET?%s=1", "/v1/chunks/%s", "/v1/metadata/BUCKET/%s", "/%s", "/v1/jobs/%s/start",
+    "/v1/nodes/%s/drain", "/v1/buckets/%s",
+    "/v1/files/BUCKET/x?version=%s", "/v1/ring/locate/BUCKET/%s", "/v1/explain/BUCKET/%s",
 )  # fmt: skip
 
 
+@shares_cluster
 @pytest.mark.parametrize("text", [b"%ff", b"%ed%a0%80", b"\xff"])
-async def test_any_byte_in_a_path_or_query_is_no_server_error(cluster, text: bytes, events: list[dict]) -> None:
+async def test_any_byte_in_a_path_or_query_is_no_server_error(
+    cluster, own_bucket, text: bytes, events: list[dict]
+) -> None:
     """It is refused as what it is: no UTF-8."""
     for target in TARGETS:
         for method in ("GET", "POST", "PUT", "DELETE"):
-            raw = target.encode().replace(b"%s", text)
+            raw = target.replace("BUCKET", own_bucket).encode().replace(b"%s", text)
             answer = await ask(cluster.http_ports["n1"], method, raw, body=b"x" if method == "PUT" else None)
             assert 400 <= answer.status < 500, (method, raw)
             if answer.value("Content-Type") == "application/json":

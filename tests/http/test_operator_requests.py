@@ -15,7 +15,7 @@ from dynafs.http.bodies import json_body
 from dynafs.http.native.operating.changes import change_of
 from dynafs.ring.change import Change
 from dynafs.wire.messages.operations import LimitJob
-from tests.support.local_cluster import LocalCluster
+from tests.support.local_cluster import LocalCluster, shares_cluster
 
 STAGE, COMMIT = "/v1/ring/stage", "/v1/ring/commit"
 JOIN = {"kind": "join", "node": "n4", "address": "n4:7400"}
@@ -79,6 +79,7 @@ BAD_POLICIES = [
 ]
 
 
+@shares_cluster
 async def test_bad_policy_is_refused_by_its_field(cluster: LocalCluster, session: ClientSession) -> None:
     """Wrong types, unknown and repeated keys; no bucket is made."""
     url = f"{cluster.url()}/v1/buckets/refused"
@@ -90,6 +91,7 @@ async def test_bad_policy_is_refused_by_its_field(cluster: LocalCluster, session
         assert response.status == 404
 
 
+@shares_cluster
 async def test_body_of_an_operator_is_plain(cluster: LocalCluster, session: ClientSession) -> None:
     """A coding is not undone, and a digest not checked, so that neither is dropped in silence."""
     url = f"{cluster.url()}/v1/buckets/plain"
@@ -106,6 +108,7 @@ async def test_body_of_an_operator_is_plain(cluster: LocalCluster, session: Clie
         assert response.status == 201
 
 
+@shares_cluster
 async def test_unknown_query_parameters_are_refused(cluster: LocalCluster, session: ClientSession) -> None:
     """Probes and scrapers may send what they like; what operators ask for is not dropped."""
     for method, path in (("GET", "jobs"), ("GET", "buckets"), ("POST", "ring/clear"), ("POST", "ring/cancel")):
@@ -120,6 +123,7 @@ async def test_unknown_query_parameters_are_refused(cluster: LocalCluster, sessi
             assert response.status == 200 or (path, response.status) == ("readyz", 503), path
 
 
+@shares_cluster
 async def test_changes_that_cannot_be_are_not_staged(cluster: LocalCluster, session: ClientSession) -> None:
     """400 naming the field; nothing is staged, and plans go on."""
     for body, field in IMPOSSIBLE:

@@ -11,7 +11,7 @@ from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from dynafs.files.quota import Quota
 from tests.cli.in_process import dynafs
-from tests.support.local_cluster import LocalCluster
+from tests.support.local_cluster import LocalCluster, shares_cluster
 from tests.support.waiting import until_equal
 
 KIB = 1 << 10
@@ -35,6 +35,7 @@ async def refused(session: ClientSession, method: str, url: str, **options: obje
         return found
 
 
+@shares_cluster
 async def test_only_growth_beyond_the_quota_is_refused(cluster: LocalCluster, session: ClientSession) -> None:
     """Bodies of known and unknown size, forms and copies; through the node that set the quota."""
     url = cluster.file_url("full/")
@@ -72,6 +73,7 @@ async def test_only_growth_beyond_the_quota_is_refused(cluster: LocalCluster, se
         await client.put("full", "e", bytes(301 * KIB))
 
 
+@shares_cluster
 async def test_uploads_in_parts_count(cluster: LocalCluster, session: ClientSession) -> None:
     """A part that is too large alone is refused at once, and the whole when it is completed; it can be completed after
     the quota was raised."""
@@ -111,6 +113,7 @@ async def test_many_writers_at_several_nodes_are_stopped(cluster: LocalCluster) 
     assert files_max <= len(found) <= 2 * files_max + writers
 
 
+@shares_cluster
 async def test_concurrent_versions_count(cluster: LocalCluster) -> None:
     """In a bucket that keeps them, a write that replaces none makes it larger."""
     async with DynafsClient(cluster.url()) as client:
@@ -122,6 +125,7 @@ async def test_concurrent_versions_count(cluster: LocalCluster) -> None:
             await client.put("both", "x", b"2" * 60)
 
 
+@shares_cluster
 async def test_command_shows_and_changes_limits(cluster: LocalCluster) -> None:
     """One limit at a time."""
     url = cluster.url()

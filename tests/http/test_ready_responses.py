@@ -49,21 +49,22 @@ PUT_FIELDS = (
 )  # fmt: skip
 
 
+@shares_cluster
 @pytest.mark.parametrize("version", ["1.1", "1.0"])
 @pytest.mark.parametrize("body", [b"contents", b""], ids=["small", "empty"])
-async def test_fields_do_not_depend_on_the_connection(cluster, version: str, body: bytes) -> None:
+async def test_fields_do_not_depend_on_the_connection(cluster, own_bucket, version: str, body: bytes) -> None:
     """PUT, GET, HEAD and DELETE: the same status, fields and body, and Connection only where it is needed."""
     port = cluster.http_ports["n1"]
     reader, writer = await connect(port)
     for method, fields in (("PUT", PUT_FIELDS), ("GET", b""), ("HEAD", b""), ("DELETE", b"")):
-        writer.write(request(method, "d/x", fields, body=body))
+        writer.write(request(method, f"{own_bucket}/x", fields, body=body))
         line, kept, contents = await answer_of(reader, method != "HEAD")
         assert "connection" not in dict(kept)
         if method == "DELETE":
-            writer.write(request("PUT", "d/x", PUT_FIELDS, body=body))
+            writer.write(request("PUT", f"{own_bucket}/x", PUT_FIELDS, body=body))
             await answer_of(reader, has_body=True)
         other_reader, other_writer = await connect(port)
-        other_writer.write(request(method, "d/x", fields, CLOSE, body=body, version=version))
+        other_writer.write(request(method, f"{own_bucket}/x", fields, CLOSE, body=body, version=version))
         other_line, closing, other_contents = await answer_of(other_reader, method != "HEAD")
         assert await other_reader.read() == b""
         other_writer.close()
@@ -80,22 +81,31 @@ async def test_fields_do_not_depend_on_the_connection(cluster, version: str, bod
     writer.close()
 
 
-async def test_http_1_0_that_stays_open_gets_its_field(cluster) -> None:
+@shares_cluster
+async def test_http_1_0_that_stays_open_gets_its_field(cluster, own_bucket) -> None:
     """HTTP/1.0 with keep-alive: the response repeats it, and the connection carries the next request."""
     reader, writer = await connect(cluster.http_ports["n1"])
     for method, status in (("PUT", b"201"), ("GET", b"200"), ("HEAD", b"200"), ("DELETE", b"204")):
-        writer.write(request(method, "d/x", b"Connection: keep-alive\r\n", body=b"abc", version="1.0"))
+        writer.write(request(method, f"{own_bucket}/x", b"Connection: keep-alive\r\n", body=b"abc", version="1.0"))
         line, fields, _ = await answer_of(reader, method != "HEAD")
         assert line.startswith(b"HTTP/1.0 " + status)
         assert dict(fields)["connection"] == "keep-alive"
     writer.close()
 
 
-async def test_pipelined_responses_come_whole_and_in_order(cluster) -> None:
+@shares_cluster
+async def test_pipelined_responses_come_whole_and_in_order(cluster, own_bucket) -> None:
     """Requests that came together: each response ends where the next one begins, HEAD and 204 without a body."""
     reader, writer = await connect(cluster.http_ports["n1"])
-    writer.write(request("PUT", "d/a", body=b"first") + request("PUT", "d/b", body=b"second"))
-    asked = [("GET", "d/a"), ("HEAD", "d/b"), ("GET", "d/b"), ("DELETE", "d/a"), ("GET", "d/a"), ("GET", "d/b")]
+    writer.write(request("PUT", f"{own_bucket}/a", body=b"first") + request("PUT", f"{own_bucket}/b", body=b"second"))
+    asked = [
+        ("GET", f"{own_bucket}/a"),
+        ("HEAD", f"{own_bucket}/b"),
+        ("GET", f"{own_bucket}/b"),
+        ("DELETE", f"{own_bucket}/a"),
+        ("GET", f"{own_bucket}/a"),
+        ("GET", f"{own_bucket}/b"),
+    ]
     writer.write(b"".join(request(*one) for one in asked[:-1]) + request(*asked[-1], CLOSE))
     got = [await answer_of(reader, method != "HEAD") for method in ("PUT", "PUT", *(method for method, _ in asked))]
     assert [line.split()[1] for line, _, _ in got] == [b"201", b"201", b"200", b"200", b"200", b"204", b"404", b"200"]

@@ -21,8 +21,8 @@ from dynafs.http.fields import check_single, check_write_fields
 from dynafs.http.responses import version_headers
 from dynafs.http.upload_headers import metadata_of
 from tests.http.raw_http import Field, ask
+from tests.support.local_cluster import shares_cluster
 
-PATH = "/v1/files/demo/f"
 KEPT = {
     "Content-Encoding": "gzip",
     "Content-Language": "de, en",
@@ -35,11 +35,17 @@ MD5 = base64.b64encode(hashlib.md5(b"body").digest()).decode()
 WRONG = base64.b64encode(bytes(32)).decode()
 
 
-async def is_stored(cluster, path: str = PATH) -> bool:
+@pytest.fixture
+def file_path(own_bucket: str) -> str:
+    return f"/v1/files/{own_bucket}/f"
+
+
+async def is_stored(cluster, path: str) -> bool:
     return (await ask(cluster.http_ports["n1"], "HEAD", path)).status == 200
 
 
-async def test_header_fields_of_a_file_come_back(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_header_fields_of_a_file_come_back(cluster, own_bucket, session: ClientSession) -> None:
     """With GET, HEAD and ranges, byte for byte, and apart from metadata in JSON; what guards browsers is ours."""
     contents = zlib.compress(b"<b>hello</b>" * 9)
     sent = {
@@ -52,11 +58,11 @@ async def test_header_fields_of_a_file_come_back(cluster, session: ClientSession
         "Last-Modified": "never",
         "X-Request-Id": "mine",
     }
-    async with session.put(cluster.file_url("demo/f"), data=contents, headers=sent) as response:
+    async with session.put(cluster.file_url(f"{own_bucket}/f"), data=contents, headers=sent) as response:
         assert response.status == 201
         etag = response.headers["ETag"]
     for method, more, status in (("GET", {}, 200), ("HEAD", {}, 200), ("GET", {"Range": "bytes=1-2"}, 206)):
-        async with session.request(method, cluster.file_url("demo/f", "n2"), headers=more) as response:
+        async with session.request(method, cluster.file_url(f"{own_bucket}/f", "n2"), headers=more) as response:
             assert response.status == status
             assert {name: response.headers[name] for name in KEPT} == KEPT
             assert response.headers["X-Meta-Content-Encoding"] == "mine"
@@ -66,35 +72,37 @@ async def test_header_fields_of_a_file_come_back(cluster, session: ClientSession
             assert response.headers.get("X-Request-Id") != "mine"
             body = await response.read()
             assert body == {"GET200": contents, "HEAD200": b"", "GET206": contents[1:3]}[f"{method}{status}"]
-    async with session.get(cluster.file_url("demo/f"), headers={"Range": "bytes=0-1,4-5"}) as response:
+    async with session.get(cluster.file_url(f"{own_bucket}/f"), headers={"Range": "bytes=0-1,4-5"}) as response:
         body = await response.read()
         assert "Content-Encoding" not in response.headers
         assert response.headers["Cache-Control"] == KEPT["Cache-Control"]
         assert body.count(b"Content-Encoding: gzip\r\n") == 2
         assert len(body) == response.content_length
-    async with session.get(f"{cluster.url()}/v1/metadata/demo/f") as response:
+    async with session.get(f"{cluster.url()}/v1/metadata/{own_bucket}/f") as response:
         found = await response.json()
-    async with session.get(cluster.file_url("demo")) as response:
+    async with session.get(cluster.file_url(own_bucket)) as response:
         (row,) = (await response.json())["files"]
     for shown in (found, row):
         assert shown["headers"] == KEPT
         assert shown["metadata"] == {"content-encoding": "mine"}
 
 
-async def test_client_reads_a_file_with_the_most_metadata(cluster) -> None:
+@shares_cluster
+async def test_client_reads_a_file_with_the_most_metadata(cluster, own_bucket) -> None:
     """Each name is a header of the response."""
     async with DynafsClient(cluster.url()) as client:
-        await client.put("demo", "f", b"x")
-        await client.copy("demo", "f", "demo", "many", metadata={f"{number:x}": "" for number in range(1400)})
-        assert await client.get("demo", "many") == b"x"
+        await client.put(own_bucket, "f", b"x")
+        await client.copy(own_bucket, "f", own_bucket, "many", metadata={f"{number:x}": "" for number in range(1400)})
+        assert await client.get(own_bucket, "many") == b"x"
 
 
-async def test_client_sends_header_fields_and_gets_stored_bytes(cluster) -> None:
+@shares_cluster
+async def test_client_sends_header_fields_and_gets_stored_bytes(cluster, own_bucket) -> None:
     """The Python client neither compresses nor expands what says that it is compressed."""
     async with DynafsClient(cluster.url()) as client:
-        await client.put("demo", "f", b"not gzip", headers={"Content-Encoding": "gzip"}, metadata={"a": "b"})
-        assert await client.get("demo", "f") == b"not gzip"
-        found = await client.stat("demo", "f")
+        await client.put(own_bucket, "f", b"not gzip", headers={"Content-Encoding": "gzip"}, metadata={"a": "b"})
+        assert await client.get(own_bucket, "f") == b"not gzip"
+        found = await client.stat(own_bucket, "f")
     assert (found.headers, found.metadata) == ({"Content-Encoding": "gzip"}, {"a": "b"})
 
 
@@ -104,18 +112,19 @@ TEXTS = (
 )  # fmt: skip
 
 
-async def test_metadata_is_any_printable_text(cluster) -> None:
+@shares_cluster
+async def test_metadata_is_any_printable_text(cluster, own_bucket, file_path) -> None:
     """Joiners, soft hyphens and other format characters are part of words and emoji: all bytes come back."""
     port = cluster.http_ports["n1"]
     for text in TEXTS:
         fields = [("X-Meta-Text", text), ("Content-Disposition", f'inline; filename="{text}"')]
-        answer = await ask(port, "PUT", PATH, *fields, body=b"x")
+        answer = await ask(port, "PUT", file_path, *fields, body=b"x")
         assert answer.status == 201, ascii(text)
         for method in ("GET", "HEAD"):
-            answer = await ask(port, method, PATH)
+            answer = await ask(port, method, file_path)
             assert answer.values("X-Meta-Text") == [text.encode()]
             assert answer.values("Content-Disposition") == [f'inline; filename="{text}"'.encode()]
-        found = json.loads((await ask(port, "GET", "/v1/metadata/demo/f")).body)
+        found = json.loads((await ask(port, "GET", f"/v1/metadata/{own_bucket}/f")).body)
         assert found["metadata"] == {"text": text}
 
 
@@ -131,7 +140,8 @@ def test_metadata_takes_what_is_no_control_character(text: str) -> None:
         assert metadata_of(headers) == {"a": text, "Cache-Control": text}
 
 
-async def test_values_that_cannot_be_kept_are_refused(cluster) -> None:
+@shares_cluster
+async def test_values_that_cannot_be_kept_are_refused(cluster, file_path) -> None:
     """Control characters, broken UTF-8 and too much of anything: 400 that names the field, and no file."""
     port = cluster.http_ports["n1"]
     cases: list[tuple[list[Field], str]] = [
@@ -155,21 +165,23 @@ async def test_values_that_cannot_be_kept_are_refused(cluster) -> None:
         ([("X-Dynafs-Context", "a"), ("X-Dynafs-Context", "b")], "X-Dynafs-Context"),
     ]
     for fields, field in cases:
-        answer = await ask(port, "PUT", PATH, *fields, body=b"x")
+        answer = await ask(port, "PUT", file_path, *fields, body=b"x")
         assert answer.status == 400, fields
         assert json.loads(answer.body)["error"]["field"] == field
-    assert not await is_stored(cluster)
+    assert not await is_stored(cluster, file_path)
 
 
-async def test_content_encoding_is_kept_as_it_was_sent(cluster) -> None:
+@shares_cluster
+async def test_content_encoding_is_kept_as_it_was_sent(cluster, file_path) -> None:
     """The node undoes no coding, so it need not understand the value."""
     port = cluster.http_ports["n1"]
     for value in ("application/octet-stream", "gzip,br", "gz ip", "gzip;q=1", ","):
-        assert (await ask(port, "PUT", PATH, ("Content-Encoding", value), body=b"x")).status == 201
-        assert (await ask(port, "GET", PATH)).value("Content-Encoding") == value
+        assert (await ask(port, "PUT", file_path, ("Content-Encoding", value), body=b"x")).status == 201
+        assert (await ask(port, "GET", file_path)).value("Content-Encoding") == value
 
 
-async def test_lines_of_one_name_are_one_list(cluster) -> None:
+@shares_cluster
+async def test_lines_of_one_name_are_one_list(cluster, file_path) -> None:
     """None of them is lost; and a media type may have tabs where it may have spaces."""
     port = cluster.http_ports["n1"]
     fields = [
@@ -184,8 +196,8 @@ async def test_lines_of_one_name_are_one_list(cluster) -> None:
         ("Cache-Control", "max-age=1"),
         ("Content-Type", "text/plain;\tcharset=utf-8"),
     ]
-    assert (await ask(port, "PUT", PATH, *fields, body=b"x")).status == 201
-    answer = await ask(port, "GET", PATH)
+    assert (await ask(port, "PUT", file_path, *fields, body=b"x")).status == 201
+    answer = await ask(port, "GET", file_path)
     assert answer.value("X-Meta-a") == "1, 2"
     assert answer.value("Content-Encoding") == "gzip, br"
     assert answer.value("Content-Language") == "de, en"
@@ -196,33 +208,35 @@ async def test_lines_of_one_name_are_one_list(cluster) -> None:
 SINGLE = ("Authorization", "Content-Type", "Content-MD5", "X-Content-Blake3", "Range", "If-Range", "Origin", "Expires")
 
 
-async def test_fields_of_one_value_come_once(cluster) -> None:
+@shares_cluster
+async def test_fields_of_one_value_come_once(cluster, file_path) -> None:
     """No rule says which of two counts, even when they are equal."""
     for name in SINGLE:
         value = {"Content-MD5": MD5, "Origin": "http://127.0.0.1"}.get(name, "a")
-        for method, path in (("PUT", PATH), ("GET", PATH), ("GET", "/v1/ring"), ("POST", "/v1/ring/clear")):
+        for method, path in (("PUT", file_path), ("GET", file_path), ("GET", "/v1/ring"), ("POST", "/v1/ring/clear")):
             answer = await ask(cluster.http_ports["n1"], method, path, (name, value), (name.lower(), value))
             assert answer.status == 400, (name, method)
-    assert not await is_stored(cluster)
+    assert not await is_stored(cluster, file_path)
 
 
-async def test_part_of_a_file_is_not_taken_for_the_file(cluster) -> None:
+@shares_cluster
+async def test_part_of_a_file_is_not_taken_for_the_file(cluster, own_bucket, file_path) -> None:
     """A resumed upload sends only its tail: 400, and the file stays whole (RFC 9110 section 14.5)."""
     port = cluster.http_ports["n1"]
-    assert (await ask(port, "PUT", PATH, body=b"0123456789")).status == 201
+    assert (await ask(port, "PUT", file_path, body=b"0123456789")).status == 201
     form = b'--b\r\nContent-Disposition: form-data; name="x"; filename="f"\r\n\r\n89\r\n--b--\r\n'
     for method, path, body, more in (
-        ("PUT", PATH, b"89", []),
-        ("POST", "/v1/files/demo", form, [("Content-Type", "multipart/form-data; boundary=b")]),
-        ("DELETE", PATH, None, []),
+        ("PUT", file_path, b"89", []),
+        ("POST", f"/v1/files/{own_bucket}", form, [("Content-Type", "multipart/form-data; boundary=b")]),
+        ("DELETE", file_path, None, []),
     ):
         answer = await ask(port, method, path, ("Content-Range", "bytes 8-9/10"), *more, body=body)
         assert answer.status == 400
         assert json.loads(answer.body)["error"]["field"] == "Content-Range"
-    assert (await ask(port, "GET", PATH)).body == b"0123456789"
+    assert (await ask(port, "GET", file_path)).body == b"0123456789"
     # Range means nothing on a PUT (RFC 9110 section 14.2).
-    assert (await ask(port, "PUT", PATH, ("Range", "bytes=0-1"), body=b"whole")).status == 201
-    assert (await ask(port, "GET", PATH)).body == b"whole"
+    assert (await ask(port, "PUT", file_path, ("Range", "bytes=0-1"), body=b"whole")).status == 201
+    assert (await ask(port, "GET", file_path)).body == b"whole"
 
 
 CHUNKED = b"4\r\nbody\r\n0\r\n\r\n"
@@ -256,10 +270,11 @@ BODIES: list[tuple[list[Field], bytes, tuple[int, ...]]] = [
 ]
 
 
-async def test_body_that_would_mean_something_else_is_refused(cluster) -> None:
+@shares_cluster
+async def test_body_that_would_mean_something_else_is_refused(cluster, own_bucket) -> None:
     """Codings that are not undone, framings of other protocols, other methods: nothing is stored under the name."""
     for number, (fields, body, statuses) in enumerate(BODIES):
-        path = f"/v1/files/demo/f{number}"
+        path = f"/v1/files/{own_bucket}/f{number}"
         answer = await ask(cluster.http_ports["n1"], "PUT", path, *fields, body=body)
         assert answer.status in statuses, fields
         assert await is_stored(cluster, path) == (statuses == (201,))
@@ -267,13 +282,14 @@ async def test_body_that_would_mean_something_else_is_refused(cluster) -> None:
             assert (await ask(cluster.http_ports["n1"], "GET", path)).body == b"body"
 
 
-async def test_old_http_has_no_transfer_codings(cluster) -> None:
+@shares_cluster
+async def test_old_http_has_no_transfer_codings(cluster, file_path) -> None:
     """Its framing is uncertain: 400, the connection ends, and nothing is stored (RFC 9112 section 6.1)."""
     fields = [("Transfer-Encoding", "chunked"), ("Connection", "keep-alive")]
-    answer = await ask(cluster.http_ports["n1"], "PUT", PATH, *fields, body=CHUNKED, version="1.0")
+    answer = await ask(cluster.http_ports["n1"], "PUT", file_path, *fields, body=CHUNKED, version="1.0")
     assert (answer.status, answer.value("Connection")) == (400, None)
-    assert not await is_stored(cluster)
-    assert (await ask(cluster.http_ports["n1"], "PUT", PATH, body=b"body", version="1.0")).status == 201
+    assert not await is_stored(cluster, file_path)
+    assert (await ask(cluster.http_ports["n1"], "PUT", file_path, body=b"body", version="1.0")).status == 201
 
 
 DIGESTS: list[tuple[list[Field], int]] = [
@@ -294,10 +310,11 @@ DIGESTS: list[tuple[list[Field], int]] = [
 ]
 
 
-async def test_digests_of_the_body(cluster) -> None:
+@shares_cluster
+async def test_digests_of_the_body(cluster, own_bucket) -> None:
     """Every field that says what the body hashes to is checked by what is known of it."""
     for number, (fields, status) in enumerate(DIGESTS):
-        path = f"/v1/files/demo/f{number}"
+        path = f"/v1/files/{own_bucket}/f{number}"
         answer = await ask(cluster.http_ports["n1"], "PUT", path, *fields, body=b"body")
         assert answer.status == status, (fields, answer.body)
         assert await is_stored(cluster, path) == (status == 201)

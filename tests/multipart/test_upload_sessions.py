@@ -15,14 +15,14 @@ from dynafs.multipart.open_uploads import OpenUpload
 from dynafs.multipart.part_choice import Completion, WantedPart
 from dynafs.multipart.upload_sessions import UploadSession
 from dynafs.services import Services
+from tests.support.local_cluster import shares_cluster
 
 CHUNK = 64 << 10
 
 
-async def begin(services: Services, path: str, began_unix_ms: int | None = None, **fields: object) -> str:
-    """Begin an upload to the bucket "s"."""
+async def begin(services: Services, bucket: str, path: str, began_unix_ms: int | None = None, **fields: object) -> str:
     session = UploadSession(
-        bucket="s",
+        bucket=bucket,
         path=path,
         content_type="video/mp4",
         chunk_size_bytes=CHUNK,
@@ -31,7 +31,7 @@ async def begin(services: Services, path: str, began_unix_ms: int | None = None,
         began_unix_ms=began_unix_ms or services.clock.wall_ms(),
         **fields,
     )
-    await services.buckets.find_or_make("s")
+    await services.buckets.find_or_make(bucket)
     return await services.uploads.begin(session)
 
 
@@ -45,11 +45,12 @@ async def complete(services: Services, upload_id: str, wanted: Completion) -> Up
     return await services.uploads.complete(upload_id, session, WriteTarget(session.name, services.own_quorum), wanted)
 
 
-async def test_file_has_the_listed_parts_and_their_md5s(cluster) -> None:
+@shares_cluster
+async def test_file_has_the_listed_parts_and_their_md5s(cluster, own_bucket) -> None:
     """All others are dropped. Metadata and headers of the beginning and of the end reach the file; a second completion
     returns the result of the first, even with another list."""
     here, there = cluster.nodes["n1"].services, cluster.nodes["n2"].services
-    upload_id = await begin(here, "a", metadata={"author": "Ada", "Cache-Control": "no-store"})
+    upload_id = await begin(here, own_bucket, "a", metadata={"author": "Ada", "Cache-Control": "no-store"})
     parts = {number: random.Random(number).randbytes(size) for number, size in ((1, 9), (3, CHUNK + 1), (7, 70_000))}
     etags = {number: (await put(here, upload_id, number, data)).etag for number, data in parts.items()}
     assert etags == {number: hashlib.md5(data).hexdigest() for number, data in parts.items()}
@@ -60,18 +61,19 @@ async def test_file_has_the_listed_parts_and_their_md5s(cluster) -> None:
     md5s = hashlib.md5(parts[3]).digest() + hashlib.md5(parts[7]).digest()
     assert done.etag == f"{hashlib.md5(md5s).hexdigest()}-2"
     assert await complete(here, upload_id, Completion([WantedPart(1)])) == done
-    version = await there.files.newest(FileName("s", "a"), there.own_quorum)
+    version = await there.files.newest(FileName(own_bucket, "a"), there.own_quorum)
     assert (version.etag, version.size_bytes) == (done.etag, CHUNK + 1 + 70_000)
     assert version.user_metadata == {"author": "Ada", "sizes": f"[{CHUNK + 1}, 70000]"}
     assert version.header_fields["Cache-Control"] == "no-store"
-    download = await there.files.open(FileName("s", "a"), version, [(0, version.size_bytes)])
+    download = await there.files.open(FileName(own_bucket, "a"), version, [(0, version.size_bytes)])
     assert b"".join([bytes(piece.data) async for piece in download.pieces()]) == parts[3] + parts[7]
 
 
-async def test_wrong_lists_are_refused_by_kind(cluster) -> None:
+@shares_cluster
+async def test_wrong_lists_are_refused_by_kind(cluster, own_bucket) -> None:
     """Each with the number of the part. Nothing is lost: the right list still completes the upload."""
     services = cluster.nodes["n1"].services
-    upload_id = await begin(services, "a")
+    upload_id = await begin(services, own_bucket, "a")
     for number in (1, 2, 3):
         await put(services, upload_id, number, bytes(10 * number))
     for wanted, error in (
@@ -89,13 +91,14 @@ async def test_wrong_lists_are_refused_by_kind(cluster) -> None:
     assert done.size_bytes == 50
 
 
-async def test_open_uploads_are_listed_by_path_and_time(cluster) -> None:
+@shares_cluster
+async def test_open_uploads_are_listed_by_path_and_time(cluster, own_bucket) -> None:
     """In pages, from any node, with common prefixes; completed and aborted ones are not."""
     services, other = cluster.nodes["n1"].services, cluster.nodes["n2"].services
     now_ms = services.clock.wall_ms()
     long = "z" * 1024
     ids = [
-        await begin(services, path, now_ms + later)
+        await begin(services, own_bucket, path, now_ms + later)
         for path, later in (("b/2", 2), ("b/2", 1), ("b", 0), ("b/1", 0), ("c", 0), ("d", 0), (long, 0))
     ]
     await put(services, ids[4], 1, b"x")
@@ -108,24 +111,25 @@ async def test_open_uploads_are_listed_by_path_and_time(cluster) -> None:
         OpenUpload("b/2", ids[0]),
     ]
     list_some = other.open_uploads.page
-    assert await list_some("s", "", "", None, 10) == ([*expected, OpenUpload(long, ids[6])], False)
+    assert await list_some(own_bucket, "", "", None, 10) == ([*expected, OpenUpload(long, ids[6])], False)
     assert expected[2].began_unix_ms == now_ms + 1
-    assert await list_some("s", "b/", "", None, 2) == (expected[1:3], True)
-    assert await list_some("s", "b/", "", expected[2], 2) == (expected[3:], False)
-    assert await list_some("s", "b", "", OpenUpload("b/2", ""), 9) == ([], False)
-    assert await list_some("s", "b", "/", None, 9) == ([expected[0], OpenUpload("b/", "")], False)
-    assert await list_some("s", "", "/", OpenUpload("b/", ""), 9) == ([OpenUpload(long, ids[6])], False)
+    assert await list_some(own_bucket, "b/", "", None, 2) == (expected[1:3], True)
+    assert await list_some(own_bucket, "b/", "", expected[2], 2) == (expected[3:], False)
+    assert await list_some(own_bucket, "b", "", OpenUpload("b/2", ""), 9) == ([], False)
+    assert await list_some(own_bucket, "b", "/", None, 9) == ([expected[0], OpenUpload("b/", "")], False)
+    assert await list_some(own_bucket, "", "/", OpenUpload("b/", ""), 9) == ([OpenUpload(long, ids[6])], False)
     assert await list_some("t", "", "", None, 9) == ([], False)
     # The marker is a file here, no common prefix: the delimiter is in the prefix.
-    assert await list_some("s", "b", "b", OpenUpload("b", ""), 9) == (expected[1:], False)
+    assert await list_some(own_bucket, "b", "b", OpenUpload("b", ""), 9) == (expected[1:], False)
 
 
+@shares_cluster
 @pytest.mark.parametrize("delimiter", ["a", "0", "7", "\0", "-"])
-async def test_open_uploads_are_folded_by_their_paths_alone(cluster, delimiter: str) -> None:
+async def test_open_uploads_are_folded_by_their_paths_alone(cluster, own_bucket, delimiter: str) -> None:
     """Not by what else their internal names have. Pages of any size show every entry once."""
     services = cluster.nodes["n1"].services
     paths = ["-x", "0", "7a", "7b", "x", "xa", "xay", "xa-", "z7", "z70"]
-    ids = {path: await begin(services, path) for path in paths}
+    ids = {path: await begin(services, own_bucket, path) for path in paths}
     expected = list(
         dict.fromkeys(
             OpenUpload(path[: path.index(delimiter) + 1], "") if delimiter in path else OpenUpload(path, ids[path])
@@ -135,14 +139,15 @@ async def test_open_uploads_are_folded_by_their_paths_alone(cluster, delimiter: 
     for most in (1, 2, 3, 10):
         found, after, is_truncated = list[OpenUpload](), None, True
         while is_truncated:
-            page, is_truncated = await services.open_uploads.page("s", "", delimiter, after, most)
+            page, is_truncated = await services.open_uploads.page(own_bucket, "", delimiter, after, most)
             found, after = found + page, page[-1]
         assert found == expected, most
 
 
-async def test_parts_are_listed_in_pages(cluster) -> None:
+@shares_cluster
+async def test_parts_are_listed_in_pages(cluster, own_bucket) -> None:
     services = cluster.nodes["n1"].services
-    upload_id = await begin(services, "a")
+    upload_id = await begin(services, own_bucket, "a")
     for number in (1, 5, 9_999, 10_000):
         await put(services, upload_id, number, b"x")
     assert [number for number, _ in await services.uploads.parts(upload_id, 1, 2)] == [5, 9_999]
@@ -162,7 +167,7 @@ async def test_ranges_of_files_become_parts(cluster, start: int, stop: int, stor
     source = (
         await services.uploader.upload(UploadPlan(WriteTarget(name, services.own_quorum), CHUNK), whole(data))
     ).version
-    upload_id = await begin(services, "a")
+    upload_id = await begin(services, "s", "a")
     before = await chunk_ids(cluster)
     session = await services.uploads.find(upload_id)
     part = await services.uploads.copy_part(upload_id, 2, session, name, source, start, stop)
