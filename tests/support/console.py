@@ -1,6 +1,8 @@
 """Steps that tests of the console share."""
 
 GRAVE = ("serious", "critical")
+#: To describe all that passed and to send it here would cost more than the checks.
+VIOLATIONS = "async options => (await axe.run({ ...options, resultTypes: ['violations'] })).violations"
 
 
 async def api(page, method, path, body=None):
@@ -49,13 +51,15 @@ async def download(page):
 
 async def serious_findings(page):
     """Return what is serious in the present view, in both colour schemes. They differ in contrast alone."""
-    from axe_playwright_python.async_playwright import Axe  # noqa: PLC0415
+    from axe_playwright_python.base import AXE_SCRIPT  # noqa: PLC0415
 
     await loaded(page)
+    if not await page.evaluate("'axe' in window"):
+        await page.evaluate(AXE_SCRIPT)
     found = []
-    for scheme, options in (("light", None), ("dark", {"runOnly": ["color-contrast"]})):
+    for scheme, options in (("light", {}), ("dark", {"runOnly": ["color-contrast"]})):
         await page.emulate_media(color_scheme=scheme, reduced_motion="reduce")
-        for one in (await Axe().run(page, options=options)).response["violations"]:
+        for one in await page.evaluate(VIOLATIONS, options):
             if one["impact"] in GRAVE:
                 found += [f"{scheme}, {one['id']}: {node['html'][:150]}" for node in one["nodes"]]
     return found
