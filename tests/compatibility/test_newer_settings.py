@@ -1,10 +1,5 @@
 """The command and the spec files of 0.2.0, in a cluster with settings that they do not know."""
 
-import asyncio
-import os
-import subprocess
-import sys
-
 import pytest
 from msgspec.structs import replace
 
@@ -16,7 +11,7 @@ from tests.cli.in_process import dynafs
 from tests.contract.deployment import deploy
 from tests.contract.receiver import receiver
 from tests.s3.conftest import TOKEN
-from tests.support.releases import release
+from tests.support.releases import release, run_released
 
 PRUNE = "apply", "-f", "-", "--prune", "--yes"
 NEWER = """
@@ -48,15 +43,10 @@ async def client(node):
 
 @pytest.fixture
 def old(node, tmp_path):
-    environment = os.environ | {"PYTHONPATH": str(release("9cba1069", tmp_path))}
+    source = release("9cba1069", tmp_path)
 
     async def run_old(*words, text=""):
-        command = [sys.executable, "-Pm", "dynafs", *words, "--url", node, "--token", TOKEN]
-        done = await asyncio.to_thread(
-            subprocess.run, command, env=environment, input=text, capture_output=True, text=True
-        )
-        assert done.returncode == 0, done.stderr
-        return done.stdout
+        return await run_released(source, *words, "--url", node, "--token", TOKEN, text=text)
 
     return run_old
 

@@ -42,9 +42,11 @@ class ForkServer:
                 self._requests.clear()
 
     def can_fork(self, source, environment):
-        if source.is_symlink():  # a test that upgrades an installation points it at other code
+        if self._stack is None:
             return False
-        return self._stack is not None and _read_at_start(environment) == self._environment_of(source)
+        # A test that upgrades an installation points its link at other code.
+        may_change = source != ROOT and source.is_symlink()
+        return not may_change and _read_at_start(environment) == self._environment_of(source)
 
     def fork(self, source, arguments, environment, descriptors):
         if source not in self._requests:
