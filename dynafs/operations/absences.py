@@ -56,6 +56,7 @@ class AbsenceKeeper:
         self._pause_s = min(PAUSE_S_MAX, settings.out_after_s / 10)
         #: {required member that is not up, or this node if its disk is gone: since when, by the monotonic clock}
         self._missed_s: dict[str, float] = {}
+        self._unmet: tuple[str, ...] = ()
         self.job = jobs.add("absences", self._work, None)
 
     def register(self, dispatcher: Dispatcher) -> None:
@@ -136,7 +137,10 @@ class AbsenceKeeper:
         return Answer(Stored())
 
     def _absent_s(self) -> dict[str, int]:
-        now_s = self._clock.monotonic_s()
+        now_s, unmet = self._clock.monotonic_s(), self._cluster.unmet
+        # The time before a member was met does not count, or it would go out at the moment it arrives.
+        self._missed_s |= {node: now_s for node in self._unmet if node in self._missed_s and node not in unmet}
+        self._unmet = unmet
         return {node: int(now_s - since_s) for node, since_s in self._missed_s.items()}
 
     def _is_due(self, node: str, absent_s: float) -> bool:
