@@ -14,6 +14,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 
 from dynafs.coordinator.decision import Decider, Goal, keep
+from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import NotFound
 from dynafs.files import FileName
 from dynafs.healing.cold_rows import load_rows
@@ -38,11 +39,12 @@ class PromiseSettlement:
         store: Store,
         promises: PromiseBook,
         decider: Decider,
+        records: ReplicatedRecords,
         quorum_of: Callable[[FileName], Awaitable[QuorumPolicy]],
     ) -> None:
         """quorum_of: returns the quorum of a file's bucket."""
         self._cluster, self._store, self._promises = cluster, store, promises
-        self._decider, self._quorum_of = decider, quorum_of
+        self._decider, self._records, self._quorum_of = decider, records, quorum_of
 
     async def settle(self, view: RingView) -> None:
         """Decide the files about which this node has open promises, once for each state of the ring; then others may
@@ -73,5 +75,10 @@ class PromiseSettlement:
             policy = await self._quorum_of(FileName.from_key(key))
         except NotFound:
             return  # A deleted bucket: no request can reach the file any more.
-        if not policy.is_available:
+        if policy.is_available:
+            return
+        # A former owner has kept the promise but not the version. A needless new stamp is harmful on restored disks:
+        # it puts an outdated version above those that they have lost.
+        newest = (await self._records.read(key, policy)).newest
+        if newest is None or newest.stamp < self._promises.of(key):
             await self._decider.decide(Goal(key, policy, keep, is_fresh=True))

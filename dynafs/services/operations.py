@@ -100,7 +100,9 @@ class OperationServices(HealingServices):
         self.census = Census(self.cluster, self._range_counter, clock, jobs)
         policies = self.policies = PolicySurvey(self.lister, self.buckets)
         puller = PartitionPull(jobs, self.cluster, store, self._merge, self._transfers)
-        promises = PromiseSettlement(self.cluster, store, self._promises, self._decider, self.buckets.quorum_of)
+        promises = PromiseSettlement(
+            self.cluster, store, self._promises, self._decider, self.records, self.buckets.quorum_of
+        )
         self.rebalancer = Rebalancer(
             self.cluster,
             self.register,
