@@ -5,9 +5,10 @@ that their head does not count are invisible, and can be neither read nor remove
 
 Rule: the job `recount` lists heads and rows side by side. Where they disagree, it reads that file again, which takes a
 request to every node, and corrects the head if that has not changed meanwhile. The newest surviving version becomes
-current, and none is removed. It runs after a ring recovery, and on request.
+current, and none is removed. It runs after a ring recovery, after a fork (`replica.forked_heads`), and on request.
 """
 
+import asyncio
 from collections.abc import AsyncIterator
 from contextlib import suppress
 
@@ -19,10 +20,17 @@ from dynafs.errors import DynafsError, NotFound, Overloaded, PreconditionFailed
 from dynafs.files import FileName, Version
 from dynafs.files.history.fields import History
 from dynafs.files.history.recount import Tally
-from dynafs.files.name import rows_bucket
+from dynafs.files.name import ROWS_PREFIX, rows_bucket
 from dynafs.files.versioning import versioning_of
+from dynafs.healing.record_comparison import differing_keys
 from dynafs.jobs.job import Job, JobRegistry
+from dynafs.membership import DiskHistory
+from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
+from dynafs.replica.forked_heads import ForkedHeads
+from dynafs.ring import file_hash
+from dynafs.wire.messages.records import StoreRecord
+from dynafs.wire.records import record_digest
 
 PAGE_ROWS = 1000
 #: Counts of a file that clients keep changing.
@@ -40,6 +48,9 @@ class HistoryRepair:
 
     def __init__(
         self,
+        cluster: Cluster,
+        disk: DiskHistory,
+        forked: ForkedHeads,
         buckets: Buckets,
         lister: ListingReader,
         records: ReplicatedRecords,
@@ -48,9 +59,10 @@ class HistoryRepair:
         jobs: JobRegistry,
     ) -> None:
         self._buckets, self._lister, self._records, self._committer = buckets, lister, records, committer
+        self._cluster, self._disk, self._forked = cluster, disk, forked
         self._store, self._requests = store, 0
         self.job = jobs.add("recount", self._recount_all, None)
-        if store.fact(DUE_FACT):
+        if store.fact(DUE_FACT) or forked.are_expected:
             self.job.run_soon(START_S)
 
     async def request(self) -> None:
@@ -67,7 +79,12 @@ class HistoryRepair:
 
     async def _recount_all(self, job: Job) -> None:
         requests, is_complete = self._requests, True
+        if self._forked.are_expected and (not self._disk.is_complete or self._cluster.me in self._cluster.view.away):
+            job.run_soon(START_S)
+            return
         try:
+            if self._forked.are_expected:
+                await self._spread_rows(job)
             async for name, is_suspect in self._files():
                 await job.step()
                 if is_suspect and not await self._recount(name):
@@ -76,10 +93,33 @@ class HistoryRepair:
                     is_complete = False
                 job.status.items += 1
             if is_complete and requests == self._requests:
+                if self._forked.are_expected:
+                    await self._forked.expect(is_on=False)
                 await self._store.put_fact(DUE_FACT, b"")
         except DynafsError:
             job.run_soon(RETRY_S)
             raise
+
+    async def _spread_rows(self, job: Job) -> None:
+        """Send this node's rows to the owners that lack them. Listings could miss a row that only this node has."""
+        cluster = self._cluster
+        # No other key sorts after this prefix.
+        after: bytes | None = ROWS_PREFIX.encode()
+        while after is not None:
+            await job.step()
+            page = await self._store.scan_records(after, PAGE_ROWS)
+            rows_of: dict[str, list[tuple[bytes, bytes]]] = {}
+            for key, data in page.rows:
+                for node in cluster.owners(file_hash(key)):
+                    if node != cluster.me and node not in cluster.view.out:
+                        rows_of.setdefault(node, []).append((key, data))
+            await asyncio.gather(*(self._send_differing(node, rows) for node, rows in rows_of.items()))
+            after = page.after
+
+    async def _send_differing(self, node: str, rows: list[tuple[bytes, bytes]]) -> None:
+        digests, records = [(key, record_digest(data)) for key, data in rows], dict(rows)
+        for key in await differing_keys(self._cluster, node, digests):
+            await self._cluster.call(node, StoreRecord(key), records[key], is_bulk=True)
 
     async def _files(self) -> AsyncIterator[tuple[FileName, bool]]:
         """Yield the files that have rows or whose heads say so, and whether the listings show a note or a mismatch."""

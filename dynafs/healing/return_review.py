@@ -56,11 +56,12 @@ from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.record_comparison import differing_keys
 from dynafs.healing.transfer import Merge, merge_pulled
 from dynafs.jobs.job import Job
-from dynafs.jobs.tasks import gather_bounded
+from dynafs.jobs.tasks import gather_bounded, note_failure
 from dynafs.membership import DiskHistory, RingConsensus
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.ports import Store
+from dynafs.replica.forked_heads import kept_row
 from dynafs.replica.remade_buckets import merge_records
 from dynafs.ring import file_hash
 from dynafs.storage.index.stored import stored_record
@@ -76,7 +77,7 @@ PAGE_RECORDS, RECORDS_AT_ONCE = 512, 32
 
 class ReviewServices(NamedTuple):
     """What a review uses. merge: merges a peer's record into the local one, also on a full disk. set_aside:
-    keeps the whole store for an export."""
+    keeps the whole store for an export. expect_forks: see `replica.forked_heads`."""
 
     cluster: Cluster
     consensus: RingConsensus
@@ -90,6 +91,7 @@ class ReviewServices(NamedTuple):
     max_clock_skew_ms: int
     disk: DiskHistory
     set_aside: Callable[[], Awaitable[None]]
+    expect_forks: Callable[[], Awaitable[None]]
 
 
 class _Others(NamedTuple):
@@ -122,12 +124,18 @@ class ReturnReview:
         self._after: bytes | None = b""
         #: the peers that have this node's ring state
         self._told: list[str] = []
+        #: whether so many nodes have lost their disks that the heads of versioned files may have forked
+        self._may_have_forked = False
 
     async def run(self, job: Job | None = None) -> None:
         """Go through all records, whether this node owns them or not. Raises DynafsError; the next call resumes."""
         cluster = self._cluster
         peers = [node for node in cluster.others if cluster.is_up(node) and node not in cluster.view.away]
         self._told = await self._services.consensus.tell(peers)
+        is_open = cluster.view.state.has_history and not self._may_have_forked
+        if is_open and 2 * await self._count_losses() > cluster.view.n:
+            await self._services.expect_forks()
+            self._may_have_forked = True
         while self._after is not None:
             page = await self._store.scan_records(self._after, PAGE_RECORDS)
             keys = await self._differing(page.rows)
@@ -139,21 +147,29 @@ class ReturnReview:
                 job.status.mended += len(keys)
                 await job.step()
 
+    async def _count_losses(self) -> int:
+        """Return how many nodes have lost their disks since this one was last used."""
+        disk = self._services.disk
+        peers = [(await self._cluster.call(node, AskStatus())).message for node in self._told]
+        lost = [one for one in peers if not one.is_whole or one.lost_before > disk.used_until]
+        return len(lost) + (1 if disk.is_rolled_back else 0)
+
     def _owners(self, key: bytes) -> list[str]:
         view = self._cluster.view
         return [node for node in view.readers(file_hash(key)) if node != self._cluster.me and node not in view.away]
 
     async def _differing(self, rows: Sequence[tuple[bytes, bytes]]) -> list[bytes]:
-        """Return the keys for which one other owner has another record."""
+        """Return the keys for which one other owner has another record; after a fork, any of them."""
         asked, keys = dict[str, list[tuple[bytes, bytes]]](), list[bytes]()
         for key, data in rows:
-            if node := next((one for one in self._owners(key) if one in self._told), None):
+            owners = [one for one in self._owners(key) if one in self._told]
+            for node in owners if self._may_have_forked else owners[:1]:
                 asked.setdefault(node, []).append((key, record_digest(data)))
-            else:
+            if not owners:
                 keys.append(key)
         for node, digests in asked.items():
             keys += await differing_keys(self._cluster, node, digests)
-        return keys
+        return list(dict.fromkeys(keys))
 
     async def _ask_others(self, key: bytes) -> _Others:
         """Read a record at the other owners. Raises ReadQuorumLost unless they make a quorum with this node."""
@@ -193,6 +209,15 @@ class ReturnReview:
             if objection := await self._objection(key, version, own, others):
                 await self._withdraw(key, judged, others, objection, version.stamp.time)
                 return
+        if others.failures and not self._services.disk.is_rolled_back:
+            # An owner that refills may have another head, which this node will not see before it replaces this one.
+            self._keep_version(key, judged)
+
+    def _keep_version(self, key: bytes, data: bytes) -> None:
+        """After a fork, store the version of a head in a row. That is durable before any later write."""
+        head = stored_record(data).newest if self._may_have_forked else None
+        if head is not None and (row := kept_row(key, head)) is not None:
+            self._services.merge(*row).add_done_callback(note_failure)
 
     async def _take(self, key: bytes, record: Record) -> None:
         if record.versions and (stored := merge_pulled(self._services.merge, "", key, encode_record(record))):
@@ -219,6 +244,8 @@ class ReturnReview:
             # A node that reviews a rolled-back disk takes writes meanwhile.
             await self._review(key)
             return
+        if not objection.is_void:
+            self._keep_version(key, judged)
         await self._store.put_record(key, b"")
         log.warning("record.withdrawn", key=file_key(key).decode(errors="replace"), reason=objection.reason)
 

@@ -15,10 +15,12 @@ from dynafs.errors import DynafsError, NewerStored, Promised, Replaced
 from dynafs.files.history.upkeep import needs_room, survives
 from dynafs.files.validity import check_record
 from dynafs.files.version import Record, Version
+from dynafs.jobs.tasks import note_failure
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Hint, Store, Storing
 from dynafs.replica.digests import RecordDigests
 from dynafs.replica.fence import Fence
+from dynafs.replica.forked_heads import ForkedHeads
 from dynafs.replica.hints import HintBook
 from dynafs.replica.promises import PromiseBook
 from dynafs.replica.remade_buckets import merge_records
@@ -75,8 +77,10 @@ class RecordService:
         on_replaced: OnReplaced,
         on_blocked: OnBlocked,
         check_former: CheckFormer,
+        forked_heads: ForkedHeads,
     ) -> None:
         self._check_former = check_former
+        self._forked = forked_heads
         self._store = store
         self._stamps = stamps
         self._fence = fence
@@ -198,7 +202,7 @@ class RecordService:
 
         is_old: another owner stores it already, so its stamps are not checked again. is_forced: as in StoreRecord.
         hint: stored with the record. Raises RemoteProtocolError for a damaged record, RequestInvalid for one that no
-        file can have, ClockSkewed, Promised, NewerStored, StoreError.
+        file can have, ClockSkewed, Promised, NewerStored, ReplicaIncomplete, StoreError.
         """
         incoming = decode_record(data)
         check_record(key, incoming)
@@ -212,6 +216,8 @@ class RecordService:
         self._check_promises(key, incoming, held, origin)
         if held_data and origin is Origin.NEWEST and (refusal := _refusal(incoming, held)) is not None:
             return self._refuse(key, held_data, refusal)
+        if self._forked.is_wary:
+            self._keep_forked(key, held, incoming, origin)
         if held.absorbs(incoming):
             # Nothing to merge: the local record is durable, or is written again together with the pending one.
             if self._store.read_record(key) == held_data:
@@ -227,6 +233,11 @@ class RecordService:
         merged = merge_records(key, held, incoming)
         stored = self._store.put_record(key, encode_record(merged), hint, is_forced=is_forced)
         return self._releasing(stored, key, (*held.versions, *incoming.versions), merged)
+
+    def _keep_forked(self, key: bytes, held: Record, incoming: Record, origin: Origin) -> None:
+        if (row := self._forked.row_to_keep(key, held, incoming, is_pulled=origin is Origin.REFILL)) is not None:
+            # Writes become durable in order, so the head is not replaced without it.
+            self.merge_record(*row, Origin.REFILL, is_old=True).add_done_callback(note_failure)
 
     def _refuse(self, key: bytes, held_data: bytes, refusal: NewerStored) -> "asyncio.Future[None]":
         """Refuse a version because of the local record, once that is durable: a power cut must not revive the version

@@ -28,6 +28,7 @@ from dynafs.healing.tree_comparison import TreeReader
 from dynafs.healing.use_reader import UseReader
 from dynafs.healing.zombies import ZombieSweep
 from dynafs.membership.founding import Founding
+from dynafs.replica.forked_heads import ForkedHeads
 from dynafs.replica.fragments import FragmentService
 from dynafs.replica.manifests import ManifestService
 from dynafs.replica.records import Origin, RecordService
@@ -63,6 +64,7 @@ class HealingServices(GatewayServices):
         """Create what answers peers."""
         store, clock, healing, fence = self._store, self.clock, self.settings.healing, self.fence
         former = FormerRecords(store, self.disk, fence, self.records, self.own_quorum, clock, self.settings)
+        self.forked_heads = ForkedHeads(store, self.disk, clock.wall_ms, healing.tombstone_grace_s)
         self.record_service = RecordService(
             store,
             self.stamps,
@@ -72,6 +74,7 @@ class HealingServices(GatewayServices):
             self.references.on_replaced,
             self._promised.free_later,
             former.check,
+            self.forked_heads,
         )
         self._rows = RowService(store, fence, self.settings.limits.listing_rows_max)
         self._manifests = ManifestService(store, fence, self._hints)
@@ -99,6 +102,7 @@ class HealingServices(GatewayServices):
             self.settings.cluster.max_clock_skew_ms,
             self.disk,
             self._rescue.keep_old_disk,
+            self._expect_forks,
         )
         zombies = ZombieSweep(
             self.cluster,
@@ -116,6 +120,13 @@ class HealingServices(GatewayServices):
         self.refill = Refill(
             self.cluster, trees, self.disk, self.consensus, self.rollbacks.note_loss, zombies, bulk, founding
         )
+
+    async def _expect_forks(self) -> None:
+        """Keep the versions of forked heads from now on, and recount when this node has them all."""
+        if self.forked_heads.is_disk_old:
+            await self._rescue.keep_old_disk()
+        await self.forked_heads.expect(is_on=True)
+        await self.histories.request()
 
     def _compose_healing(self) -> None:
         """Create the background repair and cleaning jobs."""
@@ -142,7 +153,10 @@ class HealingServices(GatewayServices):
         self.anti_entropy = AntiEntropy(
             self.cluster, store, self._merge, transfers, self._rescue, is_refilling, clock, jobs, healing
         )
-        self.histories = HistoryRepair(self.buckets, self.lister, self.records, self.committer, store, jobs)
+        forked = self.forked_heads
+        self.histories = HistoryRepair(
+            self.cluster, self.disk, forked, self.buckets, self.lister, self.records, self.committer, store, jobs
+        )
         self.walker = RecordWalk(
             self.cluster,
             store,
