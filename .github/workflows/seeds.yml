@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        plans: ["", "--copies", "--versions"]
+        plans: ["", "--copies", "--versions", "--majorities"]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5

@@ -16,6 +16,7 @@ from dynafs.membership.disk_history import GENERATION_FACT, STATE_FACT, RefillSt
 from dynafs.membership.kept_keys import KEPT_KEYS_FACT, decode_kept_keys
 from dynafs.membership.stored_ring import read_ring_file, stored_ring
 from dynafs.ring.store_keys import KeySet
+from dynafs.ring.transition import RingState
 from dynafs.storage.directory import DIRECTORY_FORMAT, IDENTITY_FILE, LOCK_FILE, Identity
 from dynafs.storage.disk import ChunkPlace
 from dynafs.storage.index.marker_rows import MARKED
@@ -29,6 +30,8 @@ from dynafs.wire.records import decode_record
 
 class Source:
     """A stopped node's data. damage: why it may lack records that it has confirmed, else empty."""
+
+    damage: str
 
     def __init__(
         self, path: Path, stack: ExitStack, *, is_salvage: bool = False, index_homes: Sequence[Path] = ()
@@ -45,23 +48,30 @@ class Source:
             homes = (path, *index_homes, Path(self.identity.index_dir))
             self.index_home = next((home for home in homes if self._has_own_index(home)), path)
             self._lock(self.index_home)
-        self._index = stack.enter_context(
-            closing(ReadOnlyIndex(self.index_home / "index", is_salvage=is_salvage, data=path))
-        )
-        self._segments = PosixSegments(path / "segments")
-        self.damage = self._index.damage or ("" if self.identity else f"{IDENTITY_FILE} is missing or damaged")
-        self.ring = stored_ring(path, self._index)
-        #: nodes that this one has met, and the digest of the cluster's first ring
-        self.peers: set[str] = set()
-        self.ring_digest: bytes | None = None
-        #: Store keys beside those of `ring`. An index that was restored may be older than the ring file.
-        self.kept_keys: tuple[KeySet, ...] = filed.store_keys.sets if (filed := read_ring_file(path)) else ()
+        index = stack.enter_context(closing(ReadOnlyIndex(self.index_home / "index", is_salvage=is_salvage, data=path)))
+        self._attach(stack, index, PosixSegments(path / "segments"), stored_ring(path, index))
+        self.damage = self.damage or ("" if self.identity else f"{IDENTITY_FILE} is missing or damaged")
+        # An index that was restored may be older than the ring file.
+        self.kept_keys += filed.store_keys.sets if (filed := read_ring_file(path)) else ()
         try:
             self._read_facts()
             if is_index_behind(path, self._index):
                 self.damage = self.damage or "its index lacks writes that the node has confirmed"
         except (StoreError, msgspec.DecodeError) as error:
             self.damage = self.damage or str(error)
+
+    def _attach(self, stack: ExitStack, index: ReadOnlyIndex, segments: PosixSegments, ring: RingState | None) -> None:
+        """Begin to read an index and its segments. The simulator brings its own."""
+        self._stack = stack
+        self._index = index
+        self._segments = segments
+        self.ring = ring
+        self.damage = index.damage
+        #: nodes that this one has met, and the digest of the cluster's first ring
+        self.peers: set[str] = set()
+        self.ring_digest: bytes | None = None
+        #: store keys beside those of `ring`
+        self.kept_keys: tuple[KeySet, ...] = ()
 
     def needs_salvage(self) -> bool:
         """Return whether damage may hide intact tables, as a truncated manifest does although it opens."""

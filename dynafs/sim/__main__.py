@@ -39,6 +39,9 @@ def main(
     code: Annotated[bool, typer.Option("--code", help="Random plans with an erasure code.")] = False,
     events: Annotated[bool, typer.Option("--events", help="Random plans with bucket events.")] = False,
     absences: Annotated[bool, typer.Option("--absences", help="Random plans in which members go out.")] = False,
+    majorities: Annotated[
+        bool, typer.Option("--majorities", help="Random runs in which a majority starts on empty or old disks.")
+    ] = False,
     trace: Annotated[bool, typer.Option("--trace", help="With --seed or --plan: print every event.")] = False,
     record: Annotated[bool, typer.Option("--record", help="Record the seed that finds --plant, or each bug.")] = False,
     names: Annotated[bool, typer.Option("--list", help="List scenarios and plants.")] = False,
@@ -47,7 +50,7 @@ def main(
     _check_name("--scenario", scenario, list(SCENARIOS))
     _check_name("--plant", plant, _plant_names() if plant is not None else [])
     flags = {Workload.COPIES: raises_n, Workload.VERSIONS: versions, Workload.CODE: code, Workload.EVENTS: events}
-    flags[Workload.ABSENCES] = absences
+    flags |= {Workload.ABSENCES: absences, Workload.MAJORITIES: majorities}
     workload, *others = [one for one, is_set in flags.items() if is_set] or [Workload.FILES]
     if others:
         _refuse(f"{workload.strip()} and{others[0]} draw different plans; choose one")
@@ -61,7 +64,7 @@ def main(
     elif seed is not None and scenario is not None:
         _run_one(lambda show: run_scenario(scenario, seed, show), trace=trace, plant=plant)
     elif seed is not None:
-        _run_one(lambda show: run_plan(workload.draw(seed), show), trace=trace, plant=plant)
+        _run_one(lambda show: workload.run(seed, show), trace=trace, plant=plant)
     elif trace:
         _refuse("--trace needs --seed or --plan: the trace of many seeds would be too much to read")
     else:
@@ -160,7 +163,7 @@ def _report(found: Sweep, count: int, scenario: str | None, plant: str | None, *
     if plant:
         out.print(f"the plant {plant} was found by seed {seed}")
         raise typer.Exit(0)
-    if scenario is None:
+    if scenario is None and workload.has_plans:
         _shrink(workload.draw(seed), outcome, plant)
     raise typer.Exit(EXIT_BROKEN)
 

@@ -128,12 +128,8 @@ def run_script(
     options: WorldOptions, script: Script, faults: list[str], show: Callable[[str], None] | None = None
 ) -> Outcome:
     """Run a script in a new world, end all faults, then check. faults: the kinds that explain error events."""
-    outcome = Outcome()
 
-    async def main() -> None:
-        trace = Trace(asyncio.get_running_loop().time, show)
-        trace.capture_logs()
-        world, history = World(options, trace), History(bodies=options.bodies, has_text=options.has_text)
+    async def checked(world: World, history: History) -> None:
         watch = asyncio.create_task(_watch_limits(world, history, is_intact=set(faults) <= set(HARMLESS)))
         try:
             world.start()
@@ -146,12 +142,27 @@ def run_script(
             await _check_all(faults, world, history, watch)
             await clear_up(world, history)
             await _check_all(faults, world, history, watch)
+        finally:
+            watch.cancel()
+
+    return run_world(options, checked, show)
+
+
+def run_world(options: WorldOptions, script: Script, show: Callable[[str], None] | None = None) -> Outcome:
+    """Run a script that starts the nodes of a new world, and brings its own checks."""
+    outcome = Outcome()
+
+    async def main() -> None:
+        trace = Trace(asyncio.get_running_loop().time, show)
+        trace.capture_logs()
+        world, history = World(options, trace), History(bodies=options.bodies, has_text=options.has_text)
+        try:
+            await script(world, history)
         except SimulationError as error:
             outcome.checker, outcome.failure = str(error.evidence.get("checker", error.code)), error.message
             if bug := bug_in(world):
                 outcome.checker, outcome.failure = "errors", f"{bug}; {error.message}"
         finally:
-            watch.cancel()
             for name in world.running:
                 world.nodes[name].stop(is_dark=True)
             outcome.digest, outcome.events = trace.digest, trace.count
@@ -251,7 +262,7 @@ async def settle(world: World, history: History) -> None:
         history.counts["events received"] = sum(map(len, world.webhooks.received.values()))
     # Reads find chunks that are corrupt and replace them.
     await wait_for(Converged(), CONVERGE_MAX_S, world, history)
-    await _wait_quiet(world)
+    await wait_quiet(world)
 
 
 async def _repair(world: World, history: History) -> None:
@@ -269,17 +280,17 @@ async def clear_up(world: World, history: History) -> None:
     """Take a census, then wait until all garbage is removed."""
     await _take_census(world)
     if history.moved:
-        await _wait_quiet(world)
+        await wait_quiet(world)
         world.sleep(BACKDATED_MS_MAX / 1000 / DAY_S)  # backdated tombstones stay that much longer
     if history.versioned:
         await wait_for(RowsAccounted(), CONVERGE_MAX_S, world, history)
-        await _skip_tombstone_grace(world)
+        await skip_tombstone_grace(world)
     await _wait_collected(world, history)
     # While tombstones are being reaped, owners may differ.
     if history.versioned or world.options.seed % TOMBSTONES_EVERY == 0:
         await wait_for(TombstonesGone(), REAP_MAX_S, world, history)
     await read_all_versions(world, history)
-    await _wait_quiet(world)
+    await wait_quiet(world)
 
 
 async def _wait_collected(world: World, history: History) -> None:
@@ -298,9 +309,9 @@ def _stored_chunks(world: World) -> int:
     return sum(len(node.platter.index.tables["chunks"]) for node in world.nodes.values())
 
 
-async def _skip_tombstone_grace(world: World) -> None:
+async def skip_tombstone_grace(world: World) -> None:
     """Let the grace pass at once, and reap. Waiting would cost more than the rest of a run."""
-    await _wait_quiet(world)
+    await wait_quiet(world)
     world.sleep(HEALING.tombstone_grace_s / DAY_S)
     for node in world.nodes.values():
         node.services.walker.job.run_now()
@@ -362,7 +373,8 @@ async def _wait_for_clocks(world: World, history: History) -> None:
     await asyncio.sleep(max(ahead_ms, 0) / 1000)
 
 
-async def _wait_quiet(world: World) -> None:
+async def wait_quiet(world: World) -> None:
+    """Wait until no node has unfinished work. Raises SimulationStuck."""
     # With tiny pages, some job is always in the middle of a run. A paused one must hold nothing either.
     jobs = [job for node in world.nodes.values() for job in node.services.jobs.by_name.values() if world.options.caps]
     for job in jobs:

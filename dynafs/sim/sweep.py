@@ -5,7 +5,7 @@ import os
 import signal
 import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -20,6 +20,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from dynafs.sim.absences.plan import draw_absence_plan
 from dynafs.sim.coding.plan import draw_coded_plan
 from dynafs.sim.events.workload import draw_event_plan
+from dynafs.sim.majorities.workload import run_random_fork
 from dynafs.sim.plan import Plan, draw_plan
 from dynafs.sim.planting import planted
 from dynafs.sim.run import Outcome, run_plan
@@ -41,9 +42,20 @@ class Workload(StrEnum):
     CODE = " --code"
     EVENTS = " --events"
     ABSENCES = " --absences"
+    MAJORITIES = " --majorities"
+
+    @property
+    def has_plans(self) -> bool:
+        """Whether its experiments are a `Plan`, which can be saved and shrunk."""
+        return self is not Workload.MAJORITIES
+
+    def run(self, seed: int, show: Callable[[str], None] | None = None) -> Outcome:
+        """Run one seed. show: called with every line of the trace."""
+        return run_plan(self.draw(seed), show) if self.has_plans else run_random_fork(seed, show)
 
     def draw(self, seed: int) -> Plan:
         """Return the plan of a seed."""
+        assert self.has_plans
         if self is Workload.ABSENCES:
             return draw_absence_plan(seed)
         if self is Workload.EVENTS:
@@ -78,7 +90,7 @@ def run_seed(
 ) -> Outcome:
     """Run one seed of a scenario, or of the random plans if no scenario is named."""
     with planted(plant):
-        return run_scenario(scenario, seed) if scenario else run_plan(workload.draw(seed))
+        return run_scenario(scenario, seed) if scenario else workload.run(seed)
 
 
 def _run_some(

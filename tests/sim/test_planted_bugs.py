@@ -35,7 +35,7 @@ def test_failing_plan_is_made_smaller() -> None:
     assert not run_plan(smaller).failure
 
 
-@pytest.mark.parametrize("workload", Workload)
+@pytest.mark.parametrize("workload", [one for one in Workload if one.has_plans])
 def test_shrunk_plan_of_any_workload_can_run(workload):
     plan = next(one for one in map(workload.draw, range(50)) if one.options.nodes > 4)
     assert not run_plan(Shrinker(lambda _: True).shrink(plan)).failure

@@ -42,7 +42,9 @@ SLOW = LONG | {
     "first-owner-loses-its-disk-during-a-slow-write",
     "patient-gateway-counts-a-disk-that-is-lost", "commit-of-an-intent-takes-minutes", "commit-outlasts-a-short-grace",
     "member-goes-out-and-returns", "holder-goes-out-and-returns", "full-disks-are-emptied-while-a-dead-node-leaves",
-    "idle-node-writes-nothing", "idle-nodes-walk-together",
+    "idle-node-writes-nothing", "idle-nodes-walk-together", "guessed-ring-has-the-same-version",
+    "guessed-cluster-has-its-own-keys", "real-disk-returns-after-the-refill", "restored-majority-heals-itself",
+    "both-sides-change-the-ring", "restored-majority-adds-versions", "restored-majority-rebuilds-after-a-ring-change",
 }  # fmt: skip
 
 

@@ -220,11 +220,7 @@ class _Root:
         """Do nothing: the index of a platter has no files."""
 
     def set_aside(self, *, is_former: bool) -> str:
-        tables = {family: dict(table) for family, table in self._platter.index.tables.items()}
-        if is_former:
-            self._platter.former.append(tables)
-        else:
-            self._platter.aside.append(tables["records"])
+        self._platter.set_aside(is_former=is_former)
         return "aside"
 
 
@@ -306,11 +302,10 @@ class _TimedFile:
     def read_into(self, room: memoryview, offset: int, *, cached_only: bool = False) -> int:
         if cached_only and self._disk.rng.random() > self._disk.conditions.cached:
             raise BlockingIOError
-        data = self._file.content[offset : offset + len(room)]
-        room[: len(data)] = data
+        size_bytes = self._file.read_into(room, offset)
         if not cached_only:
-            self._disk.transfer_s(len(data))
-        return len(data)
+            self._disk.transfer_s(size_bytes)
+        return size_bytes
 
     def close(self) -> None:
         pass

@@ -34,10 +34,10 @@ class Platter:
         self.noted_durably: Position | None = None
         #: set if the medium can tell that it is a copy
         self.doubt: Doubt | None = None
-        #: the records of each time that the store was set aside
-        self.aside: list[dict[bytes, bytes]] = []
-        #: the same for a former member, with all tables of the index
-        self.former: list[dict[str, dict[bytes, bytes]]] = []
+        #: the folder of each time that the store was set aside
+        self.aside: list[Platter] = []
+        #: the same for a former member
+        self.former: list[Platter] = []
         self.format = 1
         #: the chunks in which a bit was flipped
         self.rotted: set[bytes] = set()
@@ -48,6 +48,15 @@ class Platter:
         snapshot.is_full, snapshot.sync_failures, snapshot.used_share = False, 0, 0.0
         snapshot.cut_power()
         return snapshot
+
+    def set_aside(self, *, is_former: bool) -> None:
+        """Keep the index and the segments as they are now, in a folder of their own."""
+        folder = Platter(self._rng)
+        folder.index.tables = {family: dict(table) for family, table in self.index.tables.items()}
+        for number, file in self.files.items():
+            folder.files[number] = PlatterFile(folder)
+            folder.files[number].content = file.content.copy()
+        (self.former if is_former else self.aside).append(folder)
 
     def cut_power(self) -> None:
         """Keep synced data and a random part of the rest."""
@@ -98,6 +107,15 @@ class PlatterFile:
         self._dirty.append((offset, data))
         return len(data)
 
+    def read_into(self, room: memoryview, offset: int) -> int:
+        """Fill a buffer from an offset; return the number of bytes."""
+        data = self.content[offset : offset + len(room)]
+        room[: len(data)] = data
+        return len(data)
+
+    def close(self) -> None:
+        """Do nothing."""
+
     def sync(self) -> None:
         """Make all writes durable. A failing sync loses them for good and raises OSError."""
         dirty, self._dirty = self._dirty, []
@@ -133,6 +151,9 @@ class PlatterIndex(Index):
 
     A power cut keeps the synced batches and the first few of the others, as RocksDB's write-ahead log does.
     """
+
+    #: as in `ReadOnlyIndex`, for an export
+    damage = ""
 
     def __init__(self, platter: Platter) -> None:
         self._platter = platter

@@ -12,6 +12,7 @@ import msgspec
 
 from dynafs.config import (
     ClusterSettings,
+    EncryptionSettings,
     HealingSettings,
     LimitSettings,
     MemberSettings,
@@ -182,6 +183,8 @@ class SimNode:
     def replace_disk(self) -> None:
         """Replace the platter by an empty one. The node must not be running."""
         assert self.life is None
+        # The old one may be put back.
+        self.platter.generation = self.platter.generation or f"g{self.generation}"
         self.generation += 1
         self.platter = Platter(random.Random(f"{self._world.options.seed} platter {self.name} {self.generation}"))  # noqa: S311
 
@@ -196,6 +199,8 @@ class World:
             HEALING, out_after_s=options.out_after_s, rebuild_after_s=options.rebuild_after_s
         )
         self.timeouts = TimeoutSettings()
+        #: {node: its master keys}
+        self.encryption: dict[str, EncryptionSettings] = {}
         self.loop = asyncio.get_running_loop()
         self.network = Network(options.seed, replace(options.network), trace)
         self.links = Links(self.network, options.links, options.seed)
@@ -244,6 +249,7 @@ class World:
             storage=StorageSettings(segment_size_bytes_max=scale * SEGMENT_SIZE_BYTES),
             timeouts=self.timeouts,
             healing=self.healing,
+            encryption=self.encryption.get(name, EncryptionSettings()),
         )
 
     @property

@@ -1,7 +1,8 @@
 """Named scenarios: short scripts, each for what dynafs promises in one kind of trouble.
 
 A script may leave the world broken. The runner then ends all faults, reads every file through every node and runs all
-checkers (`run.settle`, `checkers`). Run one with many seeds: `tools/dev sim --scenario NAME --seeds 100`.
+checkers (`run.settle`, `checkers`). Those in `majorities` bring their own checkers. Run one with many seeds:
+`tools/dev sim --scenario NAME --seeds 100`.
 """
 
 from dynafs.sim.scenarios import (
@@ -31,6 +32,7 @@ from dynafs.sim.scenarios import (
     large_files,
     late_commits,
     lost_majority,
+    majorities,
     moves,
     quorums,
     ranges,
@@ -85,6 +87,7 @@ __all__ = [
     "large_files",
     "late_commits",
     "lost_majority",
+    "majorities",
     "moves",
     "quorums",
     "ranges",

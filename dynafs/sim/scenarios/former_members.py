@@ -171,7 +171,7 @@ async def former_member_has_files_that_nobody_saw(stage: Stage) -> None:
 def _expect_kept(stage: Stage, records: dict[bytes, bytes], chunks: set[bytes]) -> None:
     """Expect that an export of the node's disk would find these records and chunks."""
     platter = stage.world.nodes[FORMER].platter
-    states = [platter.index.tables, *platter.former]
+    states = [one.index.tables for one in (platter, *platter.former)]
     for key, data in records.items():
         expect(any(one["records"].get(key) == data for one in states), f"the old machine has erased {key!r}")
     expect(chunks <= {chunk for one in states for chunk in one["chunks"]}, "the old machine has erased chunks")

@@ -139,7 +139,8 @@ async def replaced_disk_is_started_again(stage: Stage) -> None:
     await stage.world.wait_connected()
     expect(await stage.get("n3", "f") and stage.last("f") is None, "a deleted file is back")
     await asyncio.sleep(60.0)
-    expect([records.get(key) for records in snapshots["n3"].aside] == [record], "the old disk has erased the file")
+    kept = [folder.index.record(key) for folder in snapshots["n3"].aside]
+    expect(kept == [record], "the old disk has erased the file")
 
 
 @scenario()

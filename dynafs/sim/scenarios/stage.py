@@ -14,7 +14,7 @@ from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken, SimulationError
-from dynafs.sim.run import Outcome, run_script
+from dynafs.sim.run import Outcome, run_script, run_world
 
 SMALL, MIDDLE, LARGE = 200, 4_000, 12_000
 POLLS_MAX = 20_000
@@ -72,17 +72,21 @@ class _Scenario(NamedTuple):
     script: Callable[[Stage], Awaitable[None]]
     options: WorldOptions
     faults: tuple[str, ...]
+    is_forked: bool
 
 
 SCENARIOS: dict[str, _Scenario] = {}
 Script = Callable[[Stage], Awaitable[None]]
 
 
-def scenario(options: WorldOptions | None = None, faults: tuple[str, ...] = ()) -> Callable[[Script], Script]:
-    """Register a script under its name. faults: kinds of `plan.FaultKind` that explain error events."""
+def scenario(
+    options: WorldOptions | None = None, faults: tuple[str, ...] = (), *, is_forked: bool = False
+) -> Callable[[Script], Script]:
+    """Register a script under its name. faults: kinds of `plan.FaultKind` that explain error events. is_forked: the
+    script starts the nodes, and has the checks of `sim.majorities` instead of the usual ones."""
 
     def register(script: Script) -> Script:
-        SCENARIOS[script.__name__.replace("_", "-")] = _Scenario(script, options or WorldOptions(), faults)
+        SCENARIOS[script.__name__.replace("_", "-")] = _Scenario(script, options or WorldOptions(), faults, is_forked)
         return script
 
     return register
@@ -100,7 +104,10 @@ def run_scenario(name: str, seed: int, show: Callable[[str], None] | None = None
         except DynafsError as error:
             raise PromiseBroken("scenario", f"a step failed with {error.code}: {error.message}") from error
 
-    return run_script(replace(found.options, seed=seed), script, list(found.faults), show)
+    options = replace(found.options, seed=seed)
+    if found.is_forked:
+        return run_world(options, script, show)
+    return run_script(options, script, list(found.faults), show)
 
 
 def chunk_count(stage: Stage) -> int:

@@ -59,6 +59,7 @@ from tests.sim.mutants.former_plants import FORMER_PLANTS
 from tests.sim.mutants.large_cluster_plants import LARGE_CLUSTER_PLANTS
 from tests.sim.mutants.large_file_plants import LARGE_FILE_PLANTS
 from tests.sim.mutants.link_plants import LINK_PLANTS
+from tests.sim.mutants.majority_plants import MAJORITY_PLANTS
 from tests.sim.mutants.move_plants import MOVE_PLANTS
 from tests.sim.mutants.range_plants import RANGE_PLANTS
 from tests.sim.mutants.removal_plants import REMOVAL_PLANTS
@@ -322,6 +323,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **DISK_PLANTS,
     **LARGE_CLUSTER_PLANTS,
     **LINK_PLANTS,
+    **MAJORITY_PLANTS,
     **MOVE_PLANTS,
     **FORMER_PLANTS,
     **RANGE_PLANTS,

@@ -1,0 +1,205 @@
+"""What clients and operators do on either side of a fork. Any of it may be refused."""
+
+import asyncio
+import json
+import random
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from typing import TypeVar
+
+from dynafs.config import EncryptionSettings
+from dynafs.config.master_key import key_fingerprint
+from dynafs.config.sections import DAY_S
+from dynafs.errors import DynafsError
+from dynafs.files import FileName, Version
+from dynafs.files.envelope import KEY_SIZE_BYTES
+from dynafs.files.versioning import VersioningMode
+from dynafs.gateway import SSE_S3, BodyInfo, Write
+from dynafs.ring.change import Change
+from dynafs.ring.transition import Step
+from dynafs.services import Services
+from dynafs.sim.checks.history import History
+from dynafs.sim.client import CLIENT_DELAY_S, SimClient, pieces_of
+from dynafs.sim.environment.medium import Platter
+from dynafs.sim.environment.world import HEALING, World
+from dynafs.sim.majorities.plan import GUARDED, LATE, OUT_AFTER_S, REBUILD_AFTER_S, VERSIONED, ForkPlan
+from dynafs.sim.majorities.restorable import StaysRestorable
+from dynafs.sim.operators import moved
+
+T = TypeVar("T")
+
+#: The files of each bucket, and the writes of one act.
+PATHS, WRITES = tuple(f"f{number}" for number in range(8)), 6
+#: Within a record, in one chunk, and in several.
+SIZES_BYTES = (100, 100, 600, 3000)
+#: Virtual seconds for which an operator watches a ring change.
+CHANGE_S_MAX = 30
+#: The file that the Deny protects.
+PROTECTED = "protected"
+
+
+def deny_of(bucket: str) -> str:
+    """Return the policy that `Actors.deny` stores."""
+    resource = f"arn:aws:s3:::{bucket}/{PROTECTED}"
+    statement = {"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteObject", "Resource": resource}
+    return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
+
+
+class Actors:
+    """Has one method for each `plan.Act`."""
+
+    def __init__(self, world: World, history: History, plan: ForkPlan, kept: StaysRestorable) -> None:
+        self._world, self._history, self._plan, self._kept = world, history, plan, kept
+        self._client = SimClient(world, history)
+        self._rng = random.Random(f"{world.options.seed} acts")  # noqa: S311
+        self._writes = 0
+        #: the members that an operator has told to go out
+        self.ordered_out: set[str] = set()
+        self.snapshots: dict[str, Platter] = {}
+        self._new_master_key()
+
+    async def _ask(self, what: str, work: Callable[[Services], Awaitable[T]], nodes: Sequence[str] = ()) -> list[T]:
+        """Send a request to one of some nodes, by default of those with a master key; return its result, if any."""
+        node = self._rng.choice(nodes or [name for name in self._world.running if name not in self._plan.keyless])
+        results: list[T] = []
+        try:
+            results.append(await self._client.ask(node, work))
+        except (DynafsError, TimeoutError) as error:
+            self._world.trace.note("client", what, f"{node} {error!r}")
+        else:
+            self._world.trace.note("client", what, f"{node} done")
+        self._history.count(f"{what.partition(' ')[0]} {'done' if results else 'refused'}")
+        self._kept.check()
+        return results
+
+    async def make_bucket(self, bucket: str) -> None:
+        """Create a bucket unless it exists."""
+        await self._ask(f"bucket {bucket}", lambda services: services.buckets.find_or_make(bucket))
+
+    async def write(self, buckets: Sequence[str] = (GUARDED, VERSIONED), nodes: Sequence[str] = ()) -> None:
+        """Write to the real cluster's buckets; a majority that lacks them creates them anew."""
+        for _ in range(WRITES):
+            self._writes += 1
+            name, value = FileName(self._rng.choice(buckets), self._rng.choice(PATHS)), f"w{self._writes}"
+            body = self._history.new_body(value, self._rng.choice(SIZES_BYTES))
+            self._kept.note_write(name)
+            put = partial(self._put, name, value, body)
+            for version in await self._ask(f"put {name} {value}", put, nodes or self._world.running):
+                self._kept.add(value, name, body, version.version_id)
+                self._history.count("objects plain" if version.envelope is None else "objects encrypted")
+
+    async def _put(self, name: FileName, value: str, body: bytes, services: Services) -> Version:
+        is_asked = services.keyring.is_on and self._rng.random() < 0.7
+        write = Write(name, creates_bucket=True, encryption=SSE_S3 if is_asked else None)
+        info = BodyInfo(len(body), metadata={"value": value})
+        return (await services.gateway.put(write, info, pieces_of(body, 1024, CLIENT_DELAY_S))).receipt.version
+
+    async def write_late(self) -> None:
+        """Write to a bucket that the real cluster does not have."""
+        await self.write([LATE])
+
+    async def delete(self) -> None:
+        """Delete two of the objects."""
+        names = sorted({one.name for one in self._kept.objects.values()})
+        for name in self._rng.sample(names, min(len(names), 2)):
+            self._kept.note_write(name)
+            await self._ask(f"delete {name}", partial(_delete, name))
+
+    async def reap(self) -> None:
+        """Leave a tombstone, let its grace pass at once, and have it reaped."""
+        name = FileName(LATE if len(self._world.running) < len(self._world.names) else GUARDED, "short-lived")
+        await self._ask(f"put {name}", partial(self._put, name, "short-lived", b"short-lived"))
+        await self._ask(f"delete {name}", partial(_delete, name))
+        # No message may be in flight while the date jumps.
+        await asyncio.sleep(2.0)
+        # After a lost disk, stamps are ahead of the clocks.
+        self._world.sleep(2 * HEALING.tombstone_grace_s / DAY_S)
+        for node in self._world.running:
+            self._world.nodes[node].services.walker.job.run_now()
+        await asyncio.sleep(3.0)
+
+    async def encrypt(self, *, for_all: bool | None = None) -> None:
+        """`dynafs encryption on`."""
+        saved = key_fingerprint(self._kept.master_keys[0])
+        await self._ask("encrypt", lambda services: services.encryption.turn_on(saved, for_all=for_all))
+
+    async def encrypt_all(self) -> None:
+        """`dynafs encryption on --all`."""
+        await self.encrypt(for_all=True)
+
+    async def rotate(self) -> None:
+        """`dynafs encryption rotate`."""
+        saved = key_fingerprint(self._kept.master_keys[0])
+        await self._ask("rotate", lambda services: services.encryption.rotate(saved))
+
+    async def change_master_key(self) -> None:
+        """Restart all nodes with a new master key beside the old one, and rotate."""
+        self._new_master_key()
+        self._world.kill(*self._world.names)
+        self._world.start()
+        await self._world.wait_connected()
+        await self.rotate()
+
+    def _new_master_key(self) -> None:
+        self._kept.master_keys.insert(0, self._rng.randbytes(KEY_SIZE_BYTES))
+        present, previous, *_ = *(key.hex() for key in self._kept.master_keys), ""
+        keyed = EncryptionSettings(master_key=present, master_key_previous=previous)
+        for name in self._world.names:
+            self._world.encryption[name] = EncryptionSettings(is_keyless=True) if name in self._plan.keyless else keyed
+
+    async def deny(self, bucket: str = GUARDED) -> None:
+        """Store a policy with a Deny."""
+        await self.make_bucket(bucket)
+        await self._ask(f"deny {bucket}", lambda services: services.bucket_policies.replace(bucket, deny_of(bucket)))
+
+    async def deny_late(self) -> None:
+        """The same in a bucket that the real cluster does not have."""
+        await self.deny(LATE)
+
+    async def version(self) -> None:
+        """Enable versioning."""
+        await self.make_bucket(VERSIONED)
+        await self._ask("version", lambda services: services.versioning.set_mode(VERSIONED, VersioningMode.ENABLED))
+
+    async def reweigh(self) -> None:
+        """Change the weight of a founder that runs."""
+        node = self._rng.choice([name for name in self._world.running if name in self._world.founded.zones])
+        await self._change_ring(Change("weight", node, weight=self._rng.choice([2.0, 3.0])))
+
+    async def join(self) -> None:
+        """Add the last node to the ring."""
+        await self._change_ring(Change("join", self._world.names[-1]))
+
+    async def _change_ring(self, change: Change) -> None:
+        async def order(services: Services) -> None:
+            await services.consensus.propose(moved(services.consensus.state, change))
+
+        await self._ask(f"ring {change}", order)
+        for _ in range(CHANGE_S_MAX):
+            await asyncio.sleep(1.0)
+            if self._world.ring_state.step is Step.STABLE:
+                return
+
+    async def put_out(self) -> None:
+        """`dynafs ring out` for each member that is off."""
+        for name in self._world.names:
+            if name not in self._world.running:
+                self.ordered_out.add(name)
+                await self._ask(f"out {name}", partial(_put_out, name))
+
+    async def snapshot(self) -> None:
+        """Take block-level snapshots of the majority's disks."""
+        await asyncio.sleep(2.0)
+        self.snapshots = {name: self._world.nodes[name].platter.snapshot() for name in self._plan.majority}
+
+    async def wait(self) -> None:
+        """Do nothing for longer than self-healing waits."""
+        await asyncio.sleep(OUT_AFTER_S + REBUILD_AFTER_S + 10.0)
+
+
+async def _delete(name: FileName, services: Services) -> None:
+    await services.gateway.delete(Write(name))
+
+
+async def _put_out(node: str, services: Services) -> None:
+    await services.absences.put_out_by_order(node)

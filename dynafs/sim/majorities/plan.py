@@ -1,0 +1,134 @@
+"""The plan of a fork, and how one is drawn from a seed."""
+
+import random
+from dataclasses import dataclass, replace
+from typing import Literal
+
+from dynafs.sim.environment.options import WorldOptions, draw_options
+
+OUT_AFTER_S, REBUILD_AFTER_S = 5.0, 10.0
+#: The real cluster's bucket with a Deny, the one that may get versions, and one that only the majority's side has.
+GUARDED, VERSIONED, LATE = "guarded", "versioned", "late"
+
+#: What clients and operators do; see the methods of `acts.Actors`.
+Act = Literal[
+    "write",
+    "write_late",
+    "delete",
+    "reap",
+    "encrypt",
+    "encrypt_all",
+    "rotate",
+    "change_master_key",
+    "deny",
+    "deny_late",
+    "version",
+    "reweigh",
+    "join",
+    "put_out",
+    "snapshot",
+    "wait",
+]
+Acts = tuple[Act, ...]
+#: A step of the return, for some nodes. start: the minority is switched on. remount: nodes restart on their real disks.
+Move = Literal["start", "remount", "kill", "cut_power", "write", "reap"]
+_BETWEEN: tuple[Move, ...] = ("kill", "cut_power", "write", "reap")
+
+
+@dataclass(frozen=True)
+class Step:
+    """One step of the return, and the pause after it."""
+
+    move: Move
+    nodes: tuple[str, ...]
+    pause_s: float = 20.0
+
+
+@dataclass(frozen=True)
+class ForkPlan:
+    """majority: the nodes that start without the others; on their snapshots if `before` takes any, else on empty disks.
+    Real disks that no step remounts are lost. before: acts in the real cluster. meanwhile: acts on the majority's side.
+    keyless: the nodes without a master key."""
+
+    majority: tuple[str, ...]
+    before: Acts
+    meanwhile: Acts
+    steps: tuple[Step, ...]
+    keyless: tuple[str, ...] = ()
+
+    @property
+    def is_rollback(self) -> bool:
+        """Whether the majority starts from snapshots."""
+        return "snapshot" in self.before
+
+    @property
+    def remounted(self) -> list[str]:
+        """The nodes whose real disks come back."""
+        return [node for step in self.steps if step.move == "remount" for node in step.nodes]
+
+
+def healing_world(nodes: int) -> WorldOptions:
+    """Return a calm world in which absent members go out and are rebuilt around within seconds."""
+    return WorldOptions(nodes=nodes, partitions=8, out_after_s=OUT_AFTER_S, rebuild_after_s=REBUILD_AFTER_S)
+
+
+def draw_fork(seed: int) -> tuple[WorldOptions, ForkPlan]:
+    """Return the world and the plan of a seed."""
+    rng, usual = random.Random(f"{seed} majorities"), draw_options(seed)  # noqa: S311
+    founders = rng.choice([3, 3, 3, 4, 4, 4, 4, 5, 5, 7])
+    has_newcomer = founders < 5 and rng.random() < 0.2
+    names = [f"n{number}" for number in range(1, founders + has_newcomer + 1)]
+    options = replace(
+        healing_world(len(names)),
+        seed=seed,
+        founders=founders,
+        network=replace(usual.network, lost=0.0, late=0.0),
+        disk=usual.disk,
+        clock_offsets_ms={name: rng.randint(-50, 50) for name in names},
+        one_round_writes=usual.one_round_writes,
+    )
+    majority = tuple(sorted(rng.sample(names[:founders], rng.randint(founders // 2 + 1, founders - 1))))
+    is_rollback = rng.random() < 0.35
+    before = _draw_before(rng, has_newcomer=has_newcomer, is_rollback=is_rollback)
+    steps = _draw_steps(rng, names, majority, rng.choice([0.0, 0.0, 1.0] if is_rollback else [0.0, 0.6, 1.0, 1.0]))
+    keyless = (rng.choice(names),) if rng.random() < 0.2 else ()
+    return options, ForkPlan(majority, before, _draw_meanwhile(rng), steps, keyless)
+
+
+def _some(rng: random.Random, chances: dict[Act, float]) -> list[Act]:
+    return [act for act, chance in chances.items() if rng.random() < chance]
+
+
+def _draw_before(rng: random.Random, *, has_newcomer: bool, is_rollback: bool) -> Acts:
+    acts: list[Act] = ["encrypt_all" if rng.random() < 0.6 else "encrypt", "deny", "write"]
+    acts += _some(rng, {"version": 0.5, "reweigh": 0.25, "delete": 0.5, "join": 1.0 if has_newcomer else 0.0})
+    rng.shuffle(acts)
+    acts.append("write")
+    acts += _some(rng, {"rotate": 0.3, "change_master_key": 0.15, "delete": 0.5, "reap": 0.4})
+    acts.append("write")
+    if is_rollback:
+        acts.insert(rng.randrange(len(acts)), "snapshot")
+    return tuple(acts)
+
+
+def _draw_meanwhile(rng: random.Random) -> Acts:
+    acts = _some(rng, {"write": 0.6, "write_late": 0.7, "delete": 0.3, "reap": 0.3, "rotate": 0.15})
+    acts += _some(rng, {"encrypt": 0.25, "encrypt_all": 0.15, "deny_late": 0.3, "version": 0.15, "reweigh": 0.1})
+    acts.append("wait")
+    rng.shuffle(acts)
+    # Most orders need every member that is not out.
+    first = _some(rng, {"write": 0.3, "put_out": 0.5})
+    return (*first, *acts, *_some(rng, {"write": 0.3, "write_late": 0.3}))
+
+
+def _draw_steps(rng: random.Random, names: list[str], majority: tuple[str, ...], share: float) -> tuple[Step, ...]:
+    """share: of the majority's real disks that come back."""
+    minority = [name for name in names if name not in majority]
+    returning: dict[Move, list[str]] = {"start": minority, "remount": [one for one in majority if rng.random() < share]}
+    moves: list[tuple[Move, tuple[str, ...]]] = []
+    for move, nodes in returning.items():
+        moves += [(move, tuple(nodes))] if nodes and rng.random() < 0.5 else [(move, (one,)) for one in nodes]
+    for _ in range(rng.randrange(4)):
+        moves.append((rng.choice(_BETWEEN), tuple(rng.sample(names, rng.choice([1, 1, 2])))))
+    rng.shuffle(moves)
+    return tuple(Step(move, nodes, rng.uniform(0.0, rng.choice([0.2, 3.0, 40.0]))) for move, nodes in moves)
