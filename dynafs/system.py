@@ -5,6 +5,8 @@ import gc
 import io
 import os
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 #: mallopt parameters of glibc, and the size up to which it keeps freed memory for the next chunk, instead of returning
 #: it to the kernel and faulting it in again page by page.
@@ -44,6 +46,17 @@ def keep_freed_memory() -> None:
         libc.mallopt(M_TRIM_THRESHOLD, 4 * KEPT_MEMORY_SIZE_BYTES)
     except (OSError, AttributeError):
         return  # Not glibc: slower, but correct.
+
+
+@contextmanager
+def loading_modules() -> Iterator[None]:
+    """Keep the garbage collector away from modules that are imported now: it took an eighth of a node's start."""
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def tame_garbage_collector() -> None:

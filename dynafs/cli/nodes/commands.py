@@ -13,6 +13,7 @@ from dynafs.config import joined
 from dynafs.config.defaults import MACHINE_NODES_MAX, PORT_OFFSET_MAX
 from dynafs.config.user_files import user_path
 from dynafs.ring.names import COPIES_MAX, excerpt, is_address
+from dynafs.system import loading_modules
 
 if TYPE_CHECKING:
     from dynafs.cli.nodes.launch import Launch
@@ -182,10 +183,11 @@ def serve(
     With several, it runs a node for each behind the same ports, and restarts those that crash. A new cluster then
     keeps two copies on two disks, and three on more.
     """
-    from dynafs.cli.nodes.machine.directories import is_machine  # noqa: PLC0415
-    from dynafs.cli.nodes.machine.serving import run_machine  # noqa: PLC0415
-    from dynafs.cli.nodes.serving import run_launch  # noqa: PLC0415
-    from dynafs.cli.nodes.start_check import run_check  # noqa: PLC0415
+    with loading_modules():
+        from dynafs.cli.nodes.machine.directories import is_machine  # noqa: PLC0415
+        from dynafs.cli.nodes.machine.serving import run_machine  # noqa: PLC0415
+        from dynafs.cli.nodes.serving import run_launch  # noqa: PLC0415
+        from dynafs.cli.nodes.start_check import run_check  # noqa: PLC0415
 
     data = data or _directories(context, config)
     first = next(iter(data), None)
