@@ -182,7 +182,7 @@ async def confirmation_outlives_its_disk(stage: Stage) -> None:
     stop_jobs(stage, "conversion", "walk", "anti-entropy")
     # The new disk renews the ring. A frozen owner may wake before it hears of that.
     register: Any = world.nodes["n1"].services.register
-    learn, register.learn = register.learn, lambda _: asyncio.sleep(0)
+    learn, register.learn = register.learn, lambda *_: asyncio.sleep(0)
     refill = world.nodes["n3"].services.fragment_refill
     await until(lambda: refill.is_refilling, POLL_S)
     await until(lambda: not refill.is_refilling, POLL_S)
