@@ -49,7 +49,8 @@ class Relation(Enum):
 def relation(state: RingState, to: RingState) -> Relation:
     """Return what a state is to another one."""
     if state.version == to.version:
-        return Relation.SAME if mark_of(state) == mark_of(to) else Relation.FORKED
+        # Nearly always the states are equal, which costs much less to see than their marks.
+        return Relation.SAME if state == to or mark_of(state) == mark_of(to) else Relation.FORKED
     if state.version > to.version:
         return Relation.LATER if _descends(state, to) else Relation.FORKED
     return Relation.EARLIER if _descends(to, state) else Relation.FORKED
