@@ -122,15 +122,18 @@ class SimLoop(asyncio.AbstractEventLoop):
         self, delay: float, callback: Any, *args: Any, context: Context | None = None
     ) -> Any:
         """Schedule a callback after a delay in virtual seconds."""
-        return self.call_at(self._now_s + max(delay, 0.0), callback, *args, context=context)
+        return self._add_timer(self._now_s + delay if delay > 0 else self._now_s, callback, args, context)
 
     def call_at(  # type: ignore[override]
         self, when: float, callback: Any, *args: Any, context: Context | None = None
     ) -> Any:
         """Schedule a callback at a virtual time."""
-        handle = _Handle(callback, args, context if context is not None else copy_context(), when)
+        return self._add_timer(when, callback, args, context)
+
+    def _add_timer(self, when_s: float, callback: Any, args: tuple[Any, ...], context: Context | None) -> _Handle:
+        handle = _Handle(callback, args, context if context is not None else copy_context(), when_s)
         self._asked += 1
-        heapq.heappush(self._timers, (when, self._asked, handle))
+        heapq.heappush(self._timers, (when_s, self._asked, handle))
         return handle
 
     def create_future(self) -> "asyncio.Future[Any]":
@@ -154,30 +157,31 @@ class SimLoop(asyncio.AbstractEventLoop):
         _set_running_loop(self)
         self._is_running = True
         try:
-            while not main.done():
-                self._step()
+            self._run_callbacks(main)
         finally:
             self._is_running = False
             _set_running_loop(None)
             sys.set_asyncgen_hooks(*hooks)
         return main.result()
 
-    def _step(self) -> None:
-        """Run the next callback; advance the clock first if none is ready."""
-        if not self._ready:
-            self._move_clock()
-        handle = self._ready.popleft()
-        if handle.is_cancelled:
-            return
-        if self._frozen and (held := self._frozen.get(handle.context.get(current_life))) is not None:
-            held.append(handle)
-            return
-        try:
-            handle.context.run(handle.callback, *handle.args)
-        except (SystemExit, KeyboardInterrupt):
-            raise
-        except BaseException as error:  # noqa: BLE001  errors in callbacks are reported, as asyncio does
-            self.call_exception_handler({"message": f"exception in {handle.callback}", "exception": error})
+    def _run_callbacks(self, main: "asyncio.Future[Any]") -> None:
+        """Run callbacks until a future is done; advance the clock whenever none is ready."""
+        ready = self._ready
+        while not main.done():
+            if not ready:
+                self._move_clock()
+            handle = ready.popleft()
+            if handle.is_cancelled:
+                continue
+            if self._frozen and (held := self._frozen.get(handle.context.get(current_life))) is not None:
+                held.append(handle)
+                continue
+            try:
+                handle.context.run(handle.callback, *handle.args)
+            except (SystemExit, KeyboardInterrupt):
+                raise
+            except BaseException as error:  # noqa: BLE001  errors in callbacks are reported, as asyncio does
+                self.call_exception_handler({"message": f"exception in {handle.callback}", "exception": error})
 
     def freeze(self, life: Life, seconds: float) -> None:
         """Run none of a life's callbacks for a while; then run them in the order in which they became ready."""
@@ -190,7 +194,9 @@ class SimLoop(asyncio.AbstractEventLoop):
             heapq.heappop(timers)
         if not timers:
             raise SimulationStuck("all tasks wait and no timer is set")
-        self._now_s = max(self._now_s, timers[0][0])
+        when_s, _, handle = heapq.heappop(timers)
+        self._ready.append(handle)
+        self._now_s = max(self._now_s, when_s)
         while timers and timers[0][0] <= self._now_s:
             self._ready.append(heapq.heappop(timers)[2])
 
