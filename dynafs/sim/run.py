@@ -78,7 +78,7 @@ SETTLE_RING_MAX_S = 200.0
 COLLECT_MAX_S = 300.0
 #: Virtual seconds in which a census must end.
 CENSUS_MAX_S = 120.0
-#: Virtual seconds in which tombstones must be reaped. Their grace is long, so only one run in four waits for this.
+#: Virtual seconds in which tombstones must be reaped. Only one run in four checks this.
 REAP_MAX_S, TOMBSTONES_EVERY = 900.0, 4
 #: Checks of the limits for each comparison of the disks, which costs more.
 CHUNKS_EVERY = 10
@@ -288,9 +288,17 @@ async def clear_up(world: World, history: History) -> None:
     await _wait_collected(world, history)
     # While tombstones are being reaped, owners may differ.
     if history.versioned or world.options.seed % TOMBSTONES_EVERY == 0:
-        await wait_for(TombstonesGone(), REAP_MAX_S, world, history)
+        await _wait_reaped(world, history)
     await read_all_versions(world, history)
     await wait_quiet(world)
+
+
+async def _wait_reaped(world: World, history: History) -> None:
+    """Wait until all tombstones are removed. Their grace is long, so every other run that checks this skips it."""
+    is_hurried = not history.versioned and world.options.seed % (2 * TOMBSTONES_EVERY) == 0
+    if is_hurried and not holds(TombstonesGone(), world, history):
+        await skip_tombstone_grace(world)
+    await wait_for(TombstonesGone(), REAP_MAX_S, world, history)
 
 
 async def _wait_collected(world: World, history: History) -> None:
