@@ -27,7 +27,7 @@ def test_failing_plan_is_made_smaller() -> None:
     name = "stamp-not-raised"
     with planted(name):
         # A bug that needs a fault to show survives few cuts, and sixty runs of a whole plan take ten minutes.
-        plans = (one for one in map(draw_plan, range(200)) if not one.faults)
+        plans = sorted((one for one in map(draw_plan, range(200)) if not one.faults), key=lambda one: sum(one.size))
         plan, checker = next((one, outcome.checker) for one in plans if (outcome := run_plan(one)).failure)
         smaller = Shrinker(lambda one: run_plan(one).checker == checker, runs_max=60).shrink(plan)
         assert run_plan(smaller).checker == checker
