@@ -31,6 +31,7 @@ from dynafs.wire.records import record_digest
 _find, _ask_all, _objection = UploadLookup.find, ManifestScan._ask_all, ReturnReview._objection
 _of_one_bucket, _check_incoming = HiddenVersions._of_one_bucket, absence_gate.check_incoming
 _bucket = ReturnReview._bucket
+_withdraw = ReturnReview._withdraw
 _learn, _adopt = RingRegister.learn, RingRegister._adopt
 _why_needed, _unconfirmed = absence.why_needed, ReferenceNotifier.unconfirmed
 
@@ -145,6 +146,11 @@ async def _deleted_if_unknown(self, name):
     return await _bucket(self, name) or Version(UNSTAMPED, VersionKind.TOMBSTONE)
 
 
+async def _withdraw_unconfirmed(self, key, judged, others, objection, time):
+    """Withdraw a version although no owner has kept its disk."""
+    await _withdraw(self, key, judged, others, objection._replace(is_harmful=True), time)
+
+
 def _fits_anyway(plan, reports):
     """Move data back to a member without a look at its room."""
     return []
@@ -181,7 +187,10 @@ async def _wait_for_others_room(self, *arguments):
 
 
 ABSENCE_PLANTS = {
-    "unknown-bucket-taken-for-deleted": [(ReturnReview, "_bucket", _deleted_if_unknown)],
+    "unknown-bucket-taken-for-deleted": [
+        (ReturnReview, "_bucket", _deleted_if_unknown),
+        (ReturnReview, "_withdraw", _withdraw_unconfirmed),
+    ],
     "rebuild-waits-for-vacated-fragments": [(Fill, "_may_return", _vacated_may_return)],
     "change-back-without-room": [(rebuilds, "shortages", _fits_anyway)],
     "only-a-quorum-scanned": [
