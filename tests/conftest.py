@@ -1,11 +1,14 @@
 """Fixtures for all tests: clusters of real nodes in this process, stores, an HTTP session, log events, randomness."""
 
+import argparse
 import os
 import random
+import re
 import signal
 from collections.abc import AsyncIterator, Callable, Iterator
 from itertools import count, groupby
 from pathlib import Path
+from subprocess import CalledProcessError
 
 import hypothesis.core
 import pytest
@@ -16,26 +19,24 @@ from hypothesis import settings as hypothesis_settings
 
 from dynafs.system import tame_garbage_collector
 from dynafs.wire.handshake import WIRE_VERSION
-from tests.support import stalls
+from tests.support import changes, durations, stalls, tiers
 from tests.support.commands import FORK_SERVER
 from tests.support.disks import box, posix_box
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.other_stores import aws_profiles, garage, garage_server, minio, minio_server
 from tests.support.ports import free_port
-from tests.support.tiers import group_of, is_slow
 
 __all__ = [
     "SECRET", "LocalCluster", "aws_profiles", "box", "free_port", "garage", "garage_server", "minio", "minio_server",
     "posix_box",
 ]  # fmt: skip
 
-_bucket_numbers = count()
+#: Of each property.
+EXAMPLES, EVERYDAY_EXAMPLES = 100, 25
+#: The beginnings of the paths of the modules that `--changed` adds.
+CHANGED = pytest.StashKey[tuple[str, ...]]()
 
-# No test may fail because the machine is busy.
-hypothesis_settings.register_profile(
-    "dynafs", deadline=None, print_blob=True, suppress_health_check=[hypothesis.HealthCheck.too_slow]
-)
-hypothesis_settings.load_profile("dynafs")
+_bucket_numbers = count()
 
 # A shell starts background jobs with this signal ignored, and the commands that tests interrupt would inherit that.
 signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -44,13 +45,42 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--thorough", action="store_true", help="Run the simulator and the model with more seeds.")
     parser.addoption("--everyday", action="store_true", help="Leave out slow tests, unless a path is given.")
+    parser.addoption("--changed", action="store_true", help="Keep the slow tests of packages that differ from main.")
+    parser.addoption("--shard", type=shard_of, metavar="I/N", help="Run the I-th of N parts that take equally long.")
+    parser.addoption("--record", action="store_true", help="Write the durations of the tests that run.")
     parser.addoption("--stalls", action="store_true", help="Delay disks, peers and jobs at random, to expose races.")
+
+
+def shard_of(text: str) -> tuple[int, int]:
+    found = re.fullmatch(r"(\d{1,3})/(\d{1,3})", text)
+    if found is None or not 1 <= int(found[1]) <= int(found[2]):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a shard such as 2/3")
+    return int(found[1]), int(found[2])
+
+
+def is_everyday_run(config: pytest.Config) -> bool:
+    return config.getoption("everyday") and config.args_source is not pytest.Config.ArgsSource.ARGS
 
 
 def pytest_configure(config: pytest.Config) -> None:
     if config.getoption("stalls"):
         os.environ[stalls.VARIABLE] = "1"
         stalls.install()
+    if config.getoption("record"):
+        config.pluginmanager.register(durations.Recorder(config))
+    try:
+        config.stash[CHANGED] = changes.covering(changes.changed_paths()) if config.getoption("changed") else ()
+    except CalledProcessError as error:
+        raise pytest.UsageError(f"--changed needs a clone with the branch main: {error.stderr.strip()}") from None
+    # No test may fail because the machine is busy. Every run draws other examples, so that a few suffice every day.
+    hypothesis_settings.register_profile(
+        "dynafs",
+        deadline=None,
+        print_blob=True,
+        suppress_health_check=[hypothesis.HealthCheck.too_slow],
+        max_examples=EVERYDAY_EXAMPLES if is_everyday_run(config) else EXAMPLES,
+    )
+    hypothesis_settings.load_profile("dynafs")
 
 
 @pytest.fixture
@@ -70,20 +100,25 @@ def pytest_sessionstart(session: pytest.Session) -> None:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    if is_slow(item):
-        item.add_marker(pytest.mark.slow)
-    if group := group_of(item):
+    if group := tiers.group_of(durations.key_of(item)):
         item.add_marker(pytest.mark.xdist_group(group))
 
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if config.getoption("everyday") and config.args_source is not pytest.Config.ArgsSource.ARGS:
-        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("slow")])
-        items[:] = [item for item in items if not item.get_closest_marker("slow")]
     # Tests that share a module's nodes run in a row: during other tests, those nodes stand still.
     modules = [sorted(tests, key=runs_in_module_loop) for _, tests in groupby(items, lambda item: item.path)]
-    items[:] = [item for tests in modules for item in tests]
+    by_key = {durations.key_of(item): item for tests in modules for item in tests}
+    assert len(by_key) == len(items), "two tests have one name"
+    keys = list(by_key)
+    if is_everyday_run(config):
+        keys = [key for key in keys if tiers.is_everyday(key) or key[0].startswith(config.stash[CHANGED])]
+    if shard := config.getoption("shard"):
+        number, shard_count = shard
+        keys = tiers.shards(keys, shard_count)[number - 1]
+    # A long test that starts last would leave the other workers idle.
+    items[:] = [by_key.pop(key) for group in tiers.longest_first(keys) for key in group]
+    config.hook.pytest_deselected(items=list(by_key.values()))
 
 
 def pytest_collection_finish() -> None:

@@ -2,7 +2,9 @@
 
 import ast
 import re
+from collections.abc import Iterator
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 import pytest
@@ -17,35 +19,87 @@ FUNCTION_LINES_MAX = 60
 BANNED_NAMES = {"utils", "util", "common", "helpers", "misc", "base", "manager"}
 #: Only these may look at a clock or draw randomness; all others are handed both.
 CLOCK_ROOMS = ("system.py", "cli/", "http/", "storage/", "observe/", "peers/pool.py", "sim/sweep.py")
+#: Public methods whose names say all.
+UNDOCUMENTED = ("size_bytes", "room", "is_full", "show", "emit")
+#: Files whose constants are tables with a call in each row.
+ROW_TABLES = ("dynafs/http/native/route_table.py", "tools/deploy/rules.py")
+TABLE_ITEMS_MIN = 8
+Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 
-@pytest.mark.parametrize("path", PRODUCT, ids=lambda path: str(path.relative_to(ROOT)))
-def test_file_is_readable(path: Path) -> None:
-    """Functions are short, modules say what they are for, names say something."""
-    text = path.read_text()
-    tree = ast.parse(text)
-    assert ast.get_docstring(tree), "a module says what it is for"
-    assert path.stem not in BANNED_NAMES
-    for node in ast.walk(tree):
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
-            assert node.end_lineno - node.lineno <= FUNCTION_LINES_MAX, node.name
-            if not node.name.startswith("_") and not ast.get_docstring(node):
-                assert (
-                    _is_nested(node, tree)
-                    or node.name in ("size_bytes", "room", "is_full", "show", "emit")
-                    or (_in_private_class(node, tree))
-                ), f"{node.name} has no docstring"
-    assert not re.search(r"\b(TODO|FIXME|XXX)\b", text)
+class Module(NamedTuple):
+    """nodes: all of the tree."""
+
+    name: str
+    text: str
+    tree: ast.Module
+    nodes: list[ast.AST]
 
 
-def _in_private_class(function: ast.AST, tree: ast.Module) -> bool:
-    classes = [node for node in ast.walk(tree) if isinstance(node, ast.ClassDef)]
-    return any(function in one.body and one.name.startswith("_") for one in classes)
+@pytest.fixture(scope="module")
+def modules() -> list[Module]:
+    """The package, parsed once for all rules."""
+    texts = {str(path.relative_to(ROOT)): path.read_text() for path in PRODUCT}
+    trees = {name: ast.parse(text) for name, text in texts.items()}
+    return [Module(name, texts[name], tree, list(ast.walk(tree))) for name, tree in trees.items()]
 
 
-def _is_nested(function: ast.AST, tree: ast.Module) -> bool:
-    functions = [n for n in ast.walk(tree) if isinstance(n, ast.FunctionDef | ast.AsyncFunctionDef)]
-    return any(function is not outer and function in ast.walk(outer) for outer in functions)
+def test_modules_say_what_they_are_for(modules: list[Module]) -> None:
+    assert [one.name for one in modules if not ast.get_docstring(one.tree)] == []
+
+
+def test_names_of_modules_say_something() -> None:
+    assert [path for path in PRODUCT if path.stem in BANNED_NAMES] == []
+
+
+def test_nothing_is_left_to_do(modules: list[Module]) -> None:
+    assert [one.name for one in modules if re.search(r"\b(TODO|FIXME|XXX)\b", one.text)] == []
+
+
+def test_functions_are_short(modules: list[Module]) -> None:
+    functions = [(one.name, node) for one in modules for node in one.nodes if isinstance(node, Function)]
+    assert [(name, node.name) for name, node in functions if node.end_lineno - node.lineno > FUNCTION_LINES_MAX] == []
+
+
+def test_public_functions_have_docstrings(modules: list[Module]) -> None:
+    functions = [(one.name, node) for one in modules for node in _public_functions(one.tree)]
+    missing = [(name, node.name) for name, node in functions if not ast.get_docstring(node)]
+    assert [pair for pair in missing if pair[1] not in UNDOCUMENTED] == []
+
+
+def _public_functions(parent: ast.AST) -> Iterator[Function]:
+    """Yield the functions with public names that are neither in another function nor methods of a private class."""
+    is_private = isinstance(parent, ast.ClassDef) and parent.name.startswith("_")
+    for node in ast.iter_child_nodes(parent):
+        if not isinstance(node, Function | ast.expr):
+            yield from _public_functions(node)
+        elif isinstance(node, Function) and not is_private and not node.name.startswith("_"):
+            yield node
+
+
+def test_formatter_is_off_for_tables_only() -> None:
+    """A table is a constant of many literals, which would not read better with one in each line."""
+    found = []
+    for path in (*PRODUCT, *(ROOT / "tools").rglob("*.py")):
+        name, text = str(path.relative_to(ROOT)), path.read_text()
+        lines = {number for number, line in enumerate(text.splitlines(), 1) if re.search(r"#\s*(fmt|yapf):", line)}
+        if not lines:
+            continue
+        constants = [one for one in ast.parse(text).body if isinstance(one, ast.Assign | ast.AnnAssign)]
+        tables = {one.end_lineno for one in constants if name in ROW_TABLES or _is_table(one.value)}
+        found += [f"{name}:{number}" for number in sorted(lines - tables)]
+    assert found == []
+
+
+def _is_table(value: ast.expr) -> bool:
+    if isinstance(value, ast.Call) and ast.unparse(value.func) == "frozenset":
+        value = value.args[0]
+    if isinstance(value, ast.Subscript) and ast.unparse(value.value) == "Literal":
+        value = value.slice
+    try:
+        return len(ast.literal_eval(value)) >= TABLE_ITEMS_MIN
+    except (ValueError, TypeError):
+        return False
 
 
 def test_clock_and_chance_are_handed_in() -> None:
@@ -59,15 +113,9 @@ def test_clock_and_chance_are_handed_in() -> None:
             assert not banned.search(path.read_text()), name
 
 
-def test_no_class_assigns_an_attribute_of_another_one_it_is_composed_of() -> None:
+def test_no_class_assigns_an_attribute_of_another_one_it_is_composed_of(modules: list[Module]) -> None:
     """Where classes inherit from each other, each attribute is assigned by one of them: none is shared by accident."""
-    classes = {
-        node.name: node
-        for path in PRODUCT
-        for node in ast.walk(ast.parse(path.read_text()))
-        if isinstance(node, ast.ClassDef)
-    }
-
+    classes = {node.name: node for one in modules for node in one.nodes if isinstance(node, ast.ClassDef)}
     assigned = {name: _assigned_attributes(one) for name, one in classes.items()}
 
     def family(name: str) -> set[str]:
@@ -124,13 +172,10 @@ def _fields(section: type[Section]) -> set[str]:
     return found
 
 
-def test_every_setting_is_read_by_the_product_and_shown_to_operators() -> None:
+def test_every_setting_is_read_by_the_product_and_shown_to_operators(modules: list[Module]) -> None:
     """A setting that changes nothing is a promise not kept."""
-    read = set()
-    for path in PRODUCT:
-        if path.parent.name != "config":
-            nodes = ast.walk(ast.parse(path.read_text()))
-            read |= {one.attr for one in nodes if isinstance(one, ast.Attribute) and isinstance(one.ctx, ast.Load)}
+    nodes = [node for one in modules if Path(one.name).parent.name != "config" for node in one.nodes]
+    read = {one.attr for one in nodes if isinstance(one, ast.Attribute) and isinstance(one.ctx, ast.Load)}
     fields = _fields(Settings) | _fields(MemberSettings)
     assert fields - read == set(UNREAD)
     shown = (ROOT / "configs/node.toml").read_text()

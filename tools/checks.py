@@ -4,6 +4,7 @@ import os
 import shutil
 import subprocess
 import sys
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -58,18 +59,19 @@ TYPED_TOOLS = (
     "tools/reference/surface_listing.py",
     "tools/round_trip",
 )
-#: In the order of how fast they fail.
-CHECKS = (
-    ("ruff", "format", "--check", "."),
-    ("ruff", "check", "."),
-    ("mypy", "--strict", "-p", "dynafs"),
-    ("mypy", "--strict", "--explicit-package-bases", "--follow-imports=silent", *TYPED_TOOLS),
+#: These take a second, so that their failure is worth stopping for.
+QUICK_CHECKS = (("ruff", "format", "--check", "."), ("ruff", "check", "."))
+#: These run beside the tests. One run of mypy checks the package once for itself and for the tools.
+SLOW_CHECKS = (
+    ("mypy", "--strict", "--explicit-package-bases", "--follow-imports=silent", "dynafs", *TYPED_TOOLS),
     ("lint-imports",),
 )
-#: More processes than cores: most tests wait for nodes, disks or timers now and then.
-WORKERS = min(2 * (os.cpu_count() or 1) + 1, 16)
-TESTS = ("python", "-m", "pytest", "--numprocesses", str(WORKERS), "--dist", "loadgroup")
-#: Compiles the package and the tests once, while the checks run, instead of in every worker and node.
+#: More processes than cores: most tests wait for nodes, disks or timers now and then. But each one collects all tests,
+#: which counts in a short run.
+CORES = len(os.sched_getaffinity(0))
+WORKERS, EVERYDAY_WORKERS = min(2 * CORES + 1, 16), min(CORES + 1, 16)
+TESTS = ("python", "-m", "pytest", "--dist", "loadgroup", "--no-loadscope-reorder")
+#: Compiles the package and the tests once, instead of in every worker and node.
 COMPILE = (("-m", "compileall", "-q", "dynafs"), ("-m", "pytest", "--collect-only"))
 FIXES = (("ruff", "check", "--fix", "."), ("ruff", "format", "."))
 #: Checks the types that comments in the console's modules give (JSDoc).
@@ -86,37 +88,55 @@ def run_all(commands: tuple[tuple[str, ...], ...]) -> int:
 
 
 def compile_code() -> None:
-    """Write bytecode. Errors are left for the tests to report."""
-    for arguments in COMPILE:
-        subprocess.run([sys.executable, *arguments], cwd=ROOT, capture_output=True, check=False)
+    """Write bytecode, unless an earlier run has. Errors are left for the tests to report."""
+    if not any(ROOT.glob("tests/wire/__pycache__/*pytest*")):
+        for arguments in COMPILE:
+            subprocess.run([sys.executable, *arguments], cwd=ROOT, capture_output=True, check=False)
 
 
 def run_tests(*arguments: str) -> int:
     """Run the everyday tests, all with `--all`, or those at the paths among the arguments; return the exit code."""
+    is_short = not {"--all", "--changed", "--record"}.intersection(arguments)
+    workers = ("--numprocesses", str(EVERYDAY_WORKERS if is_short else WORKERS))
     tier = () if "--all" in arguments else ("--everyday",)
-    return run_all(((*TESTS, *tier, *(one for one in arguments if one != "--all")),))
+    return run_all(((*TESTS, *workers, *tier, *(one for one in arguments if one != "--all")),))
 
 
-def check_page_types() -> int:
-    """Check the types of the console's modules where Node is installed; return the exit code."""
-    if shutil.which("npx") is None or subprocess.run([*TYPESCRIPT, "--version"], cwd=ROOT, check=False).returncode:
-        print("the types of the console are not checked: that takes Node, and TypeScript from npm")
-        return 0
-    command = (*TYPESCRIPT, "--project", "dynafs/http/page/jsconfig.json")
-    print("$", *command, flush=True)
-    return subprocess.run(command, cwd=ROOT, check=False).returncode
+def run_slow_checks() -> tuple[int, str]:
+    """Return the greatest exit code of the checks, and their output."""
+    commands = [(str(BIN / name), *arguments) for name, *arguments in SLOW_CHECKS]
+    code, output = 0, ""
+    if shutil.which("npx") and not _captured((*TYPESCRIPT, "--version")).returncode:
+        commands.append((*TYPESCRIPT, "--project", "dynafs/http/page/jsconfig.json"))
+    else:
+        output = "the types of the console are not checked: that takes Node, and TypeScript from npm\n"
+    for command in commands:
+        done = _captured(command)
+        name = "tsc" if "tsc" in command else Path(command[0]).name
+        output += f"$ {name}\n{done.stdout}" if done.returncode else f"{name} has passed\n"
+        code = max(code, abs(done.returncode))
+    return code, output
+
+
+def _captured(command: Sequence[str]) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
 
 
 def main(name: str, *arguments: str) -> int:
     """Run `test`, whose arguments go to pytest, or `fix`."""
     if name == "fix":
         return run_all(FIXES)
+    if code := run_all(QUICK_CHECKS):
+        return code
     # Else each node of an earlier release would compile it again.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     with ThreadPoolExecutor() as pool:
-        pool.submit(compile_code)
-        code = run_all(CHECKS) or check_page_types()
-    return code or run_tests(*arguments)
+        checks = pool.submit(run_slow_checks)
+        compile_code()
+        tests_code = run_tests(*arguments)
+    checks_code, output = checks.result()
+    print(output, end="")
+    return tests_code or checks_code
 
 
 if __name__ == "__main__":

@@ -3,8 +3,10 @@
 import hashlib
 import os
 import re
+import shutil
 import subprocess
 import sys
+import sysconfig
 import venv
 from pathlib import Path
 
@@ -26,9 +28,24 @@ def ensure_environment() -> None:
         return
     print(f"installing into {VENV} (once)", file=sys.stderr)
     if not (BIN / "python").exists():
-        venv.create(VENV, with_pip=True)
+        create_environment()
     install()
     stamp.write_text(wanted)
+
+
+def create_environment() -> None:
+    """Make .venv, from the distribution's Python of this version if this one lacks profile-guided optimisation.
+
+    The tests are bound by the processor, and such a build, which pyenv makes by default, is much slower.
+    """
+    distributed = f"/usr/bin/python{sysconfig.get_python_version()}"
+    is_optimised = "--enable-optimizations" in (sysconfig.get_config_var("CONFIG_ARGS") or "")
+    # Debian has ensurepip in a package of its own.
+    if not is_optimised and os.path.exists(distributed) and run(distributed, "-c", "import ensurepip", is_silent=True):
+        if run(distributed, "-m", "venv", str(VENV)):
+            return
+        shutil.rmtree(VENV / "bin", ignore_errors=True)
+    venv.create(VENV, with_pip=True)
 
 
 def install() -> None:

@@ -11,8 +11,6 @@ from dynafs.errors import ServerUnreachable
 from tests.client.nodes import FakeNode, json_body, learned
 from tests.support.stored_files import running
 
-pytestmark = pytest.mark.slow
-
 MIB = 1 << 20
 #: Too large for the socket buffers.
 LARGE = random.Random(0).randbytes(24 * MIB)

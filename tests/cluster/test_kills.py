@@ -14,7 +14,6 @@ from tests.support.one_shot import one_shot_session
 from tests.support.processes import PatientCluster
 from tests.support.waiting import until
 
-pytestmark = pytest.mark.slow
 CLIENT_TIMEOUT = aiohttp.ClientTimeout(total=60)
 
 

@@ -16,7 +16,6 @@ from tests.support.missing import skip_unless_ci
 from tests.support.processes import ROOT, PatientCluster
 from tests.support.waiting import until
 
-pytestmark = pytest.mark.slow
 MIB = 1 << 20
 #: Each of these files is in a block of its own.
 INLINE_SIZE_BYTES = 60_000

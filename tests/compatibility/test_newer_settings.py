@@ -57,7 +57,6 @@ async def run(node, *words, text=""):
     return "".join(texts)
 
 
-@pytest.mark.slow
 async def test_old_export_applies_without_a_change(node, client, old, tmp_path):
     before, exported = await client.export_spec(), await old("export")
     assert await old("export", "--secrets", tmp_path / "secrets") == exported
@@ -67,7 +66,6 @@ async def test_old_export_applies_without_a_change(node, client, old, tmp_path):
     assert await client.export_spec() == before
 
 
-@pytest.mark.slow
 async def test_old_command_prunes_only_what_it_knows(client, old):
     expected = await client.export_spec()
     demo = expected.buckets["demo"]
@@ -76,7 +74,6 @@ async def test_old_command_prunes_only_what_it_knows(client, old):
     assert await client.export_spec() == expected
 
 
-@pytest.mark.slow
 async def test_old_command_edits_rules_beside_a_hidden_one_whose_id_it_takes(client, old):
     [hidden] = (await client.bucket("tagged")).lifecycle.rules
     kept = replace(hidden, id="rule-2")

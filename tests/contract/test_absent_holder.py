@@ -19,8 +19,6 @@ from tests.support.coding import pieces, turn_code_on
 from tests.support.ports import free_port
 from tests.support.waiting import until, until_equal
 
-pytestmark = pytest.mark.slow
-
 MIB = 1 << 20
 DATA = random.Random(0).randbytes(MIB)
 READ_TIMEOUT_S = 4

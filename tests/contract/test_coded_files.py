@@ -59,9 +59,7 @@ async def check_by_all(one, bucket, written):
         assert [reader for reader, read in found.items() if read != data] == [], path
 
 
-@pytest_asyncio.fixture(
-    scope="module", loop_scope="module", params=["all up", pytest.param("one down", marks=pytest.mark.slow)]
-)
+@pytest_asyncio.fixture(scope="module", loop_scope="module", params=["all up", "one down"])
 async def coded(request, tmp_path_factory):
     """Return a deployment, and {shape: bucket whose "file" was coded while all nodes were up}."""
     async with deploy(tmp_path_factory.mktemp("coded")) as one:
@@ -104,7 +102,6 @@ async def test_ranges_at_the_borders_of_quarters_slices_and_chunks(coded, shape)
     await check_by_all(one, buckets[shape], {"file": data})
 
 
-@pytest.mark.slow
 async def test_multipart_uploads_copies_and_ranged_part_copies(tmp_path):
     """Each request has its own source, because the first copy during an outage leaves whole chunks."""
     async with deploy(tmp_path) as one:
@@ -131,7 +128,6 @@ async def test_multipart_uploads_copies_and_ranged_part_copies(tmp_path):
             assert (await pieces(one.cluster))[1] == (0 if path == "up" else 2 * (7 + 7))
 
 
-@pytest.mark.slow
 async def test_conversion_changes_no_etag_version_or_lock(tmp_path):
     async with deploy(tmp_path) as one:
         s3, key = one.admin.s3, {"Bucket": "locked", "Key": "file"}
@@ -156,7 +152,6 @@ async def test_conversion_changes_no_etag_version_or_lock(tmp_path):
                 assert (await refusal(s3.delete_object(**key, VersionId=put["VersionId"])))[1] == 403
 
 
-@pytest.mark.slow
 async def test_too_few_fragments_are_an_error(tmp_path):
     async with deploy(tmp_path) as one:
         await turn_code_on(one.cluster)
@@ -170,7 +165,6 @@ async def test_too_few_fragments_are_an_error(tmp_path):
         assert await refusal(one.admin.s3.get_object(Bucket=bucket, Key="file")) == ("ServiceUnavailable", 503)
 
 
-@pytest.mark.slow
 async def test_fragments_go_with_their_last_file_and_logs_stay_whole(tmp_path):
     async with deploy(tmp_path, healing={"collection_interval_s": 0.1, "collection_grace_s": 1.0}) as one:
         await turn_code_on(one.cluster)

@@ -127,7 +127,6 @@ async def test_a_session_policy_hides_events_that_its_parent_would_get(deploymen
         assert [(one.path, one.metadata) for one in await take(events, 1)] == [("b", {})]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("limit", ["LISTENERS_MAX", "LISTENERS_PER_KEY_MAX"])
 async def test_bad_and_surplus_listeners_are_refused(deployment, monkeypatch, limit):
     bucket, client = await deployment.bucket(), deployment.admin.client
@@ -159,7 +158,6 @@ async def test_a_listener_that_falls_behind_is_told_and_forgotten(deployment, mo
     await until(lambda: bucket not in feed.listeners)
 
 
-@pytest.mark.slow
 async def test_restarts_of_other_nodes_and_stuck_clients(tmp_path):
     async with deploy(tmp_path) as deployment, AsyncExitStack() as opened:
         bucket, cluster = await deployment.bucket(), deployment.cluster
@@ -187,7 +185,6 @@ async def test_restarts_of_other_nodes_and_stuck_clients(tmp_path):
             await take(events, 1)
 
 
-@pytest.mark.slow
 async def test_the_command_escapes_names(deployment):
     bucket = await deployment.bucket()
     command = asyncio.create_task(dynafs("watch", bucket, "--count=1", "--token", TOKEN, url=deployment.url))
@@ -197,7 +194,6 @@ async def test_the_command_escapes_names(deployment):
     assert (code, output.split()[-4:]) == (0, ["put", "4", "B", f"{bucket}/a\\nb"])
 
 
-@pytest.mark.slow
 async def test_mc_watch(deployment, tmp_path):
     bucket = await deployment.bucket()
     async with running_mc(deployment, tmp_path, "watch", f"d/{bucket}") as mc, client_of(deployment, "n3") as writer:
@@ -209,7 +205,6 @@ async def test_mc_watch(deployment, tmp_path):
     assert [(one["type"], one["path"], one["size"]) for one in lines] == [(PUT, path, 4), (DELETE, path, 0)]
 
 
-@pytest.mark.slow
 async def test_mc_mirror_watch(deployment, tmp_path):
     bucket, copy = await deployment.bucket(), tmp_path / "copy"
     copy.mkdir()

@@ -130,7 +130,6 @@ async def test_nothing_shows_a_secret(deployment, hook, monkeypatch):
     assert SECRET not in repr(shown)
 
 
-@pytest.mark.slow
 async def test_commands(deployment, hook):
     async def run(line, code=0, data=None):
         found, *texts = await dynafs(*line.split(), "--token", TOKEN, url=deployment.url, data=data)
@@ -161,7 +160,6 @@ async def test_commands(deployment, hook):
     await run("target test app", 1)
 
 
-@pytest.mark.slow
 async def test_mc_event(deployment, hook, tmp_path):
     async def mc(verb, *words):
         async with running_mc(deployment, tmp_path, "event", verb, f"d/{hook.name}", *words) as process:
@@ -181,7 +179,6 @@ async def test_mc_event(deployment, hook, tmp_path):
     assert await mc("ls") == []
 
 
-@pytest.mark.slow
 async def test_spec_files(tmp_path, monkeypatch):
     monkeypatch.setenv("HOOK_TOKEN", SECRET)
     async with deploy(tmp_path) as deployment, receiver() as hook:
@@ -214,7 +211,6 @@ async def test_spec_files(tmp_path, monkeypatch):
         assert "n3" in await run("notify", "add", "photos", "app", code=2)
 
 
-@pytest.mark.slow
 async def test_a_secret_survives_a_change_of_the_cluster_secret(tmp_path):
     cluster, first, second, third = LocalCluster(tmp_path, **SINGLE), "1" * 32, "2" * 32, "3" * 32
 

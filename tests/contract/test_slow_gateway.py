@@ -5,7 +5,6 @@ import random
 from concurrent.futures import ThreadPoolExecutor
 from io import BytesIO
 
-import pytest
 from aiohttp import ClientSession, ClientTimeout, FormData
 from botocore.credentials import Credentials
 
@@ -13,8 +12,6 @@ from dynafs.mirror.s3.fast_path import FastPath
 from tests.contract.deployment import deploy
 from tests.s3.conftest import S3Client
 from tests.support.waiting import until
-
-pytestmark = pytest.mark.slow
 
 MIB = 1 << 20
 #: Too large for the socket buffers, so that its sender blocks.

@@ -173,7 +173,6 @@ async def test_failures_name_their_cause_and_no_secret(services, hook, monkeypat
     await until_equal("cannot connect: Connection refused", lambda: services.courier.send_test("hook", Actor()))
 
 
-@pytest.mark.slow
 async def test_backlog_is_shown_and_delivered_when_the_target_is_back(deployment, services, hook):
     async def gauge():
         async with deployment.admin.http.get("/metrics") as response:

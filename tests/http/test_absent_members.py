@@ -151,7 +151,6 @@ async def test_nothing_heals_while_healing_is_off(make_cluster):
     assert "the others have taken over its data" in await run(cluster, "ring healing")
 
 
-@pytest.mark.slow
 async def test_only_the_conversion_back_waits_for_a_member_whose_data_is_rebuilt(make_cluster):
     cluster = make_cluster(count=4, healing=AT_ONCE)
     await cluster.start()
@@ -196,7 +195,6 @@ async def test_the_status_promises_no_rebuild_that_a_bucket_prevents(make_cluste
     assert "will be rebuilt" not in found.string
 
 
-@pytest.mark.slow
 async def test_members_that_return_together_get_their_data_back_together(make_cluster, monkeypatch):
     """A change for the first one alone would move the other one's share, too."""
     cluster, review, may_end = make_cluster(count=5, healing=AT_ONCE), ReturnReview.run, asyncio.Event()

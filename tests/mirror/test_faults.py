@@ -32,7 +32,6 @@ async def killed_at_the_end(*arguments):
         await process.communicate()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("has_state", [True, False])
 async def test_kill_leaves_no_duplicate_and_no_upload(here, there, bucket, lose_state, has_state):
     await here.create(bucket, versioned=True)
@@ -182,7 +181,6 @@ async def test_truncated_download_is_not_stored(here, there, bucket):
     assert await there.contents(bucket) == {}
 
 
-@pytest.mark.slow
 async def test_watch_outlives_errors_and_exposes_the_last_complete_pass(here, there, bucket, tmp_path):
     address, file = f"127.0.0.1:{free_port()}", tmp_path / "metrics/mirror.prom"
     file.parent.mkdir()

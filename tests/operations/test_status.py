@@ -4,8 +4,6 @@ import json
 import os
 import shutil
 
-import pytest
-
 from dynafs.api.operating.ring_changes import SetZone
 from dynafs.node import Node
 from tests.support import coding
@@ -101,7 +99,6 @@ async def test_what_only_one_node_knows_shows_on_all(cluster):
     await run(cluster, "status")
 
 
-@pytest.mark.slow
 async def test_a_node_that_waits_to_join_is_the_next_step(tmp_path):
     async with running(tmp_path, 1, room=2) as cluster:
         await add_nodes(cluster, "n2")

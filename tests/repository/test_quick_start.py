@@ -10,8 +10,6 @@ import pytest
 
 from tools.faults.setup.hosts import ISOLATED
 
-pytestmark = pytest.mark.slow
-
 
 def test_quick_start_stores_files_and_reads_them_back(pytestconfig, tmp_path):
     """In a network of its own, because the ports are fixed. dynafs and aws are installed already."""

@@ -12,8 +12,6 @@ import pytest
 from tools.checkout import ROOT
 from tools.faults.setup.hosts import ISOLATED
 
-pytestmark = pytest.mark.slow
-
 SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
 #: What a reader does besides typing: opens a terminal for a node, and sees it arrive before adding it.
 READER = """

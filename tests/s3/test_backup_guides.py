@@ -16,8 +16,6 @@ from tests.support.commands import ROOT
 from tests.support.managed_node import port_variables, serving
 from tests.support.missing import skip_unless_ci
 
-pytestmark = pytest.mark.slow
-
 
 def blocks(page):
     return re.findall(r"^```sh\n(.+?)^```", (ROOT / "dynafs/docs" / page).read_text(), re.DOTALL | re.MULTILINE)

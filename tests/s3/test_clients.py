@@ -15,7 +15,6 @@ from tools.clients.matrix import make_files, names_in_documentation
 from tools.clients.shell import Shell
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("has_tls", [False, True], ids=["http", "https"])
 async def test_clients_store_copy_and_read_files(start_s3, tmp_path: Path, has_tls: bool) -> None:
     """How clients sign requests and frame bodies depends on whether they use TLS."""

@@ -147,7 +147,6 @@ asyncio.run(main())
 """
 
 
-@pytest.mark.slow
 async def test_released_clients_drop_neither_a_filter_nor_its_rule(cluster, tmp_path):
     async with DynafsClient(cluster.url()) as client:
         await client.make_bucket("demo")

@@ -24,7 +24,6 @@ for seed in map(int, sys.argv[1:]):
 """
 
 
-@pytest.mark.slow
 def test_same_seed_gives_the_same_trace_in_two_processes_with_different_hash_seeds() -> None:
     """The order of sets, addresses and string hashes have no effect."""
     outputs = []

@@ -6,15 +6,18 @@ from dynafs.sim.plan import draw_plan
 from dynafs.sim.run import run_plan
 from dynafs.sim.scenarios import run_scenario
 from dynafs.sim.shrink import Shrinker
-from dynafs.sim.sweep import Workload
+from dynafs.sim.sweep import Workload, run_seed
 from tests.sim.mutants import PLANTS, planted
-from tests.sim.mutants.finds import Find, find, recorded
+from tests.sim.mutants.finds import recorded
 
 
 @pytest.mark.parametrize("name", PLANTS)
 def test_planted_bug_is_found(name: str) -> None:
     """By the checker that `mutants/finds.toml` names, so a plant that merely crashes does not pass for found."""
-    assert find(name, recorded().get(name, Find())), f"tools/dev sim --record --plant {name}"
+    known = recorded()[name]
+    outcome = run_seed(known.seed, known.scenario, name)
+    advice = f"a change to the order of messages can outdate a seed; renew it: tools/dev sim --record --plant {name}"
+    assert (outcome.checker, bool(outcome.failure)) == (known.checker, True), advice
 
 
 def test_missing_copies_are_noticed_before_repair_makes_them() -> None:

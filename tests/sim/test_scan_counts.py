@@ -5,7 +5,7 @@ import pytest
 from tests.sim.scan_counts import counts_per_node
 
 
-@pytest.mark.parametrize("has_history", [False, pytest.param(True, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("has_history", [False, True])
 def test_node_of_twelve_reads_and_receives_as_much_as_one_of_three(has_history):
     counts = {nodes: counts_per_node(nodes, has_history=has_history) for nodes in (3, 12)}
     for nodes, one in counts.items():

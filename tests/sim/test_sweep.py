@@ -1,10 +1,14 @@
 """Sweeps: their processes."""
 
+import json
 import os
+import re
 import subprocess
 import sys
 import time
 from pathlib import Path
+
+from dynafs.sim.sweep import Workload
 
 JOBS = 2
 #: Processor time after which a worker has begun with a seed.
@@ -42,3 +46,8 @@ def is_running(pid: int) -> bool:
         return ") Z" not in Path(f"/proc/{pid}/stat").read_text()
     except FileNotFoundError:
         return False
+
+
+def test_weekly_run_covers_every_workload():
+    workflow = (Path(__file__).parents[2] / ".github/workflows/seeds.yml").read_text()
+    assert json.loads(re.search(r"plans: (.*)", workflow)[1]) == [workload.strip() for workload in Workload]

@@ -1,36 +1,111 @@
-"""Which tests `tools/dev test` leaves to `--all`, and which ones must run in the same process."""
+"""Which tests `tools/dev test` runs, in which order and on which shard. All of it follows from their durations.
 
-import pytest
+A test's value is counted by what it alone covers. Every quick test runs every day. Of a slower one, the quickest case
+does, since its other cases repeat most of it. Every folder gets a few seconds for its quickest tests, so that each
+package and each API is tested. A test without a record runs until it has one.
+"""
 
-#: Beginnings of the ids of slow tests.
-SLOW_PATHS = (
-    # Processes, a browser or earlier releases.
-    "tests/attach/", "tests/cli/", "tests/cluster/", "tests/compatibility/", "tests/migration/", "tests/mirror/",
-    "tests/page/", "tests/recovery/", "tests/upgrade/", "tests/http/test_connection_limits.py",
-    "tests/repository/test_checks.py", "tests/repository/test_dependencies.py", "tests/repository/test_wheel.py",
-    "tests/sim/test_planting.py", "tests/sim/test_sweep.py", "tests/machine/", "tests/oidc/",
-    "tests/client/test_encrypted_files.py::test_earlier_release",
-    # Real nodes that wait for jobs, gossip or timeouts. Scenarios cover these packages every day.
-    "tests/healing/", "tests/membership/", "tests/operations/", "tests/rebalance/", "tests/http/test_maintenance.py",
-    "tests/http/test_slow_clients.py",
-    # Many seeds or examples, and the suite of fsspec.
-    "tests/model/", "tests/sim/test_planted_bugs.py", "tests/sim/test_random_plans.py",
-    "tests/catalog/test_listing_model.py", "tests/filesystem/test_abstract.py", "tests/s3/test_service_model.py",
-    "tests/s3/test_tampering.py", "tests/http/test_plain_writes.py::test_pieces_do_not_change",
-    "tests/wire/test_sizes.py::test_any_message_and_evidence",
-)  # fmt: skip
+import math
+from collections import defaultdict
+from functools import cache
+
+from tests.support.durations import SHARED, recorded
+
+#: Seconds of one core, for the whole of each tier.
+EVERYDAY_BUDGET_S, ALL_BUDGET_S = 400.0, 4200.0
+#: What a test without a record counts as.
+UNRECORDED_S = 2.0
+QUICK_S, QUICKEST_CASE_S = 0.1, 0.35
+#: Every folder gets at least this much.
+FOLDER_S = 4.0
+#: Modules in which each case is a test of its own.
+DISTINCT_CASES = ("tests/sim/test_scenarios.py",)
+#: Modules that check the repository as lint does, and so always run.
+CHECKS = (
+    "tests/test_tidy.py",
+    "tests/compatibility/test_surface.py",
+    "tests/http/test_call_counts.py",
+    "tests/repository/test_documentation.py",
+    "tests/repository/test_durations.py",
+    "tests/repository/test_manual.py",
+)
 
 
-def is_slow(item: pytest.Item) -> bool:
-    """Contract tests run every day for the default kind of bucket only."""
-    parameters = item.callspec.params if hasattr(item, "callspec") else {}
-    is_other_kind = item.nodeid.startswith("tests/contract/") and parameters.get("kind", "strong") != "strong"
-    has_other_store = not {"minio_server", "garage_server"}.isdisjoint(getattr(item, "fixturenames", ()))
-    return is_other_kind or has_other_store or item.nodeid.startswith(SLOW_PATHS)
+def duration_s(key):
+    """Return what a test is expected to cost. key: (module, name)."""
+    module, name = key
+    return recorded().get(module, {}).get(name, UNRECORDED_S)
 
 
-def group_of(item: pytest.Item) -> str:
+def total_s(keys):
+    """Return what tests cost together, with the fixtures that their modules share."""
+    modules = {module for module, _ in keys}
+    shared_s = [recorded().get(module, {}).get(SHARED, 0.0) for module in modules]
+    # Unlike `sum`, the same in any order, so that all machines divide the shards alike.
+    return math.fsum((*map(duration_s, keys), *shared_s))
+
+
+def recorded_keys():
+    return [(module, name) for module, tests in recorded().items() for name in tests if name != SHARED]
+
+
+def is_everyday(key):
+    module, name = key
+    return module in CHECKS or name not in recorded().get(module, {}) or key in _everyday()
+
+
+@cache
+def _everyday():
+    chosen, folders = set(), defaultdict(list)
+    for module in recorded():
+        keys = [(module, name) for name in recorded()[module] if name != SHARED]
+        folders[module.rpartition("/")[0]] += keys
+        chosen |= _worth_running(keys)
+    for keys in folders.values():
+        taken = chosen.intersection(keys)
+        for key in sorted(_quickest_cases(keys), key=lambda key: (total_s([key]), key)):
+            if total_s(taken) >= FOLDER_S:
+                break
+            taken.add(key)
+        chosen |= taken
+    return chosen
+
+
+def _worth_running(keys):
+    """Return the everyday tests of a module; none if they are too few for its shared fixtures."""
+    found = {key for key in keys if duration_s(key) <= QUICK_S}
+    found |= {key for key in _quickest_cases(keys) if duration_s(key) <= QUICKEST_CASE_S}
+    return found if total_s(found) <= QUICKEST_CASE_S * len(found) else set()
+
+
+def _quickest_cases(keys):
+    cases = defaultdict(list)
+    for module, name in keys:
+        cases[module, name if module in DISTINCT_CASES else name.partition("[")[0]].append((module, name))
+    return [min(some, key=lambda key: (duration_s(key), key)) for some in cases.values()]
+
+
+def group_of(key):
     """Return the name of the tests that share nodes or a browser with this one; empty if it may run anywhere."""
-    if item.nodeid.startswith("tests/page/"):
+    module, _ = key
+    if module.startswith("tests/page/"):
         return "console"
-    return "" if item.nodeid.startswith("tests/sim/") else item.nodeid.partition("::")[0]
+    return "" if module.startswith("tests/sim/") else module
+
+
+def longest_first(keys):
+    """Return the groups of tests that must run in one process, each in the given order, the longest group first."""
+    groups = defaultdict(list)
+    for key in keys:
+        groups[group_of(key) or key].append(key)
+    return sorted(groups.values(), key=lambda group: (-total_s(group), min(group)))
+
+
+def shards(keys, count):
+    """Return the tests of each of several machines, so that all take about equally long."""
+    found, loads_s = [[] for _ in range(count)], [0.0] * count
+    for group in longest_first(keys):
+        least = loads_s.index(min(loads_s))
+        found[least] += group
+        loads_s[least] += total_s(group)
+    return found

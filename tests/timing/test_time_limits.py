@@ -112,7 +112,6 @@ def test_largest_hello_fits_the_frame_of_a_stranger():
     assert len(msgspec.msgpack.encode(caller.calling("", "control").first(LONGEST_PATH))) < UNPROVEN_SIZE_BYTES_MAX
 
 
-@pytest.mark.slow
 async def test_lost_disk_waits_by_the_timeout_of_a_peer(make_cluster):
     cluster, loop = make_cluster(count=2, n=2, r=1, timeouts={"request_s": 1.0}), asyncio.get_running_loop()
     cluster.limits_type = TimeLimits

@@ -81,7 +81,6 @@ async def test_an_export_has_the_block_unless_its_client_is_older(server, s3, fi
         assert "blocked_encryption" not in (await response.json())["buckets"][bucket]
 
 
-@pytest.mark.slow
 async def test_only_the_first_block_needs_all_members(tmp_path):
     async with encrypting(cluster := LocalCluster(tmp_path)) as (_, s3):
         await s3.create_bucket(Bucket="own")

@@ -1,0 +1,87 @@
+"""Which tests `tools/dev test --changed` adds: all those of the packages that differ from main."""
+
+import subprocess
+from pathlib import Path
+
+ROOT = Path(__file__).parents[2]
+#: {package or folder: the folders that test it, beside the one of its own name}
+TESTED_BY = {
+    "access": ("contract", "oidc"),
+    "catalog": ("contract", "versions"),
+    "certificates": ("http",),
+    "cli": ("machine", "migration"),
+    "config": ("cli",),
+    "configs": ("repository", "machine"),
+    "docs": ("repository",),
+    "errors": ("http",),
+    "events": ("contract",),
+    "expiry": ("s3",),
+    "export": ("recovery",),
+    "gateway": ("contract", "s3"),
+    "healing": ("recovery",),
+    "http": ("contract", "page", "s3", "website"),
+    "listening": ("contract",),
+    "membership": ("recovery", "upgrade"),
+    "node.py": ("cluster", "membership"),
+    "ports": ("storage", "peers"),
+    "provisioning": ("cli",),
+    "runtime.py": ("cli", "cluster"),
+    "services": ("operations",),
+    "storage": ("recovery", "upgrade"),
+    "system.py": ("machine",),
+    "tools": ("repository",),
+    "wire": ("compatibility", "upgrade"),
+}
+#: The packages whose rules the simulator and its planted bugs check.
+REPLICATION = (
+    "catalog",
+    "causality",
+    "contents",
+    "coordinator",
+    "events",
+    "expiry",
+    "files",
+    "healing",
+    "membership",
+    "multipart",
+    "quorum",
+    "rebalance",
+    "replica",
+    "ring",
+    "storage",
+    "timing",
+)
+
+
+def changed_paths(root=ROOT):
+    """Return the files that differ from the commit at which this work left main, committed or not.
+
+    Raises CalledProcessError outside a clone, or without that branch.
+    """
+
+    def git(*arguments):
+        return subprocess.run(["git", *arguments], cwd=root, capture_output=True, text=True, check=True).stdout
+
+    # On main itself, only the remote branch shows what is new.
+    is_on_main = git("branch", "--show-current").strip() == "main"
+    branches = git("branch", "--all", "--format=%(refname:short)").split()
+    main = "origin/main" if "origin/main" in branches and (is_on_main or "main" not in branches) else "main"
+    listed = git("diff", "--name-only", "-z", "--merge-base", main)
+    listed += git("ls-files", "-z", "--others", "--exclude-standard")
+    return [path for path in listed.split("\0") if path]
+
+
+def covering(paths):
+    """Return the beginnings of the paths of the test modules that cover these files."""
+    found = set()
+    for path in paths:
+        top, *rest = path.split("/")
+        if top == "tests" and rest[-1].startswith("test_"):
+            found.add(path)
+            continue
+        package = rest[0] if rest and top in ("dynafs", "tests") else top
+        folders = {package, *TESTED_BY.get(package, ())} if top != "tests" else {package}
+        if top == "dynafs" and package in REPLICATION:
+            folders.add("sim")
+        found |= {f"tests/{folder}/" for folder in folders}
+    return tuple(sorted(found))
