@@ -4,19 +4,17 @@ import asyncio
 import json
 import os
 
-import msgspec
 import pytest
 
 from dynafs.api.operating.ring_changes import SetZone
 from dynafs.api.operating.status import Problem
 from dynafs.config.time_limits import TimeLimits
 from dynafs.healing.return_review import ReturnReview
-from dynafs.operations.node_health import HealthSurvey
-from dynafs.ports import Answer
 from dynafs.services import Services
 from tests.support import coding
 from tests.support.local_cluster import shares_cluster
 from tests.support.lost_nodes import request, run, wait_for
+from tests.support.planted_faults import report_like_wire_7
 from tests.support.waiting import until
 
 AT_ONCE = {"out_after_s": 0.5, "rebuild_after_s": 0.5}
@@ -171,17 +169,6 @@ def reword_obstacle(monkeypatch):
 
     own_problems = Services.own_problems
     monkeypatch.setattr(Services, "own_problems", reworded)
-
-
-def report_like_wire_7(monkeypatch):
-    def without_fact(self, request):
-        answer = serve(self, request)
-        health = msgspec.msgpack.decode(answer.body)
-        del health["blocked_rebuild"]
-        return Answer(answer.message, msgspec.msgpack.encode(health))
-
-    serve = HealthSurvey._serve
-    monkeypatch.setattr(HealthSurvey, "_serve", without_fact)
 
 
 @pytest.mark.parametrize("other_release", [reword_obstacle, report_like_wire_7])

@@ -12,6 +12,7 @@ from dynafs.storage.chunk_batch import ChunkBatch
 from dynafs.wire.messages.trees import CompareRecords
 from dynafs.wire.segments import chunk_id_of
 from tests.support.lost_nodes import request, run
+from tests.support.planted_faults import compact_every_segment
 from tests.support.waiting import until
 
 BODY = random.Random(1).randbytes(200_000)
@@ -39,7 +40,7 @@ async def test_compaction_that_overlooks_a_live_chunk_removes_nothing(cluster, m
 
     with monkeypatch.context() as planted:
         planted.setattr(store, "live_chunks", find_none)
-        planted.setattr("dynafs.healing.compaction.Compactor._looks_mostly_dead", lambda *_: True)
+        compact_every_segment(planted)
         job.run_now()
         await until(lambda: job.status.failures or job.status.runs)
     assert segment in store.segment_sizes()
