@@ -44,9 +44,20 @@ class NodeTrust:
         self._store, self._clock, self._jobs = store, clock, jobs
         # A refused node that is still running retries within this time.
         self._retry_s = timeouts.connect_s + 3 * timeouts.reconnect_max_s
+        self._orders: list[AcceptKey] = []
         if (stored := store.fact(PROVISIONAL_FACT)) is not None:
-            accepted = decode_stored("provisional keys", msgspec.msgpack.Decoder(list[AcceptKey]).decode, stored)
-            keys.provisional |= {one.node: one.key for one in accepted if self._applies(one)}
+            self._orders = decode_stored("provisional keys", msgspec.msgpack.Decoder(list[AcceptKey]).decode, stored)
+        self.drop_outdated_orders()
+        keys.provisional |= {one.node: one.key for one in self._orders}
+
+    def drop_outdated_orders(self) -> None:
+        """Forget orders that the ring has decided on. They would apply again if it went back to the former key."""
+        if not all(map(self._applies, self._orders)):
+            self._keep(list(filter(self._applies, self._orders)))
+
+    def _keep(self, orders: list[AcceptKey]) -> None:
+        self._orders = orders
+        put_fact_soon(self._store, PROVISIONAL_FACT, msgspec.msgpack.encode(orders))
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer members that pass on an operator's order."""
@@ -183,7 +194,6 @@ class NodeTrust:
         provisional = self._keys.provisional
         if self._applies(order) and provisional.get(order.node) != order.key:
             provisional[order.node] = order.key
-            orders = [self._order(node, key) for node, key in provisional.items()]
-            put_fact_soon(self._store, PROVISIONAL_FACT, msgspec.msgpack.encode(orders))
+            self._keep([self._order(node, key) for node, key in provisional.items()])
             self._jobs.run_soon("ring")
         return Answer(Stored())

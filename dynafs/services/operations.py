@@ -272,6 +272,7 @@ class OperationServices(HealingServices):
 
     def _on_ring_learned(self, before: RingState, state: RingState) -> None:
         self.rebalancer.job.run_soon()
+        self.trust.drop_outdated_orders()
         self.rebuilds.on_ring_learned(before, state)
         self._follow_absences()
         if before.away.keys() - state.away.keys():

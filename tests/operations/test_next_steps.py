@@ -105,6 +105,20 @@ async def test_a_new_key_is_accepted_by_all_while_the_ring_cannot_pin_it(make_cl
     await wait_for(cluster, "status", "^healthy")
 
 
+async def test_an_accepted_key_does_not_return_after_the_former_one_was_trusted_again(cluster):
+    await change_ring(cluster)
+    n1 = cluster.nodes["n1"].services
+    former, other = n1.consensus.state.keys.pinned["n3"], bytes(32)
+    await cluster.stop("n3")
+    n1.trust.accept_here("n3", other)
+    await until(lambda: n1.consensus.state.keys.pinned["n3"] == other)
+    await n1.trust.trust_key("n3", former)
+    await cluster.stop("n1")
+    await cluster.start("n1")
+    assert cluster.nodes["n1"].services.trust.provisional == []
+    assert cluster.nodes["n1"].services.consensus.state.keys.pinned["n3"] == former
+
+
 async def test_an_expelled_member_is_to_be_removed_whether_it_runs_or_not(make_cluster):
     cluster = make_cluster(count=4)
     await cluster.start()
