@@ -116,6 +116,19 @@ class _Objection(NamedTuple):
     is_void: bool = False
 
 
+async def may_have_forked(cluster: Cluster, disk: DiskHistory, peers: Sequence[str]) -> bool:
+    """Return whether so many nodes have lost their disks since this one was last used that they may have changed the
+    heads of versioned files without it. Raises DynafsError."""
+    if not cluster.view.state.has_history:
+        return False
+    absence = cluster.view.state.away.get(cluster.me)
+    # A node that was only cut off has run since before losses that it knows of.
+    used_until = disk.used_until if absence is None or disk.is_rolled_back else hybrid_time(absence.since_ms)
+    statuses = [(await cluster.call(node, AskStatus())).message for node in peers]
+    lost = [one for one in statuses if not one.is_whole or one.lost_before > used_until]
+    return 2 * (len(lost) + (1 if disk.is_rolled_back else 0)) > cluster.view.n
+
+
 class ReturnReview:
     """One review of a node's records."""
 
@@ -132,8 +145,7 @@ class ReturnReview:
         cluster = self._cluster
         peers = [node for node in cluster.others if cluster.is_up(node) and node not in cluster.view.away]
         self._told = await self._services.consensus.tell(peers)
-        is_open = cluster.view.state.has_history and not self._may_have_forked
-        if is_open and 2 * await self._count_losses() > cluster.view.n:
+        if not self._may_have_forked and await may_have_forked(cluster, self._services.disk, self._told):
             await self._services.expect_forks()
             self._may_have_forked = True
         while self._after is not None:
@@ -146,13 +158,6 @@ class ReturnReview:
                 job.status.items += len(page.rows)
                 job.status.mended += len(keys)
                 await job.step()
-
-    async def _count_losses(self) -> int:
-        """Return how many nodes have lost their disks since this one was last used."""
-        disk = self._services.disk
-        peers = [(await self._cluster.call(node, AskStatus())).message for node in self._told]
-        lost = [one for one in peers if not one.is_whole or one.lost_before > disk.used_until]
-        return len(lost) + (1 if disk.is_rolled_back else 0)
 
     def _owners(self, key: bytes) -> list[str]:
         view = self._cluster.view
@@ -195,6 +200,8 @@ class ReturnReview:
     async def _review(self, key: bytes) -> None:
         others = await self._ask_others(key)
         try:
+            if self._may_have_forked:
+                await self._withdraw_collected_head(key, others)
             own = stored_record(self._store.latest_record(key))
             await self._take(key, others.record)
             held = stored_record(self._store.latest_record(key))
@@ -212,6 +219,15 @@ class ReturnReview:
         if others.failures and not self._services.disk.is_rolled_back:
             # An owner that refills may have another head, which this node will not see before it replaces this one.
             self._keep_version(key, judged)
+
+    async def _withdraw_collected_head(self, key: bytes, others: _Others) -> None:
+        """Withdraw a head whose chunks are gone, before a merge keeps it as a version that nobody could read."""
+        judged = self._store.latest_record(key)
+        head = stored_record(judged).newest
+        if head is None or head.stamp in others.record.stamps or kept_row(key, head) is None:
+            return
+        if (objection := await self._objection_to_chunks(key, head, others)) and objection.is_void:
+            await self._withdraw(key, judged, others, objection, head.stamp.time)
 
     def _keep_version(self, key: bytes, data: bytes) -> None:
         """After a fork, store the version of a head in a row. That is durable before any later write."""

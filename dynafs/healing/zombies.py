@@ -22,6 +22,7 @@ from dynafs.files.version import Record, Version
 from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.record_comparison import differing_keys
 from dynafs.healing.rescue import RescueGuard
+from dynafs.healing.return_review import may_have_forked
 from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
@@ -51,9 +52,11 @@ class ZombieSweep:
         clock: Clock,
         grace_s: float,
         review: Callable[[], Awaitable[None]],
+        rule_out_forks: Callable[[], None],
     ) -> None:
-        """grace_s: minimum age of a reaped tombstone. review: see `ReturnReview`."""
+        """grace_s: minimum age of a reaped tombstone. review: see `ReturnReview`. rule_out_forks: see `ForkedHeads`."""
         self._review = review
+        self._rule_out_forks = rule_out_forks
         self._cluster = cluster
         self._store = store
         self._disk = disk
@@ -77,6 +80,9 @@ class ZombieSweep:
         if not set(await self._rescue.checked_peers()).issuperset(self._cluster.witnesses):
             raise ReplicaIncomplete(self._cluster.witnesses)
         intact, reaped_ms = await self._survey()
+        if not await may_have_forked(self._cluster, self._disk, self._cluster.witnesses):
+            # The sweep may take long, and writes at all owners need this one.
+            self._rule_out_forks()
         while intact:
             page = await self._store.scan_records(self._after, PAGE_RECORDS)
             old = [(key, data) for key, data in page.rows if _old_files(data, reaped_ms)]

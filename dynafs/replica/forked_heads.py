@@ -54,10 +54,16 @@ class ForkedHeads:
         self.are_expected = bool(store.fact(FORK_FACT))
         #: false only while `row_to_keep` would do nothing, which saves every write a call
         self.is_wary = self.are_expected or disk.must_sweep
+        self._is_ruled_out = False
         disk.observe(self._on_loss)
 
     def _on_loss(self) -> None:
         self.is_wary = True
+        self._is_ruled_out = False
+
+    def rule_out(self) -> None:
+        """Merge as usual although the disk has gone back in time: too few others have, for a fork."""
+        self._is_ruled_out = True
 
     @property
     def is_disk_old(self) -> bool:
@@ -74,7 +80,7 @@ class ForkedHeads:
 
         Raises ReplicaIncomplete if the merge has to wait until the review tells whether there was a fork.
         """
-        self.is_wary = self.are_expected or self._disk.must_sweep
+        self.is_wary = self.are_expected or (self._disk.must_sweep and not self._is_ruled_out)
         own, other = held.newest, incoming.newest
         if not self.is_wary or own is None or other is None or own.internal_id == other.internal_id:
             return None

@@ -112,6 +112,7 @@ class HealingServices(GatewayServices):
             clock,
             healing.tombstone_grace_s,
             lambda: ReturnReview(review).run(),
+            self.forked_heads.rule_out,
         )
         self._transfers = Transfers(self.cluster, store, self.chunks, self.window, self._ground.run_apart)
         bulk = self._bulk_refill = BulkRefill(self.cluster, store, self.disk, self._transfers, merge, self.jobs)

@@ -27,6 +27,7 @@ from dynafs.sim.scenarios.absence_stage import (
 )
 from dynafs.sim.scenarios.availability import make_available
 from dynafs.sim.scenarios.coded_stage import Obstacle
+from dynafs.sim.scenarios.lost_majority import replace_disks
 from dynafs.sim.scenarios.ring import see_all
 from dynafs.sim.scenarios.stage import LARGE, MIDDLE, SMALL, Stage, expect, resume_jobs, scenario, stop_jobs
 from dynafs.sim.versions.client import VersionClient
@@ -118,6 +119,32 @@ async def versioning_begins_during_an_absence(stage: Stage) -> None:
     await returned(stage)
     await client.versions(ABSENT)
     expect(await client.put(ABSENT, target.path, "v3"), "a write fails after the return")
+
+
+@scenario(ONE_SPARE, faults=("lost_disk",))
+async def disks_are_replaced_during_an_absence(stage: Stage) -> None:
+    """Two disks are replaced one after the other while a member is out, which its review takes for a fork. Its failed
+    write has lost its chunks, and must not become a version."""
+    world = stage.world
+    await make_bucket(stage, "demo")
+    client, target = VersionClient(world, stage.history, "demo"), _owned(stage, "demo")
+    expect(await client.set_mode("n1", VersioningMode.ENABLED), "no versioning")
+    expect(await client.put(ABSENT, target.path, "v1"), "a write fails with all nodes up")
+
+    def is_head(node: str, request: object) -> bool:
+        return node != ABSENT and isinstance(request, StoreRecord) and request.key == target.file.key
+
+    obstacle = Obstacle(stage, "fails", is_head)
+    expect(not await client.put(ABSENT, target.path, "failed", LARGE), "one owner is enough for a write")
+    cut_off(stage)
+    obstacle.lift()
+    await within(60.0, lambda: ABSENT in world.nodes["n1"].services.cluster.view.state.ring.vacated, "no rebuild")
+    expect(await client.put("n1", target.path, "v2"), "a write fails while a member is out")
+    await asyncio.sleep(COLLECTED_S)
+    for name in ("n1", "n2"):
+        replace_disks(stage, name)
+        await world.wait_connected("n1", "n2", "n4")
+    await returned(stage)
 
 
 async def _keep_only_record(stage: Stage, target: Target) -> None:

@@ -75,6 +75,10 @@ def _no_row(key, head):
     """Lose the version of a head that a forked head replaces."""
 
 
+async def _keep_any_head(self, key, others):
+    """Make a version of a failed write whose chunks were collected."""
+
+
 async def _renew_always(self, key):
     """Give a record a new stamp in a ring change, although the promise about it was kept long ago."""
     policy = await self._quorum_of(FileName.from_key(key))
@@ -92,5 +96,6 @@ MAJORITY_PLANTS = {
     "sweep-trusts-lost-disks": [(ZombieSweep, "_has_kept_its_disk", _any_disk)],
     "bucket-created-anew-wins": [(one, "merge_records", _last_bucket_wins) for one in (records, return_review)],
     "forked-head-loses-its-version": [(one, "kept_row", _no_row) for one in (forked_heads, return_review)],
+    "collected-head-becomes-a-version": [(ReturnReview, "_withdraw_collected_head", _keep_any_head)],
     "outdated-record-renewed-by-a-rebuild": [(PromiseSettlement, "_decide", _renew_always)],
 }
