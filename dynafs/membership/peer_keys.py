@@ -12,7 +12,7 @@ from dynafs.ring.node_keys import fingerprint
 from dynafs.ring.transition import RingState
 from dynafs.wire.messages.codec import Request
 from dynafs.wire.messages.operations import OperatorRequest
-from dynafs.wire.messages.ring import AskIntroduction, AskStatus
+from dynafs.wire.messages.ring import AddStoreKey, AskIntroduction, AskStatus, ShareKeptKeys
 
 log = get_logger()
 
@@ -20,6 +20,8 @@ log = get_logger()
 NODES_MAX = 4096
 #: Requests of nodes that wait for an operator's approval, once a node was expelled.
 UNAPPROVED_REQUESTS = (AskIntroduction, AskStatus)
+#: Requests that only members may send.
+ORDERS = OperatorRequest | AddStoreKey | ShareKeptKeys
 
 
 class PeerKeys:
@@ -81,7 +83,7 @@ class PeerKeys:
             if self._is_closed:
                 is_allowed = self._state.keys.is_approved(peer) or isinstance(request, UNAPPROVED_REQUESTS)
             else:
-                is_allowed = not isinstance(request, OperatorRequest) or peer in self._state.nodes
+                is_allowed = not isinstance(request, ORDERS) or peer in self._state.nodes
             if not is_allowed:
                 raise NotApproved(peer)
             return handle(peer, request, body)

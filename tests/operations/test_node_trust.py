@@ -19,7 +19,7 @@ from dynafs.wire.handshake import WIRE_VERSION, Hello
 from dynafs.wire.identity import Identity
 from dynafs.wire.messages.operations import SetDraining
 from dynafs.wire.messages.records import ReadRecord
-from dynafs.wire.messages.ring import AskIntroduction, PrepareRing
+from dynafs.wire.messages.ring import AddStoreKey, AskIntroduction, PrepareRing, ShareKeptKeys
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.ports import free_port
 from tests.support.returning_nodes import PATIENT
@@ -65,8 +65,9 @@ async def test_ring_change_pins_the_keys_that_operators_see(make_cluster, sessio
     services = cluster.nodes["n1"].services
     await until(lambda: services.newcomers.waiting.get("n4") and "n4" in services.trust.fingerprints)
     await until(lambda: newcomer.pool.is_up("n1"))
-    with pytest.raises(PeerRefused, match="not approved"):
-        await newcomer.pool.call("n1", SetDraining(is_on=True), timeout_s=20)
+    for order in (SetDraining(is_on=True), AddStoreKey("fingerprint"), ShareKeptKeys()):
+        with pytest.raises(PeerRefused, match="not approved"):
+            await newcomer.pool.call("n1", order, timeout_s=20)
     shown = (await status(session, cluster))["keys"]["n4"]
     plan = await change_ring(session, cluster, kind="join", node="n4")
     assert plan["keys"] == {"n4": shown}
