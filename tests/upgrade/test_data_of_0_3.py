@@ -62,7 +62,7 @@ async def test_nodes_upgrade_one_by_one_with_their_data_and_the_old_command(tmp_
             hook.status = 200
             await until(lambda: hook.keys() >= {"demo/coded", "demo/private", "demo/after-n1"})
 
-            assert await run(nodes, "export") == exported.replace("/hook", "/...?(hidden)")
+            assert await run(nodes, "export") == exported.removesuffix('/hook"') + '/...?(hidden)"'
             assert await old_command("apply", "-f", "-", "--yes", text=spec) == "no changes\n"
         await run(nodes, "census --deep")
         async with DynafsClient(nodes.url("n1")) as client, ClientSession(nodes.s3_url("n1")) as anonymous:
