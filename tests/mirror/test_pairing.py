@@ -3,7 +3,7 @@
 from random import Random
 
 from dynafs.mirror.ledger import Origin, identity_of
-from dynafs.mirror.pairing import pair_up
+from dynafs.mirror.pairing import is_later, pair_up
 from dynafs.mirror.s3.folder import Entry
 
 
@@ -46,3 +46,9 @@ def test_an_old_copy_does_not_pass_for_a_new_version_with_its_contents():
 def test_very_long_histories_are_paired():
     originals, copies = history("s", map(str, range(20_000, 60_000))), history("t", map(str, range(40_000)))
     assert pair_up(originals, copies, {}, by_etag) == {n: n + 20_000 for n in range(20_000)}
+
+
+def test_a_copy_is_later_by_the_precision_of_its_store():
+    (original,) = history("s", "a", 10.5)
+    copies = [history("t", "a", time)[0] for time in (9, 10.4, 10, 10.6)]
+    assert [is_later(copy, original) for copy in copies] == [False, False, True, True]

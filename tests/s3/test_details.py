@@ -323,6 +323,18 @@ async def test_version_4_urls_last_at_most_a_week(server, file) -> None:
                 assert response.status == status
 
 
+@pytest.mark.parametrize(("age_s", "status"), [(30, 200), (90, 403)])
+async def test_version_4_urls_expire(server, file, monkeypatch, age_s, status) -> None:
+    s3 = server.connect("tester", SECRET, signature_version="s3v4")
+    signed = datetime.now(UTC) - timedelta(seconds=age_s)
+    with monkeypatch.context() as earlier:
+        for module in ("botocore.auth", "botocore.crt.auth"):
+            earlier.setattr(f"{module}.get_current_datetime", lambda **_: signed)
+        url = await s3.generate_presigned_url("get_object", file, 60)
+    async with ClientSession() as session, session.get(url) as response:
+        assert response.status == status
+
+
 async def test_invalid_utf8_names_no_file(server, s3, bucket) -> None:
     """Not even one whose name has the replacement character."""
     await s3.put_object(Bucket=bucket, Key="\ufffd", Body=b"another file")
