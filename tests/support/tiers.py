@@ -12,10 +12,10 @@ from functools import cache
 from tests.support.durations import SHARED, recorded
 
 #: Seconds of one core, for the whole of each tier.
-EVERYDAY_BUDGET_S, ALL_BUDGET_S = 400.0, 4200.0
+EVERYDAY_BUDGET_S, ALL_BUDGET_S = 380.0, 3600.0
 #: What a test without a record counts as.
 UNRECORDED_S = 2.0
-QUICK_S, QUICKEST_CASE_S = 0.1, 0.35
+QUICK_S, QUICKEST_CASE_S = 0.1, 0.3
 #: Every folder gets at least this much.
 FOLDER_S = 4.0
 #: Modules in which each case is a test of its own.
