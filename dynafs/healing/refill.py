@@ -189,11 +189,8 @@ class Refill:
         await self._disk.complete()
         if was_rolled_back:
             # They may have cached a bucket that was made again while this disk was missing, without its Deny.
-            await asyncio.gather(*map(self._drop_buckets_at, (self._cluster.me, *self._cluster.others)))
-
-    async def _drop_buckets_at(self, node: str) -> None:
-        with suppress(DynafsError):  # it starts without a cache, or drops it when it returns
-            await self._cluster.call(node, DropBuckets())
+            # One that does not answer starts without a cache, or drops it when it returns.
+            await self._cluster.ask_all([self._cluster.me, *self._cluster.others], DropBuckets())
 
     async def _pull(self, node: str) -> None:
         leaves = await self._wanted_leaves(node) if self._disk.is_lost else b""
