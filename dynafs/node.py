@@ -32,6 +32,7 @@ from dynafs.membership.self_status import RestartChecker
 from dynafs.membership.stored_ring import RingFile, check_disks, ring_outside_index, write_ring_file
 from dynafs.observe.assertions import FailedAssertions
 from dynafs.observe.events import get_logger
+from dynafs.observe.failures import Failures
 from dynafs.peers import PeerListener, PeerPool
 from dynafs.peers.announced_limits import AnnouncedLimits
 from dynafs.peers.asking import ask_at
@@ -85,6 +86,7 @@ class Node:
         self.limits = TimeLimits(settings)
         self.clock, self.webhooks = SystemClock(), HttpWebhooks(settings.outbound)
         self.failed_assertions = FailedAssertions(self.clock.monotonic_s)
+        self.failures = Failures(self.clock, self.limits.request_s)
         location = Location(settings.node.machine, settings.node.disk)
         self.status = SelfStatus(self.clock.wall_ms(), restart, check_restart, location)
         cluster = settings.cluster
@@ -97,9 +99,14 @@ class Node:
         #: whether the start waits for a seed to answer
         self.is_seeking = False
 
+    def attach(self) -> None:
+        """Take what fails in the current context, and in all that is started from it, for this node's failures."""
+        self.failed_assertions.attach()
+        self.failures.attach()
+
     async def start(self) -> None:
         """Open the store, listen for peers and clients. Raises DynafsError or OSError, leaving nothing open."""
-        self.failed_assertions.attach()
+        self.attach()
         try:
             await self._start()
         except BaseException:
@@ -254,6 +261,7 @@ class Node:
             self.gossip,
             self._on_members,
             failed_assertions=self.failed_assertions.found,
+            failing=self.failures.found,
         )
 
     async def _find_cluster(self) -> None:

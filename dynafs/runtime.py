@@ -56,7 +56,7 @@ async def serve(
     """
     restarted = asyncio.Event()
     node = Node(settings, restart=restarted.set, check_restart=check_restart)
-    node.failed_assertions.attach()
+    node.attach()
     asyncio.get_running_loop().set_exception_handler(partial(_on_loop_failure, node))
     node.status.is_starting = on_started is not None
     node.status.first_copies = first_copies or FirstCopies()
@@ -96,7 +96,7 @@ async def serve(
 
 def _on_loop_failure(node: Node, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
     # The event loop may call this outside the context of the callback or task that has failed.
-    node.failed_assertions.attach()
+    node.attach()
     on_loop_failure(loop, context)
 
 

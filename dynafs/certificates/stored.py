@@ -13,6 +13,7 @@ from dynafs.config.addresses import is_unspecified
 from dynafs.config.endpoint import CA_FILE
 from dynafs.errors import StoreRefused
 from dynafs.observe.events import get_logger
+from dynafs.observe.failures import LASTING, count_failure, end_failures
 from dynafs.storage.directory import CA_KEY_FILE, CERTIFICATE_FILE, write_durably
 
 log = get_logger()
@@ -65,12 +66,15 @@ class AutoCertificate:
             return
         self._checked_at = now
         pair = issue(self._authority, self._hosts, now)
+        work = f"renew its certificate {self.path}"
         try:
             write_durably(self.path, pair.pem)
         except OSError as error:
             self._due = now + RETRY_AFTER
             log.warning("certificate.renewal_failed", path=str(self.path), reason=error.strerror)
+            count_failure(work, str(error.strerror), LASTING)
         else:
+            end_failures(work)
             self._due = pair.certificate.not_valid_after_utc - RENEW_BEFORE
 
     def _stored_due(self, now: datetime) -> datetime:

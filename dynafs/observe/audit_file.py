@@ -12,6 +12,7 @@ from pathlib import Path
 
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
+from dynafs.observe.failures import LASTING, count_failure, end_failures
 from dynafs.observe.pace import EventPace
 
 log = get_logger()
@@ -61,9 +62,11 @@ class AuditFile:
     async def _flush(self) -> bool:
         """Write the pending lines; return whether that succeeded."""
         lines = self._pending.copy()
+        work = f"write its audit log {self._path}"
         try:
             await asyncio.to_thread(self._append, b"".join(lines))
         except OSError as error:
+            count_failure(work, str(error.strerror), LASTING._replace(count_min=3))
             if (suppressed := self._failures.admit("", time.monotonic())) is not None:
                 log.warning(
                     "audit.failed",
@@ -73,6 +76,7 @@ class AuditFile:
                     suppressed=suppressed,
                 )
             return False
+        end_failures(work)
         del self._pending[: len(lines)]
         self._pending_size_bytes -= sum(map(len, lines))
         return True

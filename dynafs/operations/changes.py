@@ -147,7 +147,10 @@ class Changes:
             )
             for node, one in reports.items()
         ]
-        own = [(one.directories, one.watermark, one.problems, one.census, one.behind) for one in healths.values()]
+        own = [
+            (one.directories, one.watermark, one.problems, one.census, one.behind, one.failing)
+            for one in healths.values()
+        ]
         return view.version, nodes, hints, self._newcomers.waiting, own
 
     async def _summarize_jobs(self, node: str) -> object:

@@ -5,7 +5,6 @@ which node a shared port or a load balancer picks.
 """
 
 import asyncio
-import os
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -18,6 +17,7 @@ from dynafs.api.operating.status import Problem
 from dynafs.errors import DynafsError
 from dynafs.jobs.job import JobRegistry
 from dynafs.membership.cluster import Cluster
+from dynafs.observe.failures import Failing, sendable
 from dynafs.operations.copies import CopyInspector
 from dynafs.operations.node_reports import decode_report
 from dynafs.operations.node_status import NodeReport, StatusSurvey
@@ -25,9 +25,6 @@ from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
 from dynafs.ring.view import RingView
 from dynafs.wire.messages.operations import ReadHealth, Report
-
-#: A supervisor sends the paths and problems of all its nodes in one message.
-TEXT_LENGTH_MAX = 300
 
 
 class Directory(msgspec.Struct, frozen=True):
@@ -44,7 +41,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
     is_failed: its disk is gone. watermark: see `Store.reached_mark`. jobs: those that are at work.
     census_age_ms: since the start of its latest census. Unlike a time, it compares across clocks.
     refused: the peers that try to connect with a key that it does not accept. behind: see `AntiEntropy`.
-    blocked_rebuild: see `Rebuilds.blocked`; None from wire version 7."""
+    blocked_rebuild: see `Rebuilds.blocked`; None from wire version 7. failing: see `Failures.found`."""
 
     directories: dict[str, Directory] = {}
     is_failed: bool = False
@@ -56,6 +53,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
     refused: list[str] = []
     behind: list[str] = []
     blocked_rebuild: list[str] | None = None
+    failing: list[Failing] = []
 
 
 class Survey(NamedTuple):
@@ -100,11 +98,6 @@ def newest_census(healths: Mapping[str, NodeHealth]) -> Census | None:
     return min(taken, key=lambda one: one.census_age_ms).census if taken else None
 
 
-def sendable(text: str) -> str:
-    """Return a path, or a message with one, as valid UTF-8 of a bounded length."""
-    return os.fsencode(text).decode(errors="replace")[:TEXT_LENGTH_MAX]
-
-
 def assertion_problems(node: str, found: Iterable[tuple[str, str]]) -> list[Problem]:
     """Return a problem for each assertion that has failed in a node. found: see `FailedAssertions`."""
     action = (
@@ -133,6 +126,7 @@ class OwnHealth(NamedTuple):
     refused: Callable[[], Iterable[str]]
     behind: Iterable[str]
     blocked_rebuild: Callable[[], list[str]]
+    failing: Callable[[], list[Failing]]
 
 
 class HealthSurvey:
@@ -163,6 +157,7 @@ class HealthSurvey:
             list(own.refused()),
             sorted(own.behind),
             own.blocked_rebuild(),
+            own.failing(),
         )
         return Answer(Report(), msgspec.msgpack.encode(health))
 

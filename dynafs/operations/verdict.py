@@ -12,6 +12,7 @@ from dynafs.operations.code_plan import tolerance_of
 from dynafs.operations.code_status import code_status
 from dynafs.operations.data_sizes import by_file_system
 from dynafs.operations.disk_status import disk_problems
+from dynafs.operations.failure_problems import failure_problems
 from dynafs.operations.node_health import Directory, Survey, newest_census
 from dynafs.operations.remedies import REVIEW_STAGED
 from dynafs.operations.ring_problems import ring_problems, room_problems
@@ -110,6 +111,7 @@ def _problems(survey: Survey, standards: Standards, census: Census | None) -> li
         *absence_problems(survey, HealingRules(standards.is_healing, standards.quorum, standards.unmet)),
         *_returns(survey),
         *_job_problems(survey),
+        *failure_problems(survey),
     ]
     # While a node is away or catching up, another count would only say so again, and the ring cannot change.
     if any(one.level != "warning" for one in found):

@@ -16,6 +16,7 @@ from dynafs.membership import Calls, DiskHistory, Gossip, Liveness, RingConsensu
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.peer_keys import PeerKeys
 from dynafs.membership.rollback_watch import RollbackWatch
+from dynafs.observe.failures import Failing
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Clock, Peers, Store
 from dynafs.ports.webhooks import Webhooks
@@ -31,7 +32,7 @@ class Ground(NamedTuple):
     """What the services need from their surroundings. gossip: None if the node does not gossip. connect: opens
     connections to {node: HOST:PORT} outside the ring. chunk_size_bytes: overrides that of every bucket, so that the
     simulator's small files have many chunks. run_apart: computes without holding up the event loop.
-    failed_assertions: see `FailedAssertions.found`."""
+    failed_assertions: see `FailedAssertions.found`. failing: see `Failures.found`."""
 
     clock: Clock
     store: Store
@@ -48,6 +49,7 @@ class Ground(NamedTuple):
     chunk_size_bytes: int | None = None
     run_apart: Callable[..., Awaitable[Any]] = asyncio.to_thread
     failed_assertions: Callable[[], Sequence[tuple[str, str]]] = lambda: ()
+    failing: Callable[[], list[Failing]] = list
 
 
 class _PeerService(Protocol):

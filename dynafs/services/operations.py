@@ -14,6 +14,7 @@ from dynafs.membership.secret_change import SecretChange
 from dynafs.notices.herald import Herald
 from dynafs.observe import metrics
 from dynafs.observe.activity import ActivityLog
+from dynafs.observe.failures import sendable
 from dynafs.observe.recent_entries import RecentEntries
 from dynafs.operations.absence_problems import hidden_problems
 from dynafs.operations.absences import AbsenceKeeper
@@ -29,7 +30,7 @@ from dynafs.operations.local_nodes import LocalNodes
 from dynafs.operations.maintenance import Maintenance
 from dynafs.operations.master_keys import MasterKeys, master_key_status
 from dynafs.operations.newcomers import Newcomers
-from dynafs.operations.node_health import Directory, HealthSurvey, OwnHealth, assertion_problems, sendable
+from dynafs.operations.node_health import Directory, HealthSurvey, OwnHealth, assertion_problems
 from dynafs.operations.node_reports import ActivitySurvey, AuditSurvey, KeyUsage, NodeJobs
 from dynafs.operations.node_status import StatusSurvey
 from dynafs.operations.node_trust import NodeTrust
@@ -188,6 +189,7 @@ class OperationServices(HealingServices):
             self.trust.refused,
             self.anti_entropy.behind,
             lambda: self.rebuilds.blocked,
+            self._ground.failing,
         )
         self.health = HealthSurvey(self.cluster, self.clock, self.surveyor, self.inspector, own)
         self.changes = Changes(self.health, self.newcomers, self.node_jobs, self.activity.log, self.usage)

@@ -112,8 +112,11 @@ async def test_changed_certificate_is_used_without_restart(
         os.utime(files.key, (0, 0))
         assert await served_certificate(port) == first
         assert "is not the key" in next(one["reason"] for one in events if one["event"] == "certificate.refused")
+        status_url = f"https://localhost:{port}/v1/status"
+        assert "n1 fails to load its new certificate: http.tls_key" in await (await session.get(status_url)).text()
         files.key.write_bytes(new_key)
         assert await served_certificate(port) == second != first
+        assert (await (await session.get(status_url)).json())["problems"] == []
         assert (await session.get(url)).status == 200, "the session trusts the first certificate only"
 
 

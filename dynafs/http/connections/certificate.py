@@ -13,6 +13,7 @@ from dynafs.config.user_files import read_text
 from dynafs.errors import ConfigError
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
+from dynafs.observe.failures import LASTING, count_failure, end_failures
 
 log = get_logger()
 
@@ -60,10 +61,14 @@ class ServerCertificate:
         if state == self._state:
             return
         self._state = state
+        work = "load its new certificate"
         try:
             self._current = self._load()
         except ConfigError as error:
             log.warning("certificate.refused", reason=error.message)
+            count_failure(work, error.message, LASTING, "correct the files; the old certificate is still in use")
+        else:
+            end_failures(work)
 
     def _on_hello(self, connection: ssl.SSLObject, _name: str | None, _context: ssl.SSLContext) -> None:
         """Choose the certificate of a connection. OpenSSL calls this for every client, with or without a name."""
@@ -81,7 +86,7 @@ class ServerCertificate:
             except OSError:
                 found.append(())
             else:
-                found.append((status.st_ino, status.st_mtime_ns, status.st_size))
+                found.append((status.st_ino, status.st_ctime_ns, status.st_size))
         return found
 
     def _load(self) -> ssl.SSLContext:

@@ -11,9 +11,9 @@ from dynafs.cli.nodes.machine.directories import Directories, Stock
 from dynafs.cli.nodes.machine.process import NodeProcess
 from dynafs.cli.output import message_of
 from dynafs.observe.events import get_logger
+from dynafs.observe.failures import sendable
 from dynafs.observe.service_manager import FOUNDING, OPENING, SEEKING, UNSTAGED, StatusReporter, report_end
 from dynafs.operations.local_nodes import LocalNode
-from dynafs.operations.node_health import sendable
 
 log = get_logger()
 
