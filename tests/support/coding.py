@@ -36,8 +36,30 @@ async def turn_code_off(cluster: LocalCluster) -> None:
 
 
 async def convert(cluster: LocalCluster) -> None:
-    """Run the conversion, which a `LocalCluster` postpones like anti-entropy, to its end."""
+    """Run the conversion, which a `LocalCluster` postpones like anti-entropy, until it finds nothing to do.
+
+    One run is not enough after a ring change: a former owner may hand its copy to a node that has already converted.
+    """
     nodes = [node.services for node in cluster.nodes.values()]
+    while True:
+        converted = [one.conversion.job.status.mended for one in nodes]
+        await _convert_once(nodes)
+        if converted == [one.conversion.job.status.mended for one in nodes]:
+            return
+        await _finish_handoff(cluster)
+
+
+async def _finish_handoff(cluster: LocalCluster) -> None:
+    async def is_done() -> bool:
+        busy = [one for one in cluster.nodes.values() if cluster.nodes.keys() & await one.store.hint_targets()]
+        for one in busy:
+            one.services.jobs.run_soon("handoff")
+        return not busy
+
+    await until(is_done)
+
+
+async def _convert_once(nodes) -> None:
     for one in nodes:
         one.conversion.left_bytes = None
 
