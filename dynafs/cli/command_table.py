@@ -6,10 +6,13 @@ Loading code takes longer than most requests, so a command's module is imported 
 import importlib
 import sys
 from collections.abc import Iterator, Mapping
-from typing import Any, NamedTuple
+from functools import partial
+from typing import Any, NamedTuple, NoReturn
 
 import typer
 from typer.core import TyperGroup
+
+from dynafs.cli.output import EXIT_USAGE, fail
 
 
 class Entry(NamedTuple):
@@ -95,6 +98,8 @@ TASKS = {
 ENTRIES = {entry.name: entry for entries in TASKS.values() for entry in entries}
 #: {command: subcommands in the order of their use}. Typer would list one that has subcommands itself last.
 _LISTED_FIRST = {"ring": ("stage", "plan", "commit", "transfers", "status", "check")}
+#: These commands and their subcommands run a node or use its disks. All others only talk to a cluster.
+LINUX_ONLY = ("serve", "dev", "config", "credentials", "storage", "attach", "machine init-disk")
 
 
 def load(name: str) -> Any:
@@ -129,6 +134,8 @@ def _build(entry: Entry) -> Any:
         parent.command(entry.name, short_help=entry.summary)(found)
     command: Any = typer.main.get_group(parent).commands[entry.name]
     _keep_summaries_whole(command)
+    if sys.platform != "linux":
+        _disable_linux_only(command, entry.name)
     if first := _LISTED_FIRST.get(entry.name):
         command.commands = {name: command.commands[name] for name in first} | command.commands
     return command
@@ -139,6 +146,24 @@ def _keep_summaries_whole(command: Any) -> None:
     for below in getattr(command, "commands", {}).values():
         below.short_help = below.get_short_help_str(limit=sys.maxsize)
         _keep_summaries_whole(below)
+
+
+def _disable_linux_only(command: Any, words: str) -> None:
+    """Make the commands that need Linux refuse to run. They keep their help."""
+    if hasattr(command, "commands"):
+        for name, below in command.commands.items():
+            _disable_linux_only(below, f"{words} {name}")
+    elif words in LINUX_ONLY or words.split(maxsplit=1)[0] in LINUX_ONLY:
+        command.callback = partial(_refuse_system, words)
+
+
+def _refuse_system(words: str, /, **_: object) -> NoReturn:
+    system = {"darwin": "macOS", "win32": "Windows"}.get(sys.platform, sys.platform)
+    fail(
+        f"`dynafs {words}` needs Linux, because nodes do not run on {system}; "
+        "run it on the node's machine, in a container or in a virtual machine",
+        EXIT_USAGE,
+    )
 
 
 class TableGroup(TyperGroup):

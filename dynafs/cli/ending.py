@@ -12,7 +12,6 @@ import signal
 import sys
 from collections.abc import Callable
 from contextlib import suppress
-from fcntl import F_GETFL, fcntl
 from types import FrameType
 from typing import Any, NoReturn
 
@@ -24,8 +23,10 @@ from dynafs.cli.terminal import err
 
 #: ClickException, which typer imports under different names in different versions.
 _UsageProblem: Any = typer.BadParameter.__mro__[2]
-_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+_SIGNALS = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name)]
 EXIT_SIGNAL = 128
+#: As after SIGPIPE, which Windows does not have.
+EXIT_BROKEN_PIPE = 141
 #: An event loop that has not ended the command after this time is blocked.
 BLOCKED_S = 0.5
 
@@ -33,8 +34,10 @@ BLOCKED_S = 0.5
 def run_command(command: Callable[[], object]) -> NoReturn:
     """Run a command that returns its exit code (None: 0), and exit with that code."""
     _open_closed_streams()
+    # Windows would write to pipes and files in a code page, which lacks most characters and which `apply` cannot read.
+    encoding = "utf-8" if sys.platform == "win32" else None
     for stream in (sys.stdout, sys.stderr):
-        stream.reconfigure(errors="backslashreplace")  # type: ignore[union-attr]
+        stream.reconfigure(encoding=encoding, errors="backslashreplace")  # type: ignore[union-attr]
     _handle_signals()
     try:
         code = _exit_code(command)
@@ -54,12 +57,12 @@ def _exit_code(command: Callable[[], object]) -> int:
         sys.stdout.flush()
     except BrokenPipeError:
         _discard(1)
-        return EXIT_SIGNAL + signal.SIGPIPE
+        return EXIT_BROKEN_PIPE
     except SystemExit as ended:
         # Typer turns a BrokenPipeError into this; a test guards that.
         if isinstance(ended.__context__, BrokenPipeError):
             _discard(1)
-            return EXIT_SIGNAL + signal.SIGPIPE
+            return EXIT_BROKEN_PIPE
         return ended.code if isinstance(ended.code, int) else EXIT_REFUSED
     except KeyboardInterrupt:
         return EXIT_SIGNAL + signal.SIGINT
@@ -78,9 +81,12 @@ def _exit_code(command: Callable[[], object]) -> int:
 
 def _broken_stream(error: OSError) -> str:
     """Return which standard stream caused an error without a file name."""
-    is_input = error.errno == errno.EBADF and fcntl(0, F_GETFL) & os.O_ACCMODE == os.O_WRONLY
-    is_output = error.errno == errno.EBADF and fcntl(1, F_GETFL) & os.O_ACCMODE == os.O_RDONLY
-    return "standard input" if is_input and not is_output else "standard output"
+    if error.errno == errno.EBADF and not os.isatty(0):
+        try:
+            os.read(0, 0)
+        except OSError:
+            return "standard input"
+    return "standard output"
 
 
 def _show_usage(problem: Any) -> None:
@@ -138,13 +144,15 @@ def _stop(number: int, frame: FrameType | None) -> None:  # noqa: ARG001
         loop = asyncio.get_running_loop()
     except RuntimeError:
         _end(number)
-    signal.signal(signal.SIGALRM, lambda *_: _end(number))
-    signal.setitimer(signal.ITIMER_REAL, BLOCKED_S)
+    if sys.platform != "win32":
+        signal.signal(signal.SIGALRM, lambda *_: _end(number))
+        signal.setitimer(signal.ITIMER_REAL, BLOCKED_S)
     loop.call_soon_threadsafe(_end, number)
 
 
 def _end(number: int) -> NoReturn:
-    signal.setitimer(signal.ITIMER_REAL, 0)
+    if sys.platform != "win32":
+        signal.setitimer(signal.ITIMER_REAL, 0)
     if number == signal.SIGINT:
         raise KeyboardInterrupt
     raise SystemExit(EXIT_SIGNAL + number)

@@ -2,21 +2,23 @@
 
 Problem: a download that breaks off must not destroy a local file.
 
-Rule: a regular file is written under a random name in the same directory, readable by its owner only (O_EXCL and
-O_NOFOLLOW: no existing file is opened). When it is complete, it replaces the destination and takes over its mode. A
-symbolic link is followed, not replaced. Devices, FIFOs and standard output are written to directly.
+Rule: a regular file is written under a random name in the same directory, readable by its owner only (O_EXCL: no
+existing file or link is opened). When it is complete, it replaces the destination and takes over its mode. A symbolic
+link is followed, not replaced. Devices, FIFOs and standard output are written to directly.
 """
 
 import asyncio
 import errno
 import os
 import re
-import select
+import selectors
 import stat
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
 from pathlib import Path
 from secrets import token_hex
+
+from dynafs.client.portable import IS_WINDOWS, OPEN_FLAGS, is_file_name
 
 MODE_DRAFT = 0o600
 MODE_NEW = 0o666
@@ -40,9 +42,9 @@ class Destination:
             try:
                 view = view[os.write(self._descriptor, view) :]
             except BlockingIOError:
-                waiting = select.poll()
-                waiting.register(self._descriptor, select.POLLOUT)
-                waiting.poll()
+                with selectors.DefaultSelector() as waiting:
+                    waiting.register(self._descriptor, selectors.EVENT_WRITE)
+                    waiting.select()
             except BrokenPipeError:
                 raise
             except OSError as error:
@@ -58,11 +60,11 @@ def local_path(destination: str | None, path: str) -> Path:
     if destination == "":
         raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), "''")
     if destination is not None and not Path(destination).is_dir():
-        if destination.endswith("/"):
+        if destination.endswith(("/", os.sep)):
             raise NotADirectoryError(errno.ENOTDIR, "no such directory", destination)
         return Path(destination)
     name = path.rpartition("/")[2]
-    if name in ("", ".", "..") or "\0" in name:
+    if not is_file_name(name):
         raise OSError(errno.EINVAL, "this cannot be the name of a local file; name one as FILE", path)
     return Path(destination or ".") / name
 
@@ -92,9 +94,11 @@ async def _open_stream(path: Path) -> int | None:
             raise OSError(errno.EBADF, os.strerror(errno.EBADF), str(path)) from error
     if (found := _stat(path)) is None or stat.S_ISREG(found.st_mode):
         return None
+    if IS_WINDOWS:
+        return os.open(path, os.O_WRONLY | OPEN_FLAGS)
     while True:
         try:
-            descriptor = os.open(path, os.O_WRONLY | os.O_NONBLOCK | os.O_NOCTTY | os.O_CLOEXEC)
+            descriptor = os.open(path, os.O_WRONLY | os.O_NONBLOCK | OPEN_FLAGS)
         except OSError as error:
             # ENXIO: the FIFO has no reader yet.
             if error.errno != errno.ENXIO or not stat.S_ISFIFO(found.st_mode):
@@ -114,10 +118,11 @@ def draft(path: Path, *, follows_link: bool = True) -> Iterator[Destination]:
     else:
         place = path.parent.resolve() / path.name
     found = place.stat() if place.is_file() else None
-    if found is not None and not place.is_symlink() and not os.access(place, os.W_OK, effective_ids=True):
+    if found is not None and not place.is_symlink() and not os.access(place, os.W_OK, effective_ids=not IS_WINDOWS):
         raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), str(path))
-    directory = os.open(place.parent, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
-    name = f".{token_hex(8)}.part"
+    directory = _open_directory(place.parent)
+    final = place if directory is None else Path(place.name)
+    name = final.with_name(f".{token_hex(8)}.part")
     try:
         descriptor = _create(name, directory, place)
         try:
@@ -125,13 +130,26 @@ def draft(path: Path, *, follows_link: bool = True) -> Iterator[Destination]:
             _take_mode(descriptor, found)
         finally:
             os.close(descriptor)
-        _replace(name, directory, place)
+        _replace(name, final, directory, place)
     except BaseException:
         with suppress(FileNotFoundError):
             os.unlink(name, dir_fd=directory)
         raise
     finally:
-        os.close(directory)
+        if directory is not None:
+            os.close(directory)
+
+
+def _open_directory(path: Path) -> int | None:
+    """Return a descriptor that keeps a draft in its directory when that is renamed; None to use paths instead."""
+    if IS_WINDOWS:  # which renames no directory with an open file in it
+        return None
+    if hasattr(os, "O_PATH"):
+        return os.open(path, os.O_PATH | os.O_DIRECTORY)
+    try:
+        return os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+    except PermissionError:  # it may still be writable
+        return None
 
 
 def _stat(path: Path) -> os.stat_result | None:
@@ -146,8 +164,8 @@ def _link_target(path: Path) -> Path:
     return path.resolve() if path.is_symlink() else path.parent.resolve() / path.name
 
 
-def _create(name: str, directory: int, place: Path) -> int:
-    flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
+def _create(name: Path, directory: int | None, place: Path) -> int:
+    flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | OPEN_FLAGS
     try:
         return os.open(name, flags, MODE_DRAFT, dir_fd=directory)
     except OSError as error:
@@ -158,6 +176,8 @@ def _create(name: str, directory: int, place: Path) -> int:
 
 def _take_mode(descriptor: int, found: os.stat_result | None) -> None:
     """Copy the mode and, if permitted, the owner of the replaced file. A new file gets its mode from the umask."""
+    if IS_WINDOWS:  # where a file inherits its permissions from the directory
+        return
     if found is None:
         mask = os.umask(0)
         os.umask(mask)
@@ -170,12 +190,12 @@ def _take_mode(descriptor: int, found: os.stat_result | None) -> None:
     os.fchmod(descriptor, stat.S_IMODE(found.st_mode) & 0o777)
 
 
-def _replace(name: str, directory: int, place: Path) -> None:
+def _replace(name: Path, final: Path, directory: int | None, place: Path) -> None:
     """Rename the draft to its final path, unless something other than a regular file or link is there by now."""
     found = None if place.is_symlink() else _stat(place)
     if found is not None and not stat.S_ISREG(found.st_mode):
         raise OSError(errno.EEXIST, "it is no longer a regular file", str(place))
     try:
-        os.replace(name, place.name, src_dir_fd=directory, dst_dir_fd=directory)
+        os.replace(name, final, src_dir_fd=directory, dst_dir_fd=directory)
     except OSError as error:
         raise OSError(error.errno, error.strerror, str(place)) from error

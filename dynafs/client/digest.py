@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from blake3 import blake3
 
+from dynafs.client.portable import OPEN_FLAGS, read_at
 from dynafs.files.version import etag_of
 
 PIECE_SIZE_BYTES = 1 << 20
@@ -59,7 +60,7 @@ def etag_of_range(descriptor: int, start: int, stop: int, chunk_size_bytes: int)
 def etag_of_file(path: str, chunk_size_bytes: int | None) -> str:
     """Return the ETag of a local file. chunk_size_bytes: None for an ETag that is an MD5. Raises OSError."""
     digest = Md5Digest() if chunk_size_bytes is None else ContentDigest(chunk_size_bytes)
-    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    descriptor = os.open(path, os.O_RDONLY | OPEN_FLAGS)
     try:
         return _etag_of(digest, descriptor, 0, os.fstat(descriptor).st_size)
     finally:
@@ -73,6 +74,6 @@ def _etag_of(digest: ContentDigest | Md5Digest, descriptor: int, start: int, sto
 
 
 def _pieces(descriptor: int, start: int, stop: int) -> Iterator[bytes]:
-    while start < stop and (piece := os.pread(descriptor, min(PIECE_SIZE_BYTES, stop - start), start)):
+    while start < stop and (piece := read_at(descriptor, min(PIECE_SIZE_BYTES, stop - start), start)):
         yield piece
         start += len(piece)

@@ -17,6 +17,7 @@ from dynafs.api.files import StoredFile
 from dynafs.api.uploads import NewUpload, Upload, UploadPart
 from dynafs.client.body import Body
 from dynafs.client.digest import PIECE_SIZE_BYTES, ContentDigest, etag_of_range
+from dynafs.client.portable import read_at
 from dynafs.client.requests.retries import attempt, for_each, with_retries
 from dynafs.client.uploads import UploadCalls
 from dynafs.errors import ContentMismatch, DynafsError, ServerRefused, SourceChanged
@@ -139,7 +140,7 @@ class PartUpload:
         start = part.start
         while start < part.stop:
             wanted_bytes = min(PIECE_SIZE_BYTES, part.stop - start)
-            piece = await asyncio.to_thread(os.pread, self._file.descriptor, wanted_bytes, start)
+            piece = await asyncio.to_thread(read_at, self._file.descriptor, wanted_bytes, start)
             if not piece:
                 raise self._file.changed()
             digest.update(piece)

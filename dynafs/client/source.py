@@ -3,19 +3,26 @@
 The size of a regular file is announced. Its last piece is sent only if the file still has that size: a file that grows
 or shrinks during the upload is an error, and nothing is stored. Pipes, devices and sockets are streams without a size.
 They are read only when data is there, so that a cancelled upload does not hang until their writer sends something.
+Only Linux tells that for every kind of stream; elsewhere, a thread waits for the data.
 """
 
 import asyncio
 import errno
 import os
 import stat
+import threading
 from collections.abc import AsyncIterator, Iterator
+from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from dynafs.client.digest import PIECE_SIZE_BYTES
+from dynafs.client.portable import IS_LINUX, OPEN_FLAGS, read_at
 from dynafs.config.user_files import expand_home
 from dynafs.errors import SourceChanged
+
+#: Pause before a thread reads a non-blocking stream again that had no data.
+POLL_S = 0.01
 
 
 class LocalSource:
@@ -33,7 +40,7 @@ class LocalSource:
     def _size_left(self, size_bytes: int) -> int | None:
         start = os.lseek(self.descriptor, 0, os.SEEK_CUR)
         # Files of /proc have contents and no size.
-        if size_bytes == 0 and os.pread(self.descriptor, 1, start):
+        if size_bytes == 0 and read_at(self.descriptor, 1, start):
             return None
         return max(size_bytes - start, 0)
 
@@ -60,15 +67,35 @@ class LocalSource:
 
     async def _read(self, size_bytes: int) -> bytes:
         if self.is_regular:
-            return await asyncio.to_thread(self._read_now, size_bytes)
-        while True:
+            return await asyncio.to_thread(self._read_now, self.descriptor, size_bytes)
+        while IS_LINUX:
             await _until_readable(self.descriptor)
             with suppress(BlockingIOError):  # another process read the data first
-                return self._read_now(size_bytes)
+                return self._read_now(self.descriptor, size_bytes)
+        while True:
+            with suppress(BlockingIOError):
+                return await self._read_in_daemon(size_bytes)
+            await asyncio.sleep(POLL_S)
 
-    def _read_now(self, size_bytes: int) -> bytes:
+    async def _read_in_daemon(self, size_bytes: int) -> bytes:
+        """Read in a thread with a descriptor of its own, so that neither the close nor the exit waits for it."""
+        descriptor, result = os.dup(self.descriptor), Future[bytes]()
+        result.set_running_or_notify_cancel()
+
+        def read() -> None:
+            try:
+                result.set_result(self._read_now(descriptor, size_bytes))
+            except OSError as error:
+                result.set_exception(error)
+            finally:
+                os.close(descriptor)
+
+        threading.Thread(target=read, daemon=True).start()
+        return await asyncio.wrap_future(result)
+
+    def _read_now(self, descriptor: int, size_bytes: int) -> bytes:
         try:
-            return os.read(self.descriptor, size_bytes)
+            return os.read(descriptor, size_bytes)
         except BlockingIOError:
             raise
         except OSError as error:
@@ -78,8 +105,9 @@ class LocalSource:
 @contextmanager
 def open_source(path: Path) -> Iterator[LocalSource]:
     """Open a file, FIFO or device. Raises OSError with the name in it."""
-    # Without O_NONBLOCK a FIFO would not open before its writer does; the first read waits instead.
-    descriptor = os.open(expand_home(path), os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC | os.O_NOCTTY)
+    # Without O_NONBLOCK a FIFO would not open before its writer does; the first read waits instead. That of a thread
+    # would not: it would take the missing writer for the end.
+    descriptor = os.open(expand_home(path), os.O_RDONLY | OPEN_FLAGS | (os.O_NONBLOCK if IS_LINUX else 0))
     try:
         yield LocalSource(descriptor, str(path))
     finally:

@@ -70,6 +70,8 @@ def read_secret(field: str, path: Path, problems: Problems) -> str:
 
 def check_private(field: str, path: Path, problems: Problems) -> None:
     """Add a problem if others can read a file, and need not."""
+    if not hasattr(os, "geteuid"):
+        return  # on Windows, the mode does not say who can
     try:
         status = path.stat()
     except (OSError, ValueError):

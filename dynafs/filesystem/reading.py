@@ -17,6 +17,7 @@ from fsspec.utils import isfilelike
 from dynafs.client import DynafsClient, Prefix
 from dynafs.client.destination import open_destination
 from dynafs.client.folders import DENIED, is_confined_to
+from dynafs.client.portable import folded, is_file_name
 from dynafs.config.user_files import user_path
 from dynafs.errors import RangeNotSatisfiable, ServerRefused
 from dynafs.filesystem.entries import Entry, file_entry, folder_entry, folders_between, of_file, split
@@ -150,7 +151,7 @@ class ReadingFileSystem(AsyncFileSystem):  # type: ignore[misc]
     async def _get(self, rpath: Any, lpath: Any, *arguments: Any, **options: Any) -> Any:
         """Tell `_get_file` which part of a local path the caller chose; the rest comes from the bucket."""
         root = make_path_posix(lpath).rstrip("/") if isinstance(lpath, str | os.PathLike) else None
-        return await super()._get(rpath, lpath, *arguments, root=root, **options)
+        return await super()._get(rpath, lpath, *arguments, root=root, taken={}, **options)
 
     async def _get_file(
         self,
@@ -159,16 +160,17 @@ class ReadingFileSystem(AsyncFileSystem):  # type: ignore[misc]
         callback: Callback = DEFAULT_CALLBACK,
         outfile: Any = None,
         root: str | None = None,
+        taken: dict[str, str] | None = None,
         **_: Any,
     ) -> None:
-        """The local file appears when it is complete. outfile: an open file to write instead. root: see `_get`."""
+        """The local file appears when it is complete. outfile: an open file to write instead. root: see `_get`.
+        taken: {folded name: name} of the files of the same call."""
         path = self._strip_protocol(rpath)
         if outfile is not None or isfilelike(lpath):
             await self._download(path, (lpath if outfile is None else outfile).write, callback)
             return
-        odd = set() if root is None else {"", ".", ".."}.intersection(lpath.removeprefix(root).split("/")[1:])
-        if ".." in odd or (odd and await self._isfile(posixpath.normpath(path))):
-            raise ValueError(f"{path!r} would take the local name of another file; download it on its own")
+        if root is not None and taken is not None:
+            await self._check_name(path, lpath.removeprefix(root), taken)
         local = user_path(lpath)
         await to_thread(local.parent.mkdir, parents=True, exist_ok=True)
         try:
@@ -178,6 +180,16 @@ class ReadingFileSystem(AsyncFileSystem):  # type: ignore[misc]
             if not await self._stands_for_folder(path):
                 raise
             await to_thread(local.mkdir, exist_ok=True)
+
+    async def _check_name(self, path: str, below: str, taken: dict[str, str]) -> None:
+        """Raise ValueError if a file has no local name of its own. below: the part of that which is from the bucket."""
+        odd = {part for part in below.split("/")[1:] if not is_file_name(part)}
+        if odd - {"", ".", ".."}:
+            raise ValueError(f"{path!r} cannot be the name of a local file; download it on its own")
+        other = taken.setdefault(folded(below), below)
+        is_taken = other != below and await self._isfile(path)
+        if is_taken or ".." in odd or (odd and await self._isfile(posixpath.normpath(path))):
+            raise ValueError(f"{path!r} would take the local name of another file; download it on its own")
 
     @asynccontextmanager
     async def _as_file(self, path: str) -> AsyncIterator[None]:

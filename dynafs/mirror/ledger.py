@@ -2,9 +2,9 @@
 
 import json
 import sqlite3
+import sys
 from collections.abc import Callable
 from contextlib import ExitStack, closing
-from fcntl import LOCK_EX, LOCK_NB, flock
 from pathlib import Path
 from threading import Lock
 from typing import Any, NamedTuple
@@ -49,6 +49,22 @@ def _origin(identity: str, etag: str, stored: str) -> Origin:
     return Origin(identity, etag, seen, None if lost is None else tuple(lost), tuple(left_behind))
 
 
+def _hold(path: Path, stack: ExitStack) -> None:
+    """Lock a file until the stack closes. Raises BlockingIOError if it is locked, OSError, sqlite3.Error."""
+    if sys.platform != "win32":
+        import fcntl  # noqa: PLC0415
+
+        fcntl.flock(stack.enter_context(path.open("a")), fcntl.LOCK_EX | fcntl.LOCK_NB)
+        return
+    holder = stack.enter_context(closing(sqlite3.connect(path, timeout=0, check_same_thread=False)))
+    try:
+        holder.execute("BEGIN EXCLUSIVE")
+    except sqlite3.OperationalError as error:
+        if error.sqlite_errorcode == sqlite3.SQLITE_BUSY:
+            raise BlockingIOError from error
+        raise
+
+
 class Ledger:
     """An SQLite file for one process and all its threads. A dry run gets a temporary copy. Raises RequestInvalid."""
 
@@ -58,7 +74,7 @@ class Ledger:
             with ExitStack() as stack:
                 if not is_dry_run:
                     path.parent.mkdir(0o700, parents=True, exist_ok=True)
-                    flock(stack.enter_context(path.with_suffix(".lock").open("a")), LOCK_EX | LOCK_NB)
+                    _hold(path.with_suffix(".lock"), stack)
                 self._db = sqlite3.connect("" if is_dry_run else path, isolation_level=None, check_same_thread=False)
                 stack.callback(self._db.close)
                 if is_dry_run and path.exists():

@@ -6,6 +6,7 @@
 import os
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
+from pathlib import PureWindowsPath
 
 from dynafs.cli.connection import Connection
 from dynafs.cli.files.comparison import policy_of
@@ -13,6 +14,7 @@ from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.cli.targets import is_url, without_scheme
 from dynafs.cli.terminal import err, shell_line
 from dynafs.client import DynafsClient
+from dynafs.client.portable import IS_WINDOWS
 from dynafs.errors import DynafsError, NotFound, ServerRefused
 from dynafs.files.name import BUCKET_PATTERN, NOT_FOR_S3, S3_BUCKET_PATTERN
 
@@ -21,7 +23,7 @@ _PURPOSES = {"put": "to upload", "get": "to download", "cp": "to copy within the
 
 def is_plainly_local(text: str) -> bool:
     """Return whether an argument begins as no bucket's name does."""
-    return text.startswith((".", "/", "~"))
+    return text.startswith((".", "/", "~")) or (IS_WINDOWS and bool(PureWindowsPath(text).anchor))
 
 
 def instead(command: str, sources: Sequence[str], target: str, *, is_recursive: bool) -> list[str]:

@@ -13,6 +13,7 @@ from dynafs.cli.files.local_tree import (
     LocalFile,
     LocalTree,
     links_through,
+    lookalikes,
     name_problem,
     place_in,
     remove_empty_folders,
@@ -227,7 +228,11 @@ def _plan_download(
 ) -> Findings:
     """Return what a download has to do. equal: names whose files are equal before it."""
     failed = siblings_of(remote) | {name: reason for name in remote if (reason := name_problem(name))}
+    # Such a download would replace the other file, and deleting the other would delete the download.
+    alike = lookalikes([*remote, *local.files, *local.links])
+    failed |= {name: reason for name, reason in alike.items() if name in remote}
     target = {*local.files, *(local.links & remote.keys()), *in_the_way(local.links, remote)}
+    target -= alike.keys() - remote.keys()
     changing = (target if wish.deletes else target & remote.keys()).difference(equal, failed)
     # A link that is equal now would dangle or change with what it leads to, so it becomes a file of its own.
     affected = links_through(root, equal & local.links, changing)

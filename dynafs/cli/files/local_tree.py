@@ -15,8 +15,12 @@ from collections.abc import Set as AbstractSet
 from pathlib import Path
 from typing import NamedTuple
 
+from dynafs.client.portable import IS_LINUX, IS_WINDOWS, folded, is_file_name
+
 #: Of each part of a path, on Linux.
 NAME_SIZE_BYTES_MAX = 255
+#: IO_REPARSE_TAG_MOUNT_POINT of Windows.
+_JUNCTION = 0xA0000003
 #: Unfinished downloads, see `destination`.
 _DRAFT = re.compile(r"\.[0-9a-f]{16}\.part")
 
@@ -63,7 +67,7 @@ def scan(root: Path, under: str = "") -> LocalTree:
         try:
             with os.scandir(os.path.join(root, folder)) as entries:  # noqa: PTH118
                 for entry in entries:
-                    if entry.is_dir(follow_symlinks=False):
+                    if entry.is_dir(follow_symlinks=False) and not _is_junction(entry.path):
                         folders.append(f"{folder}{entry.name}/")
                     elif not _DRAFT.fullmatch(entry.name):
                         _add(tree, top, f"{under}{folder}{entry.name}", entry)
@@ -122,9 +126,22 @@ def state_of(path: str) -> tuple[int, int, int]:
 def name_problem(name: str) -> str:
     """Return why a name in a bucket cannot be one of a local file, empty if it can."""
     parts = name.split("/")
-    if any(part in ("", ".", "..") or "\0" in part or len(part.encode()) > NAME_SIZE_BYTES_MAX for part in parts):
+    if any(not is_file_name(part) or len(part.encode()) > NAME_SIZE_BYTES_MAX for part in parts):
         return "this cannot be the name of a local file"
     return ""
+
+
+def lookalikes(names: Iterable[str]) -> dict[str, str]:
+    """Return {name: reason} of those that may be the same local file as another one."""
+    if IS_LINUX:
+        return {}
+    first: dict[str, str] = {}
+    others: dict[str, str] = {}
+    for name in names:
+        other = first.setdefault(folded(name), name)
+        if other != name:
+            others |= {name: other, other: name}
+    return {name: f"this system takes it for the same file as '{other}'" for name, other in others.items()}
 
 
 def place_in(root: Path, name: str) -> Path:
@@ -135,18 +152,25 @@ def place_in(root: Path, name: str) -> Path:
     path, top = root / name, os.path.realpath(root)
     if not _is_inside(os.path.realpath(path), top):
         raise OSError(errno.EPERM, "a symbolic link leads out of the folder", str(path))
-    if os.path.realpath(path.parent) != os.path.normpath(os.path.join(top, name, "..")):  # noqa: PTH118
+    if Path(os.path.realpath(path.parent)) != Path(top, name).parent:
         raise OSError(errno.EPERM, "a symbolic link to another folder is in its place", str(path.parent))
     path.parent.mkdir(parents=True, exist_ok=True)
     return path
 
 
 def _is_inside(path: str, top: str) -> bool:
-    return path.startswith(top.rstrip("/") + "/")
+    return os.path.normcase(path).startswith(os.path.normcase(top).rstrip(os.sep) + os.sep)
+
+
+def _is_junction(path: str) -> bool:
+    """Return whether a folder is a link of Windows, which Python does not count as a symbolic one."""
+    return IS_WINDOWS and getattr(os.lstat(path), "st_reparse_tag", 0) == _JUNCTION
 
 
 def remove_empty_folders(path: Path) -> None:
     """Remove a folder that has no files, also below it: a file is to take its place. Raises OSError."""
-    if path.is_dir() and not path.is_symlink() and not any(files for _, _, files in os.walk(path)):
+    if not path.is_dir() or path.is_symlink():
+        return
+    if not any(files or _is_junction(folder) for folder, _, files in os.walk(path)):
         for folder, _, _ in os.walk(path, topdown=False):
             Path(folder).rmdir()

@@ -50,8 +50,10 @@ def new_key(file: Annotated[Path, typer.Argument(help="A new file outside the da
     """Write a random master key to a file that only you can read."""
     key, path = os.urandom(KEY_SIZE_BYTES), user_path(file)
     try:
-        with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_SYNC, 0o600), "wb") as new:
+        with open(path, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as new:
             new.write(b64encode(key) + b"\n")
+            new.flush()
+            os.fsync(new.fileno())
     except FileExistsError:
         fail(f"{path} exists, and files may depend on it; choose another name", EXIT_USAGE)
     except OSError as error:

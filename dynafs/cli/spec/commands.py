@@ -19,7 +19,7 @@ from dynafs.cli.connection import Connection, connected
 from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, message_of
 from dynafs.cli.spec.reading import SpecFile
-from dynafs.cli.spec.secret_files import TARGET_PREFIX, read_key_secret, replace_file, save_secrets
+from dynafs.cli.spec.secret_files import TARGET_PREFIX, read_key_secret, replace_file, save_secrets, secret_file_name
 from dynafs.cli.spec.toml_text import dotted
 from dynafs.cli.spec.writing import change_lines, spec_text
 from dynafs.cli.terminal import Screen, err, out, print_json, print_text
@@ -207,4 +207,4 @@ def _export_secrets(spec: Spec, folder: Path, start: Path | None) -> dict[str, s
     found |= {TARGET_PREFIX + name: one.url for name, one in (spec.targets or {}).items() if one.url}
     save_secrets(folder, found)
     named = folder.resolve() if start is None else Path(os.path.relpath(folder.resolve(), start.resolve()))
-    return {key_id: str(named / key_id) for key_id in found}
+    return {key_id: (named / secret_file_name(key_id)).as_posix() for key_id in found}

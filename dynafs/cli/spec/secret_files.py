@@ -3,6 +3,7 @@
 Those of providers and the URLs of targets have a prefix, which no id has.
 """
 
+import errno
 import os
 import tempfile
 from collections.abc import Mapping
@@ -11,6 +12,7 @@ from pathlib import Path
 from dynafs.access import check_key_id
 from dynafs.access.provider import PROVIDER_PREFIX, check_provider_name
 from dynafs.access.targets import check_target_name
+from dynafs.client.portable import IS_WINDOWS, is_file_name
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import read_secret
 from dynafs.errors import ConfigError
@@ -29,6 +31,14 @@ def read_key_secret(path: Path) -> str:
     return secret.strip()
 
 
+def secret_file_name(key_id: str) -> str:
+    """Return the name of the file for a secret. Raises OSError if it can have none."""
+    name = key_id.replace(":", "=") if IS_WINDOWS else key_id
+    if not is_file_name(name):
+        raise OSError(errno.EINVAL, "this cannot be the name of a local file", name)
+    return name
+
+
 def save_secrets(folder: Path, secrets: Mapping[str, str]) -> None:
     """Write secrets, given by key id. Raises OSError."""
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -39,7 +49,7 @@ def save_secrets(folder: Path, secrets: Mapping[str, str]) -> None:
             check_target_name(key_id.removeprefix(TARGET_PREFIX))
         else:
             check_key_id(key_id)
-        replace_file(folder / key_id, f"{secret}\n")
+        replace_file(folder / secret_file_name(key_id), f"{secret}\n")
 
 
 def replace_file(path: Path, text: str) -> None:

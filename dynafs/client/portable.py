@@ -1,0 +1,42 @@
+"""What differs between the systems that the client runs on: flags and reads of local files, and their names."""
+
+import os
+import re
+import sys
+import threading
+import unicodedata
+
+IS_LINUX, IS_WINDOWS = sys.platform == "linux", sys.platform == "win32"
+#: Flags for every `os.open`. Windows translates line ends without the first; a terminal must not become the process's.
+OPEN_FLAGS: int = getattr(os, "O_BINARY", 0) | getattr(os, "O_NOCTTY", 0)
+#: Separators, drives, streams and wildcards; endings that Windows drops; devices, which exist in every folder.
+_NOT_ON_WINDOWS = re.compile(
+    r'[\x00-\x1f\\:*?"<>|]|[. ]\Z|\A(?:CON|PRN|AUX|NUL|CONIN\$|CONOUT\$|(?:COM|LPT)[0-9¹²³]) *(?:\.|\Z)', re.IGNORECASE
+)
+_position_lock = threading.Lock()
+
+
+def is_file_name(name: str) -> bool:
+    """Return whether a name without a slash stands for a file of just that name in a folder, and for nothing else."""
+    if name in ("", ".", "..") or "\0" in name:
+        return False
+    return not (IS_WINDOWS and _NOT_ON_WINDOWS.search(name))
+
+
+def folded(name: str) -> str:
+    """Return what is equal for names that may be one local file. By default, macOS and Windows ignore case, and macOS
+    also how a character is composed."""
+    return name if IS_LINUX else unicodedata.normalize("NFD", name.upper().casefold())
+
+
+def read_at(descriptor: int, size_bytes: int, offset: int) -> bytes:
+    """Read from an offset and keep the file's position. Threads may do so at the same time. Raises OSError."""
+    if hasattr(os, "pread"):
+        return os.pread(descriptor, size_bytes, offset)
+    with _position_lock:
+        position = os.lseek(descriptor, 0, os.SEEK_CUR)
+        try:
+            os.lseek(descriptor, offset, os.SEEK_SET)
+            return os.read(descriptor, size_bytes)
+        finally:
+            os.lseek(descriptor, position, os.SEEK_SET)
