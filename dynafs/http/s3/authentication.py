@@ -1,31 +1,24 @@
 """Finds out which key signed a request."""
 
 import time
+from collections.abc import Mapping
 from typing import NoReturn
 
 import msgspec
 
+from dynafs.access.signature_v4 import SESSION_TOKEN, UNSIGNED, signing_key
 from dynafs.errors import RequestInvalid
 from dynafs.http.access.callers import Caller, Callers
 from dynafs.http.fields import Headers
 from dynafs.http.s3.bodies import FRAMINGS, Payload, check_payload_kind
 from dynafs.http.s3.chunked import ChunkSigner
 from dynafs.http.s3.errors import S3Error, SignatureRefused
+from dynafs.http.s3.mismatch import mismatch_of, old_mismatch_of
 from dynafs.http.s3.old_signature import OldClaim
 from dynafs.http.s3.parsing import S3Request, Scheme
-from dynafs.http.s3.signature import (
-    UNSIGNED,
-    SignatureV4,
-    check_signed_headers,
-    header_claim,
-    is_signed,
-    query_claim,
-    signing_key,
-)
+from dynafs.http.s3.signature import SignatureV4, check_signed_headers, header_claim, is_signed, query_claim
 
 DEFAULT_REGION = "us-east-1"
-#: A header, which `parse_request` also takes from the query, or a field of a form.
-SESSION_TOKEN = "x-amz-security-token"  # noqa: S105
 
 
 class Signer(msgspec.Struct, frozen=True):
@@ -71,7 +64,7 @@ class Authenticator:
         claim.check_time(time.time())
         caller = await self.holder(claim.key_id, request.headers.get(SESSION_TOKEN, ""))
         if not is_signed(claim, caller.secret, request, kind):
-            refuse_signature()
+            refuse_signature(mismatch_of(claim, request, kind))
         check_signed_headers(claim, request)
         signer = None
         if FRAMINGS.get(kind, (False, False))[0]:
@@ -83,7 +76,7 @@ class Authenticator:
         """Return the sender of a request that is signed by version 2."""
         caller = await self.holder(claim.key_id, request.headers.get(SESSION_TOKEN, ""))
         if not claim.is_signed(caller.secret, request):
-            refuse_signature()
+            refuse_signature(old_mismatch_of(claim, request))
         return Signer(caller, _unsigned_payload(request.headers))
 
     async def holder(self, key_id: str, token: str) -> Caller:
@@ -108,10 +101,11 @@ def _unsigned_payload(headers: Headers) -> Payload:
     return Payload(kind)
 
 
-def refuse_signature() -> NoReturn:
-    """Raise SignatureRefused for a signature that the key did not make."""
+def refuse_signature(seen: Mapping[str, str] | None = None) -> NoReturn:
+    """Raise SignatureRefused for a signature that the key did not make. seen: see `mismatch`."""
     raise SignatureRefused(
         "SignatureDoesNotMatch",
         "The request signature we calculated does not match the signature you provided. Check your key and signing "
         "method.",
+        seen,
     )

@@ -13,6 +13,7 @@ from hashlib import md5, sha256
 import msgspec
 from multidict import istr
 
+from dynafs.access.signature_v4 import UNSIGNED
 from dynafs.admission.budget import ByteBudget
 from dynafs.contents.digests import ExpectedDigest
 from dynafs.errors import BodyIncomplete, DigestMismatch
@@ -25,7 +26,6 @@ from dynafs.http.s3.checksums import SIZES_BYTES, new_checksum
 from dynafs.http.s3.chunked import ChunkedDecoder, ChunkSigner
 from dynafs.http.s3.documents import SIZE_BYTES_MAX
 from dynafs.http.s3.errors import S3Error
-from dynafs.http.s3.signature import UNSIGNED
 
 SIGNED_CHUNKS = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"
 #: {value of X-Amz-Content-Sha256: (whether chunks are signed, whether trailers follow)}

@@ -80,9 +80,10 @@ class S3Error(errors.DynafsError):
 class SignatureRefused(errors.Unauthorized):
     """The access key is unknown, or did not sign this request. s3_code: InvalidAccessKeyId or SignatureDoesNotMatch."""
 
-    def __init__(self, s3_code: str, message: str) -> None:
+    def __init__(self, s3_code: str, message: str, seen: Mapping[str, str] | None = None) -> None:
+        """seen: further elements of the response. They are no evidence, since they are not for logs."""
         super().__init__(message, is_wrong=True)
-        self.s3_code = s3_code
+        self.s3_code, self.seen = s3_code, seen or {}
 
 
 class S3Refusal(NamedTuple):
@@ -196,6 +197,8 @@ def error_parts(error: errors.DynafsError, path: str = "", request_id: str = "")
     if isinstance(error, errors.RangeNotSatisfiable):
         fields["Content-Range"] = f"bytes */{error.size_bytes}"
         body["ActualObjectSize"] = str(error.size_bytes)  # smart_open takes a file without it for an empty one
+    elif isinstance(error, SignatureRefused):
+        body |= error.seen
     elif status == 503:
         fields["Retry-After"] = str(getattr(error, "retry_after_s", 1))
     elif isinstance(error, errors.MethodNotAllowed):

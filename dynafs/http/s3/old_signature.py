@@ -6,14 +6,15 @@ boto3 still makes presigned URLs by version 2 by default. In headers only old pr
 import hmac
 import re
 from base64 import b64encode
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from dynafs.access.signature_v4 import SKEW_S_MAX
 from dynafs.http.fields import Headers
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.header_names import CUSTOMER, HOLDERS_KEY
 from dynafs.http.s3.parsing import V2_PREFIX, S3Request, Scheme
-from dynafs.http.s3.signature import SKEW_S_MAX, read_date
+from dynafs.http.s3.signature import read_date
 from dynafs.wire.hashing import mac_of
 
 #: Query fields that are signed.
@@ -62,31 +63,30 @@ class OldClaim(NamedTuple):
 
     def is_signed(self, secret: str, request: S3Request) -> bool:
         """Return whether the key's secret signed this request."""
-        chosen = sorted((name, value) for name, value in request.pairs if name in _SUBRESOURCES)
-        if any(_NEXT_FIELD.search(value) for _, value in chosen):
+        if any(_NEXT_FIELD.search(value) for name, value in request.pairs if name in _SUBRESOURCES):
             return False
         may_add_key = request.scheme is Scheme.V2_QUERY and CUSTOMER.algorithm in request.names.amazon
         for unsigned in ((), HOLDERS_KEY) if may_add_key else ((),):
-            right = b64encode(mac_of(secret.encode(), self._text(request, chosen, unsigned), "sha1"))
+            headers = {name: value for name, value in request.headers.items() if name.lower() not in unsigned}
+            text = self.string_to_sign(request, headers).encode("utf-8", "surrogateescape")
+            right = b64encode(mac_of(secret.encode(), text, "sha1"))
             if hmac.compare_digest(right, self.signature.encode("utf-8", "replace")):
                 return True
         return False
 
-    def _text(self, request: S3Request, chosen: Sequence[tuple[str, str]], unsigned: Sequence[str]) -> bytes:
-        fields = {name.lower(): value.strip(" \t") for name, value in request.headers.items()}
-        for name in unsigned:
-            fields.pop(name, None)
+    def string_to_sign(self, request: S3Request, headers: Mapping[str, str]) -> str:
+        """Return the text that the key signs for a request with these headers."""
+        fields = {name.lower(): value.strip(" \t") for name, value in headers.items()}
         amazon = "".join(f"{name}:{fields[name]}\n" for name in sorted(fields) if name.startswith("x-amz-"))
         resource = f"/{request.bucket}{request.path}" if request.is_virtual_hosted else request.path
         if "/" not in resource[1:] and resource != "/":
             resource += "/"  # as Amazon wants it for a bucket
-        if chosen:
+        if chosen := sorted((name, value) for name, value in request.pairs if name in _SUBRESOURCES):
             resource += "?" + "&".join(f"{name}={value}" if value else name for name, value in chosen)
-        text = (
+        return (
             f"{request.method}\n{fields.get('content-md5', '')}\n{fields.get('content-type', '')}\n"
             f"{self.time}\n{amazon}{resource}"
         )
-        return text.encode("utf-8", "surrogateescape")
 
 
 def check_link_covers(subresource: str) -> None:

@@ -14,6 +14,7 @@ from urllib.parse import unquote_to_bytes
 
 from multidict import CIMultiDict
 
+from dynafs.access.signature_v4 import QUERY_FIELDS_CACHED_MAX
 from dynafs.errors import NameInvalid
 from dynafs.http.access.origins import authority_of, origin_form
 from dynafs.http.fields import TOKEN, Headers, check_single
@@ -69,8 +70,6 @@ V4_QUERY_FIELDS = (
     "X-Amz-SignedHeaders",
     "X-Amz-Signature",
 )
-#: The presigned URLs of one key differ only in their time and signature.
-QUERY_FIELDS_CACHED_MAX = 64
 _SIGNING = frozenset({*V4_QUERY_FIELDS, "AWSAccessKeyId", "Signature", "Expires"})
 _SINGLE_VALUED = PARAMETERS | {"uploadId", "list-type"}
 _CONTENT_HEADERS = ("content-type", "content-md5")

@@ -4,6 +4,7 @@ import time
 from collections.abc import Mapping
 
 from dynafs.access.policy.condition_keys import CREATES_FILE, SIGNATURE_AGE, TLS_VERSION
+from dynafs.access.signature_v4 import ALGORITHM, UNSIGNED
 from dynafs.http.access import conditions
 from dynafs.http.access.callers import Caller
 from dynafs.http.access.conditions import (
@@ -24,7 +25,6 @@ from dynafs.http.access.proxies import Peer
 from dynafs.http.fields import Headers
 from dynafs.http.s3.call import attributes_of, copy_source_in, number_in
 from dynafs.http.s3.parsing import S3Request, Scheme
-from dynafs.http.s3.signature import ALGORITHM, UNSIGNED
 from dynafs.http.s3.subresources.locks import lock_in
 from dynafs.http.s3.subresources.tags import given_tags
 from dynafs.services import Services

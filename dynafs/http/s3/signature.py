@@ -14,24 +14,31 @@ from functools import lru_cache
 from hashlib import sha256
 from itertools import product, starmap
 from operator import itemgetter
-from typing import NamedTuple
 from urllib.parse import quote, unquote_to_bytes
 
 import msgspec
 
+from dynafs.access.signature_v4 import (
+    ALGORITHM,
+    DATE_FORMAT,
+    QUERY_FIELDS_CACHED_MAX,
+    SKEW_S_MAX,
+    Scope,
+    canonical_query,
+    canonical_request,
+    encoded_field,
+    sign,
+    signing_key,
+    string_to_sign,
+)
 from dynafs.http.fields import Headers
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.header_names import CUSTOMER, HOLDERS_KEY
-from dynafs.http.s3.parsing import QUERY_FIELDS_CACHED_MAX, V4_QUERY_FIELDS, S3Request
-from dynafs.wire.hashing import mac_of
+from dynafs.http.s3.parsing import V4_QUERY_FIELDS, S3Request
 
-ALGORITHM = "AWS4-HMAC-SHA256"
-SKEW_S_MAX = 15 * 60
 LIFETIME_S_MAX = 7 * 24 * 3600
-DATE_FORMAT = "%Y%m%dT%H%M%SZ"
 #: Hash of an empty body.
 EMPTY_SHA256 = sha256(b"").hexdigest()
-UNSIGNED = "UNSIGNED-PAYLOAD"
 #: What clients send as Accept-Encoding; proxies replace it (the Go SDK signs it).
 _ENCODINGS = ("identity", "gzip", "")
 #: Headers that need no signature: the hash is signed in another place, and CloudFront adds an id.
@@ -39,21 +46,6 @@ _HARMLESS = ("x-amz-content-sha256", "x-amz-cf-id")
 _SPACES = re.compile(" +")
 #: What other signers turn into one space: most of them tabs too, and botocore and minio-go all spaces of Unicode.
 _MORE_SPACES = (re.compile("[ \t]+"), re.compile(r"(?<=\S)\s+(?=\S)"))
-#: Text that stays as it is in a query.
-_PLAIN = re.compile("[A-Za-z0-9_.~-]*")
-
-
-class Scope(NamedTuple):
-    """What a key of version 4 is derived for. time: of the signature, as in X-Amz-Date."""
-
-    time: str
-    date: str
-    region: str
-    service: str = "s3"
-
-    def __str__(self) -> str:
-        """Return the credential scope."""
-        return f"{self.date}/{self.region}/{self.service}/aws4_request"
 
 
 class SignatureV4(msgspec.Struct, frozen=True):
@@ -146,18 +138,27 @@ def query_claim(query: Sequence[tuple[str, str]], service: str = "s3") -> Signat
     return SignatureV4(key_id, scope, signed, fields["X-Amz-Signature"], int(lifetime))
 
 
+def signed_pairs(request: S3Request) -> list[tuple[str, str]]:
+    """Return the fields of the query that a signature covers."""
+    return [one for one in request.pairs if one[0] != "X-Amz-Signature"]
+
+
+def signed_headers(claim: SignatureV4, request: S3Request) -> dict[str, str]:
+    """Return the headers that a signature covers, as they have arrived; a missing one is empty."""
+    return {name: _canonical_value(request.headers, name) for name in claim.signed}
+
+
 def is_signed(claim: SignatureV4, secret: str, request: S3Request, payload: str) -> bool:
     """Return whether the key's secret signed this request. payload: the value of X-Amz-Content-Sha256."""
     key = signing_key(secret, claim.scope.date, claim.scope.region, claim.scope.service)
-    pairs = [one for one in request.pairs if one[0] != "X-Amz-Signature"]
+    pairs = signed_pairs(request)
     query = canonical_query(pairs)
-    sent = {name: _canonical_value(request.headers, name) for name in claim.signed}
+    sent = signed_headers(claim, request)
 
     def matches(path: str, fields: dict[str, str]) -> bool:
-        head = "".join([f"{name}:{value}\n" for name, value in fields.items()])
-        text = f"{request.method}\n{path}\n{query}\n{head}\n{';'.join(fields)}\n{payload}"
-        digest = sha256(text.encode("utf-8", "surrogateescape")).hexdigest()
-        signature = sign(key, f"{ALGORITHM}\n{claim.scope.time}\n{claim.scope}\n{digest}")
+        signature = sign(
+            key, string_to_sign(claim.scope, canonical_request(request.method, path, query, fields, payload))
+        )
         return hmac.compare_digest(signature.encode(), claim.signature.encode("utf-8", "replace"))
 
     # Fast path: nothing was changed on the way.
@@ -168,7 +169,7 @@ def is_signed(claim: SignatureV4, secret: str, request: S3Request, payload: str)
     if sum(name == "events" for name, _ in pairs) < 2:
         return False
     # minio-go signs the values of a repeated field in the order in which it sends them.
-    query = "&".join(map("=".join, sorted(starmap(_encoded_field, pairs), key=itemgetter(0))))
+    query = "&".join(map("=".join, sorted(starmap(encoded_field, pairs), key=itemgetter(0))))
     return any(starmap(matches, _variants(request, sent)))
 
 
@@ -180,34 +181,6 @@ def check_signed_headers(claim: SignatureV4, request: S3Request) -> None:
     free = HOLDERS_KEY if claim.lifetime_s is not None and CUSTOMER.algorithm in request.names.amazon else ()
     if added := request.names.amazon.difference(claim.signed, request.hoisted, _HARMLESS, free):
         raise S3Error("AccessDenied", f"There were headers present in the request which were not signed: {min(added)}")
-
-
-def sign(key: bytes, text: str) -> str:
-    """Return a signature of version 4."""
-    return mac_of(key, text.encode()).hex()
-
-
-@lru_cache(maxsize=1024)
-def signing_key(secret: str, date: str, region: str, service: str = "s3") -> bytes:
-    """Return the key that signs requests of one day in one region."""
-    key = f"AWS4{secret}".encode()
-    for part in (date, region, service, "aws4_request"):
-        key = mac_of(key, part.encode("utf-8", "surrogateescape"))
-    return key
-
-
-def canonical_query(query: Sequence[tuple[str, str]]) -> str:
-    """Return query fields encoded and sorted, as version 4 signs them."""
-    return "&".join(map("=".join, sorted(starmap(_encoded_field, query)))) if query else ""
-
-
-@lru_cache(maxsize=QUERY_FIELDS_CACHED_MAX)
-def _encoded_field(name: str, value: str) -> tuple[str, str]:
-    return _encoded(name), _encoded(value)
-
-
-def _encoded(text: str) -> str:
-    return text if _PLAIN.fullmatch(text) else quote(text, safe="")
 
 
 @lru_cache(maxsize=1024)

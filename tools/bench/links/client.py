@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 from urllib.parse import quote
 
-from dynafs.http.s3.signature import UNSIGNED
+from dynafs.access.signature_v4 import UNSIGNED
 from tools.bench.s3_requests import BUCKET, Signer
 
 #: A request fails after this long without a byte. A connection is not used again after `IDLE_S`.

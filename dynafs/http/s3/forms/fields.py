@@ -6,6 +6,7 @@ from base64 import b64encode
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from dynafs.access.signature_v4 import Scope, sign, signing_key
 from dynafs.errors import RequestInvalid
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
@@ -13,7 +14,7 @@ from dynafs.http.disposition import boundary_of
 from dynafs.http.form import Form
 from dynafs.http.request import ClientRequest
 from dynafs.http.s3.errors import S3Error
-from dynafs.http.s3.signature import Scope, credential_in, sign, signing_key
+from dynafs.http.s3.signature import credential_in
 from dynafs.wire.hashing import mac_of
 
 #: Of all fields before the file, as on Amazon.

@@ -9,6 +9,7 @@ from aiohttp import web
 from multidict import CIMultiDict
 
 from dynafs.access import Action
+from dynafs.access.signature_v4 import SESSION_TOKEN
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import NotSupported
 from dynafs.files import FileName, Version
@@ -31,7 +32,7 @@ from dynafs.http.fields import Headers
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.request import ClientRequest
 from dynafs.http.responses import stored_file
-from dynafs.http.s3.authentication import SESSION_TOKEN, Authenticator, refuse_signature
+from dynafs.http.s3.authentication import Authenticator, refuse_signature
 from dynafs.http.s3.bodies import checked
 from dynafs.http.s3.call import attributes_of, location_of, write_condition_of, written, xml_response
 from dynafs.http.s3.documents import parse
