@@ -28,6 +28,7 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: ${{ matrix.python }}
+      # It also installs the programs that tests run, such as nginx, Caddy and HAProxy.
       - run: .ci/run --shard ${{ matrix.shard }}/3
   audit:
     runs-on: ubuntu-latest

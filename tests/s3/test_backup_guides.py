@@ -110,5 +110,5 @@ async def test_undo_and_lifecycle_work_in_a_script(bash):
 def test_client_page_makes_a_key_that_cannot_remove_versions(page):
     """Only the provider for Terraform has the job of managing buckets."""
     granted = {one for rights in re.findall(r"--allow \S+=([a-z,]+)", page.read_text()) for one in rights.split(",")}
-    assert bool(granted) == (page.stem not in ("README", "nginx"))
+    assert bool(granted) == (page.stem not in ("README", "nginx", "caddy", "haproxy"))
     assert granted <= ({"create"} if page.stem == "terraform-aws" else {"get", "list", "read", "write"})

@@ -1,32 +1,14 @@
 """nginx in front of all nodes, with the settings of the documentation, and a client that does not wait for nodes."""
 
-import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from urllib.parse import urlsplit
 
 from tests.support.ports import free_port
+from tests.support.reverse_proxies import NGINX_MAIN, printed
 from tools.clients.client import Client
 from tools.clients.programs.libraries import MINIO_PY
-from tools.clients.shell import Shell, blocks
-
-#: What Debian's nginx has around the settings of a site, in a directory of the test.
-MAIN = """
-daemon off;
-pid nginx.pid;
-error_log stderr;
-events {}
-http {
-    access_log off;
-    client_body_temp_path body;
-    proxy_temp_path proxy;
-    fastcgi_temp_path fastcgi;
-    uwsgi_temp_path uwsgi;
-    scgi_temp_path scgi;
-    include site.conf;
-}
-"""
-PORT = re.compile(r"127\.0\.0\.1:(\d+)")
+from tools.clients.shell import Shell
 
 
 @contextmanager
@@ -34,13 +16,11 @@ def proxied(shell: Shell) -> Iterator[Shell]:
     """Start nginx for the cluster; yield a shell whose clients use it."""
     own, first = free_port(), urlsplit(shell.environment["AWS_ENDPOINT_URL"])
     assert first.port is not None
-    (site,) = blocks("nginx", "nginx")
-    *nodes, listening = PORT.findall(site)
-    ports = {listening: own, **{node: first.port + number for number, node in enumerate(nodes)}}
-    site = PORT.sub(lambda found: f"127.0.0.1:{ports[found[1]]}", site)
+    # These clients use no console.
+    site = printed("nginx", [own, *range(first.port, first.port + 3)], [free_port() for _ in range(4)])
     folder = shell.work / "nginx"
     folder.mkdir(exist_ok=True)
-    (folder / "nginx.conf").write_text(MAIN)
+    (folder / "nginx.conf").write_text(NGINX_MAIN)
     (folder / "site.conf").write_text(site.replace("http://", f"{first.scheme}://"))
     with shell.background("nginx", "-p", str(folder), "-c", "nginx.conf"):
         shell(
