@@ -18,6 +18,7 @@ from yarl import URL
 
 from dynafs.access import AccessKey
 from dynafs.client import DynafsClient
+from tests.cli.in_process import dynafs
 from tests.s3.conftest import SECRET, SINGLE, TOKEN, S3Client
 from tests.support.ports import free_port
 from tests.support.reverse_proxies import PROXIES, printed, running
@@ -187,3 +188,5 @@ async def test_proxy_passes_what_a_node_accepts(name, make_cluster, tmp_path):
             await direct.copy("own", "empty", "own", "many", metadata=many)
         found, _ = await client.send("HEAD", "/many")
         assert sum(name.lower().startswith("x-amz-meta-") for name in found) == len(many)
+        _, output, _ = await dynafs("status", "--probe", client.url, "--token", TOKEN, url=console)
+        assert "signature, limit, small, multipart\n" in output

@@ -1,5 +1,8 @@
 """`dynafs status`: whether the data is safe, on one screen."""
 
+from functools import partial
+from typing import Annotated
+
 import typer
 from rich.table import Table
 
@@ -8,7 +11,8 @@ from dynafs.api.times import local_time
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.coding import conversion_in_words, tolerance_in_words
 from dynafs.cli.operating.progress import progress_in_words
-from dynafs.cli.output import human_size
+from dynafs.cli.output import EXIT_USAGE, fail, human_size, usage_errors
+from dynafs.cli.probe.report import ProbeReport
 from dynafs.cli.terminal import marked, out
 
 #: {verdict: its colour and exit code}
@@ -19,22 +23,66 @@ ROWS_MAX = 12
 
 
 @connected
-def status(connection: Connection) -> None:
+def status(
+    connection: Connection,
+    s3_url: Annotated[
+        str, typer.Argument(metavar="[S3_URL]", help="With --probe: a proxy or load balancer.", show_default=False)
+    ] = "",
+    probe: Annotated[
+        bool,
+        typer.Option(
+            "--probe",
+            help="Also write, read and delete objects as a client on this machine, at every node's address or S3_URL.",
+        ),
+    ] = False,
+) -> None:
     """Show whether the data is safe, and what to do next.
 
     Exit code 0: all is well; 1: something needs attention; 2: some data cannot be read or written, or no node answers.
     """
-    found = connection.talk(lambda client: client.status())
-    connection.show(found, _print_status)
-    if code := VERDICTS.get(found.verdict, BROKEN)[1]:
+    if s3_url and not probe:
+        fail("a URL goes with --probe; to choose the node that is asked, use --url", EXIT_USAGE)
+    verdict = _probe(connection, s3_url) if probe else _ask(connection)
+    if code := VERDICTS.get(verdict, BROKEN)[1]:
         raise typer.Exit(code)
 
 
-def _print_status(found: ClusterStatus) -> None:
+def _ask(connection: Connection) -> str:
+    found = connection.talk(lambda client: client.status())
+    connection.show(found, _print_status)
+    return found.verdict
+
+
+def _probe(connection: Connection, s3_url: str) -> str:
+    from dynafs.cli.probe.running import origin_of, probe  # noqa: PLC0415
+
+    with usage_errors():
+        origin = s3_url and origin_of(s3_url)
+    found = connection.talk(partial(probe, connection, origin))
+    connection.show(found, _print_probe)
+    return found.verdict
+
+
+def _print_probe(found: ProbeReport) -> None:
+    _print_verdict(found)
+    out.say("")
+    lines = []
+    for one in sorted(found.addresses, key=lambda one: not one.failed):
+        steps = [*one.passed, f"{one.failed} FAILED"] if one.failed else one.passed
+        lines.append(f"{one.name}: {', '.join(steps)}")
+    _print_some(f"{'Probed:':12}", lines)
+    out.say(f"{'Next:':12}{found.next_step or 'nothing to do'}")
+
+
+def _print_verdict(found: ClusterStatus | ProbeReport) -> None:
     out.print(
         marked(VERDICTS.get(found.verdict, BROKEN)[0], found.verdict), f" {found.summary}", sep=":", soft_wrap=True
     )
     _print_some("  - ", [one.text for one in found.problems])
+
+
+def _print_status(found: ClusterStatus) -> None:
+    _print_verdict(found)
     if found.verdict != "unknown":
         out.say("")
         _print_disks(found.disks)
