@@ -1,7 +1,7 @@
 """A private certificate authority that issues server certificates."""
 
 from collections.abc import Iterable
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
 from typing import NamedTuple, Self
 
@@ -13,7 +13,8 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 #: Browsers refuse much longer lifetimes.
 LIFETIME = timedelta(days=365)
-AUTHORITY_LIFETIME = 20 * LIFETIME
+#: An authority outlives any wrong clock. The end means "no expiry" (RFC 5280 section 4.1.2.5).
+AUTHORITY_FROM, AUTHORITY_UNTIL = datetime(1970, 1, 1, tzinfo=UTC), datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC)
 #: Allows for clients whose clock is behind.
 BACKDATE = timedelta(days=1)
 LOOPBACK_HOSTS = ("localhost", "127.0.0.1", "::1")
@@ -49,18 +50,25 @@ class KeyPair(NamedTuple):
         return self.key_pem + self.certificate_pem
 
 
-def new_authority(now: datetime) -> KeyPair:
-    """Return a self-signed authority. Its name is unique, because trust stores look authorities up by name."""
-    key = ec.generate_private_key(ec.SECP256R1())
+def new_authority() -> KeyPair:
+    """Return a self-signed authority with a new key."""
+    return authority_of(ec.generate_private_key(ec.SECP256R1()))
+
+
+def authority_of(key: ec.EllipticCurvePrivateKey) -> KeyPair:
+    """Return the authority that has a key. Its name is unique, because trust stores look authorities up by name."""
     name = _name(f"dynafs CA {x509.SubjectKeyIdentifier.from_public_key(key.public_key()).digest[:6].hex()}")
-    return KeyPair(key, _builder(name, name, key, now, is_authority=True).sign(key, SHA256()))
+    builder = _builder(name, name, key, is_authority=True)
+    return KeyPair(key, builder.not_valid_before(AUTHORITY_FROM).not_valid_after(AUTHORITY_UNTIL).sign(key, SHA256()))
 
 
 def issue(authority: KeyPair, hosts: Iterable[str], now: datetime) -> KeyPair:
     """Return a server certificate for host names and IP addresses."""
     key = ec.generate_private_key(ec.SECP256R1())
     builder = (
-        _builder(_name("dynafs node"), authority.certificate.subject, key, now, is_authority=False)
+        _builder(_name("dynafs node"), authority.certificate.subject, key, is_authority=False)
+        .not_valid_before(now - BACKDATE)
+        .not_valid_after(now + LIFETIME)
         .add_extension(alternative_names(hosts), critical=False)
         .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
         .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(authority.key.public_key()), critical=False)
@@ -85,7 +93,7 @@ def _name(common_name: str) -> x509.Name:
 
 
 def _builder(
-    subject: x509.Name, issuer: x509.Name, key: ec.EllipticCurvePrivateKey, now: datetime, *, is_authority: bool
+    subject: x509.Name, issuer: x509.Name, key: ec.EllipticCurvePrivateKey, *, is_authority: bool
 ) -> x509.CertificateBuilder:
     """Return what authorities and servers have in common (RFC 5280 section 4.2.1)."""
     usage = x509.KeyUsage(
@@ -102,8 +110,6 @@ def _builder(
     return (
         x509.CertificateBuilder(subject_name=subject, issuer_name=issuer, public_key=key.public_key())
         .serial_number(x509.random_serial_number())
-        .not_valid_before(now - BACKDATE)
-        .not_valid_after(now + (AUTHORITY_LIFETIME if is_authority else LIFETIME))
         .add_extension(x509.BasicConstraints(ca=is_authority, path_length=0 if is_authority else None), critical=True)
         .add_extension(usage, critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)

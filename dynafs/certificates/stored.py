@@ -1,13 +1,13 @@
 """The cluster's authority and a node's certificate, as files in its data directory."""
 
 import socket
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from cryptography import x509
 
-from dynafs.certificates.authority import BACKDATE, LOOPBACK_HOSTS, KeyPair, alternative_names, issue, new_authority
+from dynafs.certificates.authority import LOOPBACK_HOSTS, KeyPair, alternative_names, authority_of, issue, new_authority
 from dynafs.config import Settings, split_address
 from dynafs.config.addresses import is_unspecified
 from dynafs.config.endpoint import CA_FILE
@@ -20,14 +20,19 @@ log = get_logger()
 
 RENEW_BEFORE = timedelta(days=120)
 RETRY_AFTER = timedelta(minutes=10)
+#: A clock that shows an earlier time has not been set.
+EARLIEST = datetime(2025, 1, 1, tzinfo=UTC)
 
 
 def authority_in(directory: Path, now: datetime) -> KeyPair:
-    """Return the authority of a data directory; create it on first use. Raises StoreRefused, OSError."""
+    """Return the authority of a data directory; create it on first use, and extend it if it is due.
+
+    Raises StoreRefused, OSError.
+    """
     private, public = directory / CA_KEY_FILE, directory / CA_FILE
     # A new authority in place of a lost one would lock out all clients.
     if not private.exists() and not public.exists():
-        write_durably(private, new_authority(now).pem)
+        write_durably(private, new_authority().pem)
     try:
         authority = KeyPair.from_pem(private.read_bytes())
     except (FileNotFoundError, ValueError, TypeError):
@@ -37,7 +42,35 @@ def authority_in(directory: Path, now: datetime) -> KeyPair:
         ) from None
     if not public.exists() or public.read_bytes() != authority.certificate_pem:
         write_durably(public, authority.certificate_pem)
-    return authority
+    return _extended(authority, directory, now)
+
+
+def _extended(authority: KeyPair, directory: Path, now: datetime) -> KeyPair:
+    """Return an authority of release 0.4.0 or earlier without its time limits, once they are in the way.
+
+    Key and name stay, so the old and the new file each verify the certificates of all nodes. That makes it harmless
+    if this machine's clock is the wrong one, and lets each node do it alone.
+    """
+    old = authority.certificate
+    if old.not_valid_before_utc <= now and max(now, EARLIEST) < old.not_valid_after_utc - RENEW_BEFORE:
+        return authority
+    extended = authority_of(authority.key)
+    if extended.certificate.subject != old.subject:
+        return authority  # the operator's own
+    try:
+        # In this order, an interrupted attempt is repeated.
+        write_durably(directory / CA_FILE, extended.certificate_pem)
+        write_durably(directory / CA_KEY_FILE, extended.pem)
+    except OSError as error:
+        log.warning("certificate.renewal_failed", path=str(directory / CA_FILE), reason=error.strerror)
+        return authority
+    log.warning(
+        "certificate.authority_extended",
+        valid_from=old.not_valid_before_utc.isoformat(),
+        valid_until=old.not_valid_after_utc.isoformat(),
+        next=f"give clients the new {directory / CA_FILE}; the old one works only between these times",
+    )
+    return extended
 
 
 class AutoCertificate:
@@ -49,7 +82,8 @@ class AutoCertificate:
         #: PEM file with both the key and the certificate
         self.path = directory / CERTIFICATE_FILE
         self._authority, self._hosts = authority_in(directory, now), _hosts_of(settings)
-        self._due, self._checked_at = self._stored_due(now), now
+        #: the times between which the certificate needs no renewal
+        self._since, self._due = self._stored_span() or (now, now)
         self.renew(now)
         _warn_of_invalid_authority(self._authority.certificate, directory, now)
         _warn_of_short_domains(settings.s3.domains)
@@ -60,35 +94,39 @@ class AutoCertificate:
         return authority.not_valid_after_utc if authority.not_valid_before_utc <= now else now
 
     def renew(self, now: datetime) -> None:
-        """Replace the certificate if it is due, or if the clock has been set back so far that it may not be valid yet.
+        """Replace the certificate if it is due, or if the clock has been set back to before its beginning.
         A full disk leaves the old one in use."""
-        if self._checked_at - BACKDATE <= now < self._due:
+        if self._since <= now < self._due:
             return
-        self._checked_at = now
+        self._authority = _extended(self._authority, self.path.parent, now)
         pair = issue(self._authority, self._hosts, now)
         work = f"renew its certificate {self.path}"
         try:
             write_durably(self.path, pair.pem)
         except OSError as error:
-            self._due = now + RETRY_AFTER
+            self._since, self._due = now, now + RETRY_AFTER
             log.warning("certificate.renewal_failed", path=str(self.path), reason=error.strerror)
             count_failure(work, str(error.strerror), LASTING)
         else:
             end_failures(work)
-            self._due = pair.certificate.not_valid_after_utc - RENEW_BEFORE
+            self._since, self._due = _span_of(pair.certificate)
 
-    def _stored_due(self, now: datetime) -> datetime:
+    def _stored_span(self) -> tuple[datetime, datetime] | None:
         try:
             stored = KeyPair.from_pem(self.path.read_bytes()).certificate
             names = stored.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
         except (FileNotFoundError, ValueError, TypeError, x509.ExtensionNotFound):
-            return now
+            return None
         fits = stored.issuer == self._authority.certificate.subject and names == alternative_names(self._hosts)
-        return stored.not_valid_after_utc - RENEW_BEFORE if fits and stored.not_valid_before_utc <= now else now
+        return _span_of(stored) if fits else None
+
+
+def _span_of(certificate: x509.Certificate) -> tuple[datetime, datetime]:
+    return certificate.not_valid_before_utc, certificate.not_valid_after_utc - RENEW_BEFORE
 
 
 def _warn_of_invalid_authority(authority: x509.Certificate, directory: Path, now: datetime) -> None:
-    """The node keeps it all the same: it may be the clock that is wrong, and a new authority locks out all clients."""
+    """The node keeps one that it cannot extend: the clock may be wrong, and a new authority locks out all clients."""
     valid_from, valid_until = authority.not_valid_before_utc, authority.not_valid_after_utc
     if not valid_from <= now <= valid_until:
         cure = (

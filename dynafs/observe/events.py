@@ -72,6 +72,7 @@ CATALOGUE = {
     "certificate.refused": "changed files of the TLS certificate cannot be used; the node continues with the old one",
     "certificate.renewal_failed": "a new certificate from the cluster's authority cannot be stored; it will be retried",
     "certificate.expired": "the TLS certificate for clients has expired",
+    "certificate.authority_extended": "the node lifted the time limits of the cluster's authority; see `next`",
     "certificate.authority_invalid": "the cluster's authority has expired or is not valid yet, so clients refuse it",
     "certificate.domain_too_short": "clients refuse the certificate for buckets under a one-label name in s3.domains",
     "connections.limited": "the limit of client connections is reached; idle ones are closed, then new ones refused",

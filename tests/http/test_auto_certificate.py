@@ -5,9 +5,12 @@ import ssl
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives.hashes import SHA256
 
 from dynafs.certificates.authority import KeyPair
 from dynafs.certificates.stored import AutoCertificate, authority_in
+from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.errors import StoreRefused
 from dynafs.http.connections import certificate
 from dynafs.observe import metrics
@@ -73,10 +76,67 @@ async def test_a_lost_authority_is_not_silently_replaced(one):
         await one.launch("n1")
 
 
-@pytest.mark.parametrize("made_in", [1970, 2100])
-async def test_an_authority_made_under_a_wrong_clock_is_reported(one, events, made_in):
-    (data := one.path / "n1").mkdir()
-    authority_in(data, datetime(made_in, 1, 2, tzinfo=UTC))
+def set_clock(monkeypatch, year):
+    class WrongClock:
+        @staticmethod
+        def now(zone):
+            return datetime(year, 1, 1, 0, 5, tzinfo=zone)
+
+    monkeypatch.setattr(certificate, "LOOK_INTERVAL_S", 0)
+    monkeypatch.setattr(certificate, "datetime", WrongClock if year else datetime)
+
+
+def store_limited_authority(data, made_at, name=None):
+    """Store an authority for 20 years, as releases up to 0.4.0 made it. name: in place of the one that they chose."""
+    data.mkdir()
+    key, model = authority_in(data, made_at)
+    subject = x509.Name.from_rfc4514_string(name) if name else model.subject
+    span = made_at - timedelta(days=1), made_at + timedelta(days=7300)
+    builder = x509.CertificateBuilder(subject, subject, key.public_key(), 1, *span, list(model.extensions))
+    limited = KeyPair(key, builder.sign(key, SHA256()))
+    (data / "ca-key.pem").write_bytes(limited.pem)
+    (data / "ca.pem").write_bytes(limited.certificate_pem)
+
+
+@pytest.mark.parametrize("year", [1970, 2100])
+async def test_clients_connect_once_the_clock_of_the_first_start_is_set(one, monkeypatch, year):
+    set_clock(monkeypatch, year)
+    await one.launch("n1")
+    copied_meanwhile = trust(one)
+    set_clock(monkeypatch, None)
+    await serial(one.http_ports["n1"], copied_meanwhile)
+
+
+@pytest.mark.parametrize(("year", "is_set_at_start"), [(1970, True), (1970, False), (2100, True), (2100, False)])
+async def test_an_earlier_releases_authority_outlives_its_wrong_clock(one, events, monkeypatch, year, is_set_at_start):
+    store_limited_authority(one.path / "n1", datetime(year, 1, 1, tzinfo=UTC))
+    set_clock(monkeypatch, None if is_set_at_start else year)
+    await one.launch("n1")
+    set_clock(monkeypatch, None)
+    if (year, is_set_at_start) == (2100, False):
+        # Only a handshake makes the node look at its clock.
+        with pytest.raises(ssl.SSLCertVerificationError, match="not yet valid"):
+            await serial(one.http_ports["n1"], trust(one))
+    await serial(one.http_ports["n1"], trust(one))
+    (warning,) = [event for event in events if event["event"].startswith("certificate.authority_")]
+    assert f"give clients the new {one.path}/n1/ca.pem" in warning["next"]
+
+
+async def test_a_wrong_clock_does_not_lock_out_the_clients_of_a_sound_authority(one, monkeypatch):
+    store_limited_authority(one.path / "n1", datetime.now(UTC))
+    handed_out, context = (one.path / "n1/ca.pem").read_bytes(), trust(one)
+    await one.launch("n1")
+    assert (one.path / "n1/ca.pem").read_bytes() == handed_out
+    for year in (1970, 2100):
+        await one.stop()
+        set_clock(monkeypatch, year)
+        await one.launch("n1")
+        set_clock(monkeypatch, None)
+        await serial(one.http_ports["n1"], context)
+
+
+async def test_an_expired_authority_of_the_operator_is_reported(one, events):
+    store_limited_authority(data := one.path / "n1", datetime(1990, 1, 1, tzinfo=UTC), "CN=ours")
     await one.launch("n1")
     (warning,) = [event for event in events if event["event"] == "certificate.authority_invalid"]
     assert f"delete ca-key.pem and ca.pem in {data}" in warning["next"]
@@ -103,3 +163,9 @@ async def test_a_domain_too_short_for_a_wildcard_is_reported(one, events):
     await one.launch("n1", s3=s3)
     warnings = [event for event in events if event["event"] == "certificate.domain_too_short"]
     assert [warning["domain"] for warning in warnings] == ["storage", "other."]
+
+
+def test_the_development_certificate_is_replaced_if_it_is_not_valid_yet(tmp_path):
+    prepare_certificate(tmp_path, datetime(2100, 1, 1, tzinfo=UTC))
+    renewed = x509.load_pem_x509_certificate(prepare_certificate(tmp_path).certificate.read_bytes())
+    assert renewed.not_valid_before_utc <= datetime.now(UTC)

@@ -33,9 +33,9 @@ def certificate_files(data: Path) -> CertificateFiles:
 def prepare_certificate(data: Path, now: datetime | None = None) -> CertificateFiles:
     """Return the files of a valid certificate; make one if there is none. Raises OSError."""
     files, now = certificate_files(data), now or datetime.now(UTC)
-    if all(file.exists() for file in files) and _expiry(files.certificate) > now + LEAST_LIFETIME:
+    if all(file.exists() for file in files) and _lasts(files.certificate, now):
         return files
-    authority = new_authority(now)
+    authority = new_authority()
     server = issue(authority, LOOPBACK_HOSTS, now)
     write_durably(files.key, server.key_pem)
     write_durably(files.certificate, server.certificate_pem)
@@ -43,9 +43,10 @@ def prepare_certificate(data: Path, now: datetime | None = None) -> CertificateF
     return files
 
 
-def _expiry(certificate: Path) -> datetime:
-    """Return when a certificate ends; a time long ago for a file that has none."""
+def _lasts(path: Path, now: datetime) -> bool:
+    """Return whether a file has a certificate that is valid now, and for long enough."""
     try:
-        return x509.load_pem_x509_certificate(certificate.read_bytes()).not_valid_after_utc
+        certificate = x509.load_pem_x509_certificate(path.read_bytes())
     except ValueError:
-        return datetime.min.replace(tzinfo=UTC)
+        return False
+    return certificate.not_valid_before_utc <= now < certificate.not_valid_after_utc - LEAST_LIFETIME

@@ -14,8 +14,8 @@ from dynafs.errors import ServerRefused
 _NO_EVIDENCE = frozenset({"self", "code", "message", "status"})
 #: {why OpenSSL refuses a certificate: remedy}, for what no other authority mends.
 _CERTIFICATE_REMEDIES = {
-    9: "check the clock of this machine",
-    10: "renew it on the node, or check the clock of this machine",
+    9: "check the clock of this machine and of the node; then copy its ca.pem again",
+    10: "check the clock of this machine and of the node; then copy its ca.pem again, or renew it on the node",
     62: "use a host name of the certificate in the URL",
     64: "use a host name of the certificate in the URL",
 }
