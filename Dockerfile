@@ -24,7 +24,7 @@ VOLUME /data
 EXPOSE 8080 8480 7400 7500 7500/udp
 STOPSIGNAL SIGTERM
 # `serve --config FILE` ignores both. For a node per disk, set DYNAFS_DATA=/disks/a:/disks/b.
-ENV DYNAFS_DATA=/data DYNAFS_LISTEN=0.0.0.0
+ENV DYNAFS_DATA=/data DYNAFS_LISTEN=::
 # Probes DYNAFS_HEALTH_URL, else the address that the node has recorded, else the default one. The certificate is not
 # verified, and no proxy is used: the check stays inside the container.
 HEALTHCHECK --interval=2s --timeout=2s --start-period=10s --retries=5 \

@@ -37,6 +37,7 @@ from dynafs.peers import PeerListener, PeerPool
 from dynafs.peers.announced_limits import AnnouncedLimits
 from dynafs.peers.asking import ask_at
 from dynafs.peers.credentials import Credentials, Judge
+from dynafs.peers.whereabouts import Source
 from dynafs.ports import Answer
 from dynafs.ring import Member, Ring, place
 from dynafs.ring.machines import Location
@@ -179,9 +180,10 @@ class Node:
         )
         await self.listener.start(settings.peer_listen)
         # Not earlier: a peer calls back as soon as this node connects.
-        self._on_members(self.services.addresses)
+        self._connect_members()
         self.services.start()
         self.discovery.start(settings.cluster.seeds, self._ask_at, self._on_members)
+        self.discovery.search(self._leads, self._ask_at, self._on_members)
         if settings.node.advertise or settings.node.machine:
             self.own_address = OwnAddress(name, settings.node.advertise, self.services.consensus, self.status.location)
         await self._meet_peers()
@@ -241,9 +243,14 @@ class Node:
         if caller is not None:
             register.note_later_ring(node.name, caller.node, caller.ring_version)
         membership = Liveness(node.name, register, self.pool.is_up, lambda: self.pool.wire_versions, self.pool.links)
-        _, port = split_address(node.advertise or self.settings.peer_listen)
+        host, port = split_address(node.advertise or self.settings.peer_listen)
         info = NodeInfo(
-            port=str(port), zone=node.zone, wire=str(self._wire_version), machine=node.machine, disk=node.disk
+            host=host if node.advertise else "",
+            port=str(port),
+            zone=node.zone,
+            wire=str(self._wire_version),
+            machine=node.machine,
+            disk=node.disk,
         )
         observer = GossipObserver(self.pool.hurry, self._on_gossip, membership.avoid, membership.note_draining)
         self.gossip = Gossip(node.name, cluster.id, self._secrets, register.state.keys.gossip_salt, info, observer)
@@ -261,6 +268,7 @@ class Node:
             self.gossip,
             self._on_members,
             failed_assertions=self.failed_assertions.found,
+            detours=self.pool.detours,
             failing=self.failures.found,
         )
 
@@ -325,10 +333,13 @@ class Node:
             "full": "" if self.services.has_room() else "1",
         }
 
-    def _introduce(self, peer: str) -> Answer[Any]:
+    async def _introduce(self, peer: str) -> Answer[Any]:
         """Return the parameters of this node's cluster."""
         cluster, services = self.settings.cluster, self.services
         services.local_nodes.check_caller(peer)
+        # The caller is about to learn this node's address in gossip.
+        if host := self.listener.host_of(peer):
+            await self.gossip.meet(host)
         reply = Introduction(
             cluster.n,
             cluster.r,
@@ -343,20 +354,17 @@ class Node:
     def _on_gossip(self) -> None:
         """Use new addresses and newer rings from gossip."""
         services = self.services
-        self._on_members(
-            {
-                node: member.address
-                for node, member in self.gossip.members.items()
-                if member.address and node in services.cluster.others
-            }
-        )
+        members = {node: one for node, one in self.gossip.members.items() if node in services.cluster.others}
+        self._on_members({node: one.address for node, one in members.items() if one.address}, Source.GOSSIP)
+        advertised = {node: one.address for node, one in members.items() if one.address and one.info.host}
+        self.pool.introduce(advertised, Source.GOSSIP)
         if any(member.ring_version > services.cluster.view.version for member in self.gossip.members.values()):
             services.rebalancer.job.run_soon()
 
     def _on_ring(self, before: RingState, state: RingState) -> None:
         """Connect to new members, and disconnect nodes whose keys the ring does not accept any more."""
         self.keys.on_learned(before, state)
-        self._on_members(self.services.addresses)
+        self._connect_members()
         if state.keys != before.keys or wire_version_min(state) != wire_version_min(before):
             self.pool.check()
             self.listener.check()
@@ -368,18 +376,26 @@ class Node:
         if not self.keys.problem(peer.node, peer.key):
             self.services.register.note_refusal(peer.node, refusal.ring_version, refusal.reason)
 
-    def _on_members(self, addresses: Mapping[str, str]) -> None:
+    def _connect_members(self) -> None:
+        """Connect to the members at their addresses in the settings and in the ring."""
+        self.pool.introduce({member.node: member.address for member in self.settings.cluster.members})
+        self.pool.introduce(self.services.cluster.view.addresses, Source.RING)
+
+    def _on_members(self, addresses: Mapping[str, str], source: Source = Source.TOLD) -> None:
         """Connect to members at these addresses as well.
 
-        Members listed in the settings keep the address given there, and one that they have advertised in the ring.
+        Those listed in the settings are called only there, and at an address that they advertise themselves.
         """
-        listed = {member.node: member.address for member in self.settings.cluster.members}
-        self.pool.introduce({**addresses, **listed})
-        for node, address in addresses.items():
-            if node not in listed:
-                self.pool.also_at(node, address)
-            elif advertised := self.services.cluster.view.addresses.get(node):
-                self.pool.also_at(node, advertised)
+        listed = {member.node for member in self.settings.cluster.members}
+        self.pool.introduce({node: address for node, address in addresses.items() if node not in listed}, source)
+
+    def _leads(self) -> set[str]:
+        """Return the addresses that other members may have taken over, while one is missed."""
+        cluster = self.services.cluster
+        if all(map(self.pool.is_up, cluster.others)):
+            return set()
+        former = cluster.view.addresses.get(cluster.me, "")
+        return {former, *self.pool.taken_addresses()} - {"", self.services.addresses.get(cluster.me)}
 
     def _client_address(self) -> str:
         """Return the address for clients. Without an advertised host, the one at which peers call this node serves."""
@@ -391,7 +407,7 @@ class Node:
     def _on_peer_seen(self, node: str, host: str) -> None:
         """Note that a peer connected: call it again, perhaps on a new host, or list it as a newcomer."""
         if known := self.services.addresses.get(node):
-            self._on_members({node: joined(host, split_address(known)[1])})
+            self._on_members({node: joined(host, split_address(known)[1])}, Source.CALL)
         self.pool.hurry(node)
         self.services.newcomers.note_seen(node)
 

@@ -23,12 +23,13 @@ from tests.support import changes, durations, stalls, tiers
 from tests.support.commands import FORK_SERVER
 from tests.support.disks import box, posix_box
 from tests.support.local_cluster import SECRET, LocalCluster
+from tests.support.networks import add_machine
 from tests.support.other_stores import aws_profiles, garage, garage_server, minio, minio_server
 from tests.support.ports import free_port
 
 __all__ = [
-    "SECRET", "LocalCluster", "aws_profiles", "box", "free_port", "garage", "garage_server", "minio", "minio_server",
-    "posix_box",
+    "SECRET", "LocalCluster", "add_machine", "aws_profiles", "box", "free_port", "garage", "garage_server", "minio",
+    "minio_server", "posix_box",
 ]  # fmt: skip
 
 #: Of each property.

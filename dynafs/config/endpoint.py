@@ -43,12 +43,16 @@ def endpoint_of(settings: Settings) -> Endpoint:
     http, data = settings.http, Path(settings.node.data_dir).absolute()
     advertised = advertised_host(settings)
 
+    def loopback_of(address: str) -> str:
+        """[::] takes IPv4, too, and also serves on a machine without IPv6."""
+        return "::1" if address.startswith("[") and ":" in advertised else LOOPBACK
+
     def url(address: str) -> str:
         host, port = split_address(address)
         if is_unspecified(address) and http.tls_certificate and advertised:
             host = advertised  # the operator's certificate may not cover loopback
         elif is_unspecified(address):
-            host = _loopback_of(address)
+            host = loopback_of(address)
         return f"{http.scheme}://{joined(host, port)}"
 
     def portable(file: str) -> str:
@@ -62,14 +66,10 @@ def endpoint_of(settings: Settings) -> Endpoint:
         s3 and url(s3),
         portable(http.token_file),
         ca,
-        http_url(settings, advertised or _loopback_of(http.listen)),
-        s3_url(settings, advertised or _loopback_of(s3)),
+        http_url(settings, advertised or LOOPBACK),
+        s3_url(settings, advertised or LOOPBACK),
         settings.node.machine and http.shared_listen and url(http.shared_listen),
     )
-
-
-def _loopback_of(address: str) -> str:
-    return "::1" if address.startswith("[") else LOOPBACK
 
 
 def read_endpoint(data: Path) -> Endpoint:

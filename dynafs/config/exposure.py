@@ -2,6 +2,7 @@
 
 from dynafs.config.addresses import is_loopback, joined, split_address
 from dynafs.config.defaults import LOOPBACK
+from dynafs.config.interfaces import EVERY_HOST
 from dynafs.config.overrides import Tables
 from dynafs.config.sections import Settings
 from dynafs.ring.names import is_address
@@ -13,7 +14,7 @@ def listen_host(advertised: str) -> str:
         return LOOPBACK
     if is_address(address := joined(advertised, 1)) and is_loopback(address):
         return advertised
-    return "::" if ":" in advertised else "0.0.0.0"  # noqa: S104
+    return EVERY_HOST
 
 
 def advertising(host: str, peer_listen: str) -> Tables:

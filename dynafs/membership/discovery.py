@@ -3,10 +3,13 @@
 A node without members in its settings asks its seeds, until one replies, for the parameters of the cluster, its ring
 state and the addresses of its members. Each node also asks every connected peer that is missing from gossip for its
 gossip port, and contacts it there. Host names are resolved again at each attempt, because containers change addresses.
+
+Machines may swap addresses. So a node that misses a member treats as a seed each address at which it has met another
+node than it expected, and its own former one. One contact is enough: gossip then shows where all the others are.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -28,9 +31,12 @@ log = get_logger()
 RETRY_S = 1.0
 #: Pause between two rounds of contacting the seeds, once gossip has other members.
 SEEDS_INTERVAL_S = 30.0
+#: Longest pause between two rounds of looking for members at other addresses.
+SEARCH_INTERVAL_S = 4.0
 
 #: Sends AskIntroduction to HOST:PORT. Returns the reply and the address that the host name resolved to.
 AskAt = Callable[[str], Awaitable[tuple[Answer[Any], str]]]
+OnAddresses = Callable[[Mapping[str, str]], None]
 
 
 class ClusterParameters(msgspec.Struct, frozen=True):
@@ -103,7 +109,7 @@ class Discovery:
         #: set once each seed has replied or failed
         self.seeds_tried = asyncio.Event()
 
-    def start(self, seeds: Sequence[str], ask_at: AskAt, on_addresses: Callable[[Mapping[str, str]], None]) -> None:
+    def start(self, seeds: Sequence[str], ask_at: AskAt, on_addresses: OnAddresses) -> None:
         """Start contacting peers and seeds. on_addresses: called with {node: HOST:PORT} as reported by a seed."""
         self._tasks.append(supervised("introduction to peers", self._join_peers))
         if seeds:
@@ -111,6 +117,19 @@ class Discovery:
             self._tasks.append(supervised("introduction to seeds", join_seeds))
         else:
             self.seeds_tried.set()
+
+    def search(self, leads: Callable[[], Collection[str]], ask_at: AskAt, on_addresses: OnAddresses) -> None:
+        """Also contact the addresses at which a missed member may be now. leads: returns them."""
+
+        async def follow_leads() -> None:
+            pause_s = RETRY_S
+            while True:
+                await asyncio.sleep(pause_s)
+                found = leads()
+                await asyncio.gather(*(self._join_at(address, ask_at, on_addresses) for address in found))
+                pause_s = min(2 * pause_s, SEARCH_INTERVAL_S) if found else RETRY_S
+
+        self._tasks.append(supervised("search for moved members", follow_leads))
 
     async def greet_peers(self) -> None:
         """Tell each connected peer about this node now; gossip would take some rounds to reach them all."""
@@ -132,21 +151,19 @@ class Discovery:
             return
         await self._gossip.join(host, intro.gossip_port)
 
-    async def _join_seeds(
-        self, seeds: Sequence[str], ask_at: AskAt, on_addresses: Callable[[Mapping[str, str]], None]
-    ) -> None:
-        async def join(seed: str) -> None:
-            try:
-                answer, host = await ask_at(seed)
-                intro = checked_introduction(answer)
-            except (DynafsError, OSError) as error:
-                log.debug("gossip.unanswered", host=seed, port=0, reason=str(error))
-                return
-            on_addresses(intro.addresses)
-            await self._gossip.join(host, intro.gossip_port)
+    async def _join_at(self, address: str, ask_at: AskAt, on_addresses: OnAddresses) -> None:
+        try:
+            answer, host = await ask_at(address)
+            intro = checked_introduction(answer)
+        except (DynafsError, OSError) as error:
+            log.debug("gossip.unanswered", host=address, port=0, reason=str(error))
+            return
+        on_addresses(intro.addresses)
+        await self._gossip.join(host, intro.gossip_port)
 
+    async def _join_seeds(self, seeds: Sequence[str], ask_at: AskAt, on_addresses: OnAddresses) -> None:
         while True:
-            await asyncio.gather(*map(join, seeds))
+            await asyncio.gather(*(self._join_at(seed, ask_at, on_addresses) for seed in seeds))
             self.seeds_tried.set()
             await asyncio.sleep(SEEDS_INTERVAL_S if self._gossip.members else RETRY_S)
 

@@ -8,6 +8,7 @@ import asyncio
 from pathlib import Path
 
 from dynafs.config import Settings, is_loopback, split_address
+from dynafs.config.interfaces import hosts_to_bind
 from dynafs.errors import DynafsError, RemoteProtocolError, StoreRefused
 from dynafs.observe.events import get_logger
 from dynafs.peers.accepting import stop_accepting
@@ -36,7 +37,8 @@ async def wait_for_former_member(settings: Settings, credentials: Credentials) -
     """
     loop, wait_s = asyncio.get_running_loop(), settings.cluster.founding_wait_s
     found: asyncio.Future[Hello] = loop.create_future()
-    server = await loop.create_server(lambda: _Caller(credentials, found), *split_address(settings.peer_listen))
+    host, port = split_address(settings.peer_listen)
+    server = await loop.create_server(lambda: _Caller(credentials, found), hosts_to_bind(host), port)
     try:
         log.info("node.founding", wait_s=wait_s)
         return await asyncio.wait_for(found, wait_s)

@@ -3,6 +3,9 @@
 Gossip only gives hints: connections decide whether a node can be called, the ring defines owners. It announces
 new nodes and new addresses to the whole cluster, and makes reads avoid a frozen node some seconds before its
 connections time out.
+
+kinship needs an IP address for each node. If the node's own host name gives none that peers can use, the node takes its
+address on the route to the first other machine that it meets, before either has heard of the other in gossip.
 """
 
 import asyncio
@@ -19,6 +22,8 @@ import kinship
 import msgspec
 
 from dynafs.config import joined, split_address
+from dynafs.config.defaults import LOOPBACK
+from dynafs.config.interfaces import EVERY_IPV4_HOST, hosts_to_bind, is_every_host, own_default_ips, own_ips_towards
 from dynafs.errors import GossipFailed
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import reporting, supervised
@@ -28,6 +33,8 @@ log = get_logger()
 
 #: Longest time that a stopping node spends on announcing that it leaves.
 LEAVE_S = 0.15
+#: Longest time that a peer waits while gossip changes its address.
+MOVE_S_MAX = 1.0
 #: The shortest time before a dead node may return with another address. kinship also holds the name for its replay
 #: window, so gossip takes about 30 s; calls between peers do not wait for that.
 RECLAIM_S = 1.0
@@ -40,10 +47,13 @@ VERSION_DIGITS_MAX, PORT_DIGITS_MAX = 18, 5
 FORMER_KEYS_S = 2.0
 #: Derives gossip's key from the cluster secret, so that it differs from the key of handshakes.
 KEY_PURPOSE = b"dynafs gossip"
+#: Of a node's announcement as JSON. kinship takes 512 bytes, and the numbers in it grow.
+INFO_SIZE_BYTES_MAX = 480
 
 
 class NodeInfo(msgspec.Struct, frozen=True, kw_only=True):
-    """What a node announces about itself, as short strings. port: for calls from peers; gossip itself shows the host.
+    """What a node announces about itself, as short strings. host, port: for calls from peers. Without an advertised
+    host, and before wire version 8, they use the IP address that gossip itself shows.
     ring, epoch: version and epoch of its ring state. wire: its wire version. draining: "1" while it drains.
     full: "1" while its disk takes no new contents."""
 
@@ -56,6 +66,7 @@ class NodeInfo(msgspec.Struct, frozen=True, kw_only=True):
     full: str = ""
     machine: str = ""
     disk: str = ""
+    host: str = ""
 
 
 class GossipMember(NamedTuple):
@@ -99,11 +110,19 @@ class Gossip:
     ) -> None:
         """secrets: of the cluster, the present one first. salt: see NodeKeys. info: what this node announces about
         itself."""
+        if len(msgspec.json.encode(info)) > INFO_SIZE_BYTES_MAX:
+            info = msgspec.structs.replace(info, host="")  # peers get it from the ring
         self._me, self._cluster, self._info, self._observer = me, cluster, info, observer
         self._secrets, self._keys = tuple(secrets), _keys_of(secrets, salt)
         #: the key that encrypts: at first that of the oldest secret, which nodes without the new one have, too
         self._key = self._keys[-1]
         self._gossip: kinship.Cluster | None = None
+        #: held while `_gossip` is replaced, and by whatever changes it
+        self._lock = asyncio.Lock()
+        #: the IP address that it listens on, and HOST:PORT that it advertises
+        self._bound = self.address = ""
+        self._is_guessing = False
+        self._move: asyncio.Task[None] | None = None
         self._listening: asyncio.Task[None] | None = None
         self._changes: list[asyncio.Task[None]] = []
         #: {node: member} of all other nodes that are alive or suspected
@@ -119,39 +138,56 @@ class Gossip:
         """Listen for gossip; port 0 lets the system choose one. member_host: where peers reach this node, advertised if
         it listens on all interfaces. changes: new values for fields of NodeInfo. Raises GossipFailed."""
         self._info = msgspec.structs.replace(self._info, **changes)
-        loop = asyncio.get_running_loop()
         try:
-            (family, _, _, _, where), *_ = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
-            bound, advertise = str(where[0]), None
-            if member_host and ip_address(bound).is_unspecified and (ip := await _advertised_ip(member_host, family)):
+            self._bound = await asyncio.to_thread(_ip_to_bind, host, member_host)
+            ip = ""
+            if ip_address(self._bound).is_unspecified:
+                ip = await _advertised_ip(member_host, self._bound)
+                self._is_guessing = not ip
+                ip = ip or next(filter(self._can_serve, own_default_ips()), LOOPBACK)
                 # kinship would advertise port 0 as it is.
-                port = port or _free_port(bound, family)
-                advertise = joined(ip, port)
-            gossip = kinship.Cluster(
-                kinship.Config.lan(
-                    name=self._me,
-                    bind=joined(bound, port),
-                    advertise=advertise,
-                    cluster=self._cluster,
-                    keys=[self._key, *self._keys[:-1]],
-                    meta=msgspec.to_builtins(self._info),
-                    dead_reclaim=RECLAIM_S,
-                    push_pull_interval=SYNC_S,
-                )
-            )
-            events = (await gossip.start()).events()
+                port = port or _free_port(self._bound)
+            await self._open(ip, port)
         except (kinship.KinshipError, OSError) as error:
             raise GossipFailed(
                 f"cannot gossip at {host} port {port}: {error}; node.listen sets the host, node.gossip_port the port"
             ) from error
-        self._gossip = gossip
+
+    async def _open(self, ip: str, port: int) -> None:
+        """ip: to advertise, empty for the one that it listens on."""
+        gossip = kinship.Cluster(
+            kinship.Config.lan(
+                name=self._me,
+                bind=joined(self._bound, port),
+                advertise=joined(ip, port) if ip else None,
+                cluster=self._cluster,
+                keys=[self._key, *(key for key in self._keys if key != self._key)],
+                meta=msgspec.to_builtins(self._info),
+                dead_reclaim=RECLAIM_S,
+                push_pull_interval=SYNC_S,
+            )
+        )
+        events = (await gossip.start()).events()
+        self._gossip, self.address = gossip, gossip.local.addr
         self._listening = supervised("gossip", partial(self._listen, events))
 
-    @property
-    def address(self) -> str:
-        """HOST:PORT that it advertises."""
-        assert self._gossip is not None
-        return self._gossip.local.addr
+    def _can_serve(self, ip: str) -> bool:
+        return is_every_host(self._bound) or ":" not in ip
+
+    async def meet(self, host: str) -> None:
+        """Replace a guessed address by the one on the route to a peer. host: the peer's IP address."""
+        if self._is_guessing and (ip := next(filter(self._can_serve, own_ips_towards(host)), "")):
+            self._is_guessing = False
+            if joined(ip, self.port) != self.address:
+                self._move = supervised("change of the gossip address", partial(self._move_to, ip))
+        if self._move is not None:
+            await asyncio.wait([self._move], timeout=MOVE_S_MAX)
+
+    async def _move_to(self, ip: str) -> None:
+        async with self._lock:
+            await self._stop()
+            await self._open(ip, self.port)
+        log.info("gossip.address_found", address=self.address)
 
     @property
     def port(self) -> int:
@@ -159,7 +195,8 @@ class Gossip:
         return split_address(self.address)[1]
 
     async def join(self, host: str, port: int) -> bool:
-        """Contact a node and learn of all members it has; return whether it replied."""
+        """Contact a node and learn of all members it has; return whether it replied. host: an IP address."""
+        await self.meet(host)
         assert self._gossip is not None
         try:
             contacted = await self._gossip.join([joined(host, port)])
@@ -174,13 +211,15 @@ class Gossip:
         info = msgspec.structs.replace(self._info, **changes)
         if info != self._info and self._gossip is not None:
             self._info = info
-            await self._gossip.set_meta(msgspec.to_builtins(info))
+            async with self._lock:
+                await self._gossip.set_meta(msgspec.to_builtins(self._info))
             self._refresh()
 
     async def use_new_secret(self) -> None:
         """Encrypt under the present secret, because all members have it."""
         if self._key != self._keys[0]:
-            await self._use(self._keys[0])
+            async with self._lock:
+                await self._use(self._keys[0])
 
     def change_salt(self, salt: bytes) -> None:
         """Use other keys, which an expelled node does not have. The former ones are understood a little longer."""
@@ -188,14 +227,16 @@ class Gossip:
 
     async def _change_salt(self, salt: bytes) -> None:
         assert self._gossip is not None
-        former, position = self._keys, self._keys.index(self._key)
-        self._keys = _keys_of(self._secrets, salt)
-        for key in self._keys:
-            await self._gossip.keyring.install(key)
-        await self._use(self._keys[position])
+        async with self._lock:
+            former, position, gossip = self._keys, self._keys.index(self._key), self._gossip
+            self._keys = _keys_of(self._secrets, salt)
+            for key in self._keys:
+                await gossip.keyring.install(key)
+            await self._use(self._keys[position])
         await asyncio.sleep(FORMER_KEYS_S)
-        for key in former:
-            await self._gossip.keyring.remove(key)
+        async with self._lock:
+            for key in former if gossip is self._gossip else ():
+                await gossip.keyring.remove(key)
 
     async def _use(self, key: bytes) -> None:
         assert self._gossip is not None
@@ -242,10 +283,13 @@ class Gossip:
 
     async def close(self) -> None:
         """Announce that this node leaves, and stop."""
-        tasks = self._changes if self._listening is None else [self._listening, *self._changes]
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        self._is_guessing = False
+        async with self._lock:  # a move must not end halfway, with a port open
+            await _cancel(self._move, *self._changes)
+            await self._stop()
+
+    async def _stop(self) -> None:
+        await _cancel(self._listening)
         if self._gossip is not None:
             try:
                 if self.members.keys() - self.avoided:
@@ -258,19 +302,50 @@ class Gossip:
                 log.debug("gossip.unanswered", host="", port=0, reason=str(error))
 
 
-async def _advertised_ip(host: str, family: int) -> str:
+async def _cancel(*tasks: "asyncio.Task[None] | None") -> None:
+    started = [task for task in tasks if task is not None]
+    for task in started:
+        task.cancel()
+    await asyncio.gather(*started, return_exceptions=True)
+
+
+def _ip_to_bind(host: str, member_host: str) -> str:
+    """Return the IP address of kinship's one socket. Raises OSError."""
+    if not is_every_host(host):
+        return str(socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM)[0][4][0])
+    if hosts_to_bind(host) == [EVERY_IPV4_HOST]:
+        return EVERY_IPV4_HOST
+    with socket.socket(socket.AF_INET6) as probe:
+        # kinship keeps the system's default, net.ipv6.bindv6only.
+        takes_ipv4 = not probe.getsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY)
+    if takes_ipv4:
+        return host
+    with suppress(OSError):
+        if all(one[0] == socket.AF_INET6 for one in socket.getaddrinfo(member_host, 0)):
+            return host
+    return EVERY_IPV4_HOST
+
+
+async def _advertised_ip(host: str, bound: str) -> str:
     """Return the IP address at which peers reach a host; empty if this machine cannot tell."""
+    family = socket.AF_UNSPEC if is_every_host(bound) else socket.AF_INET
     try:
-        (_, _, _, _, where), *_ = await asyncio.get_running_loop().getaddrinfo(host, 0, family=family)
+        found = await asyncio.get_running_loop().getaddrinfo(host, 0, family=family) if host else []
     except OSError:
         return ""
-    ip = ip_address(where[0])
-    # Debian resolves a machine's own name to 127.0.1.1, which is not what peers get for it.
-    return "" if ip.is_unspecified or (ip.is_loopback and host != str(ip)) else str(ip)
+    # IPv4 first: earlier releases gossip in no other family, unless they advertise an IPv6 address.
+    for *_, where in sorted(found, key=lambda one: one[0]):
+        ip = ip_address(where[0])
+        # Debian resolves a machine's own name to 127.0.1.1, which is not what peers get for it.
+        is_local = (ip.is_loopback or ip.is_link_local) and host != str(ip)
+        if not ip.is_unspecified and not is_local:
+            return str(ip)
+    return ""
 
 
-def _free_port(host: str, family: int) -> int:
-    with socket.create_server((host, 0), family=family) as probe:
+def _free_port(host: str) -> int:
+    with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET) as probe:
+        probe.bind((host, 0))
         return int(probe.getsockname()[1])
 
 
@@ -281,7 +356,9 @@ def _checked_member(member: kinship.Member) -> GossipMember:
         info = msgspec.structs.replace(info, zone="")
     if not all(is_node_name(name) for name in (info.machine, info.disk) if name):
         info = msgspec.structs.replace(info, machine="", disk="")
-    host, _ = split_address(member.addr)
+    if not is_address(joined(info.host, 1)):
+        info = msgspec.structs.replace(info, host="")
+    host = info.host or split_address(member.addr)[0]
     address = joined(host, _whole_number(info.port, PORT_DIGITS_MAX))
     is_avoided = member.state is not kinship.State.ALIVE or info.draining == "1"
     return GossipMember(address if is_address(address) else "", info, is_avoided)

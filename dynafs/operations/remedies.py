@@ -6,6 +6,8 @@ from dynafs.ring.transition import RingState
 REVIEW_STAGED = (
     "review the staged changes with `dynafs ring plan`, then run `dynafs ring commit` or `dynafs ring clear`"
 )
+#: A node that has moved calls its peers by itself, unless they have moved, too.
+IF_MOVED = "if addresses have changed, restart it with a running node's new address in cluster.seeds"
 
 
 def give_up(state: RingState, node: str) -> str:

@@ -6,14 +6,14 @@ from statistics import median_low
 
 from dynafs.access.provider import PROVIDER_PREFIX
 from dynafs.api.operating.status import Level, Problem
-from dynafs.config import PeerSettings
+from dynafs.config import PeerSettings, split_address
 from dynafs.errors import PeerUnreachable
 from dynafs.errors.counts import counted
 from dynafs.membership.ring_register import KeyRefusal
 from dynafs.operations.disk_status import disk_problems
 from dynafs.operations.node_health import Directory, Survey
 from dynafs.operations.node_status import NodeReport
-from dynafs.operations.remedies import give_up
+from dynafs.operations.remedies import IF_MOVED, give_up
 from dynafs.operations.ring_report import has_voting_majority, unreadable_partitions
 from dynafs.operations.rollback_report import remount_or_replace
 from dynafs.replica.gains import stops_at_soft_mark
@@ -70,6 +70,16 @@ def room_problems(full: Sequence[str]) -> list[Problem]:
     ]
 
 
+def detour_problems(detours: Mapping[str, tuple[str, str]]) -> list[Problem]:
+    """Return which peers answer only at a guessed address. detours: {peer: (its own address, the guessed one)}."""
+    problems = []
+    for node, (own, guessed) in sorted(detours.items()):
+        text = f"{node} does not answer at its address {own}, only at {guessed}; clients may not find it"
+        action = f"restart {node} with --advertise {split_address(guessed)[0]}, or make {own} lead to it"
+        problems.append(Problem("warning", text, action))
+    return problems
+
+
 def setting_problems(peers: PeerSettings) -> list[Problem]:
     """Return which of this node's settings have no effect."""
     if not peers.allow_wire_version_3:
@@ -97,7 +107,10 @@ def _decision_problems(survey: Survey, *, has_quorum: bool) -> Iterator[Problem]
         )
     absent = [node for node, report in reports.items() if report.problem and node not in excused]
     if absent and (state.is_recovery or not can_decide or not has_quorum):
-        text = f"bring back {', '.join(absent)}; only if that is impossible, see `dynafs ring recover --help`"
+        text = (
+            f"bring back {', '.join(absent)}: start each, and {IF_MOVED}; "
+            "only if that is impossible, see `dynafs ring recover --help`"
+        )
         yield Problem("warning", text, text)
 
 
@@ -133,7 +146,7 @@ def _absences(survey: Survey, *, has_quorum: bool) -> Iterator[Problem]:
         yield absence(node, [node], action, cause)
     for machine, nodes in view.machines.items():
         if left.issuperset(nodes):
-            yield absence(f"machine {machine}", nodes, f"start the machine {machine}, or check its network")
+            yield absence(f"machine {machine}", nodes, f"start the machine {machine}, or check its network; {IF_MOVED}")
         by_directory: dict[Directory, list[str]] = {}
         for node in (one for one in nodes if one in left and one in directories):
             by_directory.setdefault(directories[node], []).append(node)
@@ -147,8 +160,8 @@ def _absences(survey: Survey, *, has_quorum: bool) -> Iterator[Problem]:
                 continue
             yield absence(node, [node], f"read in the log of {machine} why {node} does not run")
     for node in sorted(left):
-        action = f"start {node}, or check its network; if its disk is lost, see `dynafs join-token --replace {node}`"
-        yield absence(node, [node], action)
+        if_lost = f"if its disk is lost, see `dynafs join-token --replace {node}`"
+        yield absence(node, [node], f"start {node}, or check its network; {IF_MOVED}; {if_lost}")
 
 
 def _exclusions(survey: Survey, nodes: Sequence[str]) -> Iterator[tuple[str, str, str]]:

@@ -3,7 +3,7 @@
 import asyncio
 import math
 import random
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 
@@ -16,11 +16,16 @@ from dynafs.peers.caller import CallerConnection
 from dynafs.peers.credentials import Credentials
 from dynafs.peers.link import PeerLink
 from dynafs.peers.sweeper import Sweeper
+from dynafs.peers.whereabouts import Source, Whereabouts
 from dynafs.ports import Clock
 
 log = get_logger()
 
 BULK_CONNECTIONS_MAX = 2
+#: A peer that is connected at a guessed address is tried at its own ones after this many of the longest pauses.
+DETOUR_PAUSES = 3
+_OTHER_NODE = "expected node"
+_REFUSALS = ("refused by", "the node does not", "the rings", _OTHER_NODE)
 
 
 class Dialer:
@@ -31,6 +36,7 @@ class Dialer:
         self._timeouts, self._calls_max = timeouts, calls_max
         self._jitter = random.Random(clock.random_bytes(8))  # noqa: S311  spreads retries, guards nothing
         self._sweeper = Sweeper()
+        self.detour_check_s = DETOUR_PAUSES * timeouts.reconnect_max_s
 
     def prepare(
         self, node: str, lane: str, link: PeerLink, on_ended: Callable[[str], None], idle_s: float = math.inf
@@ -91,11 +97,16 @@ class Pauses:
 class ControlLane:
     """The connection to one peer that carries everything small, and the task that keeps it open."""
 
-    def __init__(self, node: str, address: str, dialer: Dialer, on_change: Callable[[str], None]) -> None:
+    def __init__(self, node: str, whereabouts: Whereabouts, dialer: Dialer, on_change: Callable[[str], None]) -> None:
         """on_change: called when `is_ready` may have changed."""
         self.node, self._dialer, self._on_change = node, dialer, on_change
-        #: where the peer may be; the present one is tried until it fails, then the next
-        self._addresses, self._place = [address], 0
+        self._whereabouts = whereabouts
+        #: where the peer is, or was looked for last
+        self.address = whereabouts.all[0]
+        #: its addresses at which another node of the cluster answered in the last attempt
+        self.taken: list[str] = []
+        #: its own addresses, if it keeps being out of reach there but is connected at a guessed one
+        self.missed_at: list[str] = []
         #: None unless it stands
         self.connection: CallerConnection | None = None
         self.problem = "not connected yet"
@@ -112,11 +123,6 @@ class ControlLane:
         """Whether calls can be sent."""
         return self.connection is not None and self.connection.is_usable
 
-    @property
-    def address(self) -> str:
-        """Where the peer is, or is looked for at present."""
-        return self._addresses[self._place % len(self._addresses)]
-
     def check(self) -> None:
         """Close the connection if the peer must not be connected any more."""
         if self.connection is not None:
@@ -126,34 +132,42 @@ class ControlLane:
         """Try to connect now: the peer showed itself."""
         self._hurry.set()
 
-    def also_at(self, address: str) -> None:
+    def also_at(self, address: str, source: Source) -> None:
         """The peer may be somewhere else, too."""
-        if address not in self._addresses[:1]:
-            self._addresses[1:] = [address]
+        if self._whereabouts.note(address, source):
+            self.missed_at = []
+            self.hurry()
 
     async def _keep_connected(self) -> None:
         pauses, loop = self._dialer.pauses(), asyncio.get_running_loop()
         while True:
-            ended: asyncio.Future[str] = loop.create_future()
-            connection = self._dialer.prepare(self.node, "control", self.link, partial(_resolve, ended))
-            connection.on_dismissed = self._on_dismissed
             self._hurry.clear()
-            problem = await self._dialer.open(connection, self.address)
-            self.tried.set()
-            if problem:
-                self._note(problem)
-                # There was no connecting here; it may work elsewhere.
-                self._place += 1
+            problems: dict[str, str] = {}
+            # Always from the first one: a name is resolved again, and a guess never outlasts its connection.
+            for address in self._whereabouts.all:
+                ended: asyncio.Future[str] = loop.create_future()
+                connection = self._dialer.prepare(self.node, "control", self.link, partial(_resolve, ended))
+                connection.on_dismissed = self._on_dismissed
+                self.address = address
+                problem = await self._dialer.open(connection, address)
+                self.tried.set()
+                if not problem:
+                    pauses.reset()
+                    await self._use(connection, ended)
+                    break
+                problems[address] = problem
             else:
-                pauses.reset()
-                await self._use(connection, ended)
+                self._note_failures(problems)
             await pauses.wait(self._hurry)
 
     async def _use(self, connection: CallerConnection, ended: "asyncio.Future[str]") -> None:
         """Offer the connection to calls until it ends. A bug met meanwhile ends it, too."""
         self.connection = connection
+        self.taken = []
         try:
             self._on_change(self.node)
+            if self.address not in self._whereabouts.stated:
+                await self._use_detour(ended)
             self._note(await ended)
             if connection.is_silent:
                 self.on_silent(self.problem)
@@ -163,6 +177,35 @@ class ControlLane:
             raise
         self._drop()
 
+    async def _use_detour(self, ended: "asyncio.Future[str]") -> None:
+        """Return when a connection at a guessed address has ended. Meanwhile, try the peer's own ones."""
+        task = supervised(f"check of the address of {self.node}", self._end_detour)
+        try:
+            await asyncio.wait([ended])
+        finally:
+            task.cancel()
+            self.missed_at = []
+
+    async def _end_detour(self) -> None:
+        """Return when the peer answers at one of its own addresses, which new connections then use."""
+        while True:
+            await asyncio.sleep(self._dialer.detour_check_s)
+            stated = self._whereabouts.stated
+            for address in stated:
+                if address == self.address or await self._answers_at(address):
+                    self.address = address
+                    self.missed_at = []
+                    return
+            if stated == self._whereabouts.stated:
+                self.missed_at = stated
+
+    async def _answers_at(self, address: str) -> bool:
+        probe = self._dialer.prepare(self.node, "bulk", PeerLink(), lambda _: None)
+        try:
+            return not await self._dialer.open(probe, address)
+        finally:
+            probe.give_up("done")
+
     def _on_dismissed(self, problem: str) -> None:
         self.problem = problem
         self._on_change(self.node)
@@ -171,11 +214,15 @@ class ControlLane:
         self.connection = None
         self._on_change(self.node)
 
+    def _note_failures(self, problems: Mapping[str, str]) -> None:
+        """Keep the most telling reason of {address: why it failed there}."""
+        self.taken = [address for address, problem in problems.items() if problem.startswith(_OTHER_NODE)]
+        self.address = max(problems, key=lambda address: problems[address].startswith(_REFUSALS))
+        self._note(problems[self.address])
+
     def _note(self, problem: str) -> None:
         """Log why there is no connection, once per reason."""
-        if problem != self.problem and problem.startswith(
-            ("refused by", "the node does not", "the rings", "expected node")
-        ):
+        if problem != self.problem and problem.startswith(_REFUSALS):
             log.warning("peer.refused", peer=self.node, address=self.address, reason=problem)
         self.problem = problem
 

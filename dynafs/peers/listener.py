@@ -7,6 +7,7 @@ from types import MappingProxyType
 from typing import Any
 
 from dynafs.config import TimeoutSettings, split_address
+from dynafs.config.interfaces import hosts_to_bind
 from dynafs.config.time_limits import LinkLimits
 from dynafs.errors import DynafsError, RemoteProtocolError
 from dynafs.observe import metrics
@@ -264,8 +265,14 @@ class PeerListener:
         host, port = split_address(address)
         self.is_closed = False
         loop = asyncio.get_running_loop()
-        self._server = await loop.create_server(lambda: ListenerConnection(self), host, port)
+        self._server = await loop.create_server(lambda: ListenerConnection(self), hosts_to_bind(host), port)
         return int(self._server.sockets[0].getsockname()[1])
+
+    def host_of(self, node: str) -> str:
+        """Return the IP address from which a peer is connected, empty when it is not."""
+        return next(
+            (split_address(one.address)[0] for one in self.connections if one.is_proved and one.peer == node), ""
+        )
 
     def check(self) -> None:
         """Close the connections of callers that must not be connected any more."""

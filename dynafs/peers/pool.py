@@ -12,6 +12,7 @@ from dynafs.peers.caller import CallerConnection
 from dynafs.peers.credentials import Credentials
 from dynafs.peers.lanes import BulkLane, ControlLane, Dialer
 from dynafs.peers.link import PeerLink
+from dynafs.peers.whereabouts import Source, Whereabouts
 from dynafs.ports import Answer, Body, Clock
 from dynafs.wire.messages.message import Question
 
@@ -44,18 +45,23 @@ class PeerPool:
         self.links: dict[str, PeerLink] = {}
         self.introduce(addresses)
 
-    def introduce(self, addresses: Mapping[str, str]) -> None:
-        """Keep a connection to each of these peers, too; those that are known stay as they are."""
+    def introduce(self, addresses: Mapping[str, str], source: Source = Source.SETTINGS) -> None:
+        """Keep a connection to each of these peers, too. Those that are known are tried here as well."""
         for node, address in addresses.items():
-            if node not in self._lanes and node != self._me:
-                control = ControlLane(node, address, self._dialer, self._refresh)
+            if lanes := self._lanes.get(node):
+                lanes[0].also_at(address, source)
+            elif node != self._me:
+                control = ControlLane(node, Whereabouts(address, source), self._dialer, self._refresh)
                 self._lanes[node] = control, BulkLane(control, self._dialer, self._refresh, self._bulk_idle_s)
                 self.links[node] = control.link
 
-    def also_at(self, node: str, address: str) -> None:
-        """A peer may be somewhere else than was said when it was introduced: there it is tried in turn."""
-        if lanes := self._lanes.get(node):
-            lanes[0].also_at(address)
+    def taken_addresses(self) -> list[str]:
+        """Return the addresses of peers at which other nodes of the cluster answer."""
+        return [address for control, _ in self._lanes.values() for address in control.taken]
+
+    def detours(self) -> dict[str, tuple[str, str]]:
+        """Return {peer: (its own address, where it is connected)} of those that answer only at a guessed one."""
+        return {node: (one.missed_at[0], one.address) for node, (one, _) in self._lanes.items() if one.missed_at}
 
     def host_of(self, node: str) -> str:
         """Return the IP address at which a peer is connected, empty when it is not."""

@@ -49,6 +49,7 @@ class Ground(NamedTuple):
     chunk_size_bytes: int | None = None
     run_apart: Callable[..., Awaitable[Any]] = asyncio.to_thread
     failed_assertions: Callable[[], Sequence[tuple[str, str]]] = lambda: ()
+    detours: Callable[[], Mapping[str, tuple[str, str]]] = dict
     failing: Callable[[], list[Failing]] = list
 
 

@@ -38,7 +38,7 @@ from dynafs.operations.range_count import RangeCounter
 from dynafs.operations.rebuilds import Rebuilds
 from dynafs.operations.restart_check import RestartChecks
 from dynafs.operations.ring_changes import RingChanges
-from dynafs.operations.ring_problems import access_key_problems, refusal_problem, setting_problems
+from dynafs.operations.ring_problems import access_key_problems, detour_problems, refusal_problem, setting_problems
 from dynafs.operations.ring_recovery import RingRecovery
 from dynafs.operations.store_key_changes import StoreKeyChanges
 from dynafs.operations.target_control import TargetControl
@@ -223,8 +223,9 @@ class OperationServices(HealingServices):
         return [*self._fork_problems(), *self.trust.problems(), *setting_problems(self.settings.peers), *unfinished]
 
     def _reported_problems(self) -> list[Problem]:
-        """Only a restart clears a failed assertion, so it is not for `ring check`, on which rolling restarts wait."""
-        return [*self.own_problems(), *assertion_problems(self.cluster.me, self._ground.failed_assertions())]
+        """Only a restart clears the further ones, so they are not for `ring check`, on which rolling restarts wait."""
+        assertions = assertion_problems(self.cluster.me, self._ground.failed_assertions())
+        return [*self.own_problems(), *assertions, *detour_problems(self._ground.detours())]
 
     def _fork_problems(self) -> list[Problem]:
         if split := split_problem(self.register.state, self.register.forks):

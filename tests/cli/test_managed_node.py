@@ -65,7 +65,7 @@ async def test_image_starts_with_credentials_and_buckets_from_its_environment(tm
     dockerfile, data, secret = (ROOT / "Dockerfile").read_text(), tmp_path / "volume", "a-secret-from-a-file"
     health_check, arguments = map(json.loads, re.findall(r"CMD (.*)", dockerfile.replace("\\\n", "")))
     variables = dict(one.split("=") for one in re.search(r"^ENV (.*)", dockerfile, re.MULTILINE)[1].split())
-    assert variables == {"DYNAFS_DATA": "/data", "DYNAFS_LISTEN": "0.0.0.0"}
+    assert variables == {"DYNAFS_DATA": "/data", "DYNAFS_LISTEN": "::"}
     (tmp_path / "secret").touch(0o600)
     (tmp_path / "secret").write_text(f"{secret}\n")
     variables |= port_variables() | {

@@ -7,6 +7,7 @@ The dynafs is that of PYTHONPATH, which may be an earlier release.
 """
 
 import atexit
+import ctypes
 import gc
 import importlib
 import json
@@ -20,6 +21,8 @@ from contextlib import suppress
 from pathlib import Path
 
 REQUEST_BYTES_MAX = 1 << 20
+#: See `networks.py`.
+NAMESPACES_VARIABLE = "TEST_NAMESPACES_OF"
 SOURCE = Path(os.environ["PYTHONPATH"])
 #: An earlier release runs as it was released: these modules know only the code of this checkout.
 IS_THIS_CHECKOUT = Path(__file__).parents[2] == SOURCE
@@ -45,6 +48,13 @@ def preload():
     for name in [name for name in sys.modules if f"{name}.".startswith("dynafs.cli.")]:
         del sys.modules[name]
     gc.freeze()
+
+
+def enter_namespaces(pid):
+    for kind in ("net", "mnt"):
+        with open(f"/proc/{pid}/ns/{kind}", "rb") as namespace:
+            if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), 0):
+                raise OSError(ctypes.get_errno(), f"cannot enter the {kind} namespace of {pid}")
 
 
 def reap(*_):
@@ -110,6 +120,8 @@ def main():
     gc.enable()
     arguments, environment, directory = serve()
     signal.signal(signal.SIGINT, signal.default_int_handler)
+    if holder := environment.get(NAMESPACES_VARIABLE):
+        enter_namespaces(holder)
     os.chdir(directory)
     os.environ.clear()
     os.environ.update(environment)

@@ -66,7 +66,7 @@ class Container:
             run("ip", "netns", "delete", self._ip)
         self._ip = self._network.add_host()
         fields = {"metadata.name": self.name, "status.podIP": self._ip}
-        self._environment = {"DYNAFS_LISTEN": "0.0.0.0"}  # from the image
+        self._environment = {"DYNAFS_LISTEN": "::"}  # from the image
         for one in self._container["env"]:
             value = one.get("value") or fields[one["valueFrom"]["fieldRef"]["fieldPath"]]
             self._environment[one["name"]] = self._expanded(value)

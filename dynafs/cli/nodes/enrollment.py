@@ -6,13 +6,13 @@ the join as complete.
 
 import hmac
 import os
-import socket
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, JOIN_FILE, SECRET_FILE, TOKEN_FILE, ManagedDirectory
 from dynafs.config import Settings, is_loopback, joined, split_address
+from dynafs.config.interfaces import own_ip_towards
 from dynafs.config.user_files import read_text, user_path
 from dynafs.errors import JoinRefused
 from dynafs.peers.joining import redeem, unreachable
@@ -105,10 +105,7 @@ def host_towards(token: JoinToken) -> str:
     """Return this machine's address on the route to a token's issuer, without sending anything. Raises JoinRefused."""
     host, port = split_address(token.address)
     try:
-        family, kind, _, _, where = min(socket.getaddrinfo(host, port, type=socket.SOCK_DGRAM))  # IPv4 first
-        with socket.socket(family, kind) as probe:
-            probe.connect(where)
-            own: str = probe.getsockname()[0]
+        own = own_ip_towards(host)
     except OSError as error:
         raise unreachable(token, error) from None
     # The issuer is on this machine, whose own name may resolve to a loopback address here but not elsewhere.

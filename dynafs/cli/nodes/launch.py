@@ -8,17 +8,18 @@ import os
 import re
 import secrets
 import socket
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
 import msgspec
 
+from dynafs.cli.nodes.chosen_host import OwnHost, host_in, own_host
 from dynafs.cli.nodes.enrollment import Enrollment, host_towards
-from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, KEPT_FILE, SECRET_FILE, TOKEN_FILE, ManagedDirectory
+from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, HOST_FILE, KEPT_FILE, SECRET_FILE, TOKEN_FILE, ManagedDirectory
 from dynafs.cli.nodes.provisioning import Provisions, new_access_key
 from dynafs.cli.nodes.seat import Seat, seat_in
 from dynafs.config import Settings, joined, split_address
-from dynafs.config.addresses import is_unspecified
 from dynafs.config.defaults import HTTP_PORT, LOOPBACK, PEER_PORT, S3_PORT, gossip_port_for, own_address
 from dynafs.config.endpoint import ENDPOINT_FILE, endpoint_of
 from dynafs.config.exposure import advertising, listen_host, needs_certificate
@@ -45,6 +46,7 @@ class _Plan(NamedTuple):
     settings: Settings
     kept: Tables
     secrets: dict[str, str]
+    host: OwnHost | None
 
 
 class Launch(msgspec.Struct, frozen=True):
@@ -120,6 +122,9 @@ class Launch(msgspec.Struct, frozen=True):
             for name, text in plan.secrets.items():
                 managed.write(name, text)
             managed.write_json(KEPT_FILE, plan.kept)
+            if plan.host is not None:
+                with suppress(OSError):  # an upgraded node must start on a full disk
+                    managed.write_json(HOST_FILE, plan.host)
             managed.write_json(ENDPOINT_FILE, endpoint_of(plan.settings))
         return plan.settings
 
@@ -135,8 +140,7 @@ class Launch(msgspec.Struct, frozen=True):
         if token := enrollment.pending:
             given = merged({"node": {"name": token.replaces}, "cluster": {"seeds": [token.address]}}, given)
         kept = self._identity(managed, given)
-        if host := self.advertise or (token and _host_of_newcomer(token, draft_settings(given))):
-            kept["node"]["advertise"] = host
+        host = self._place_host(managed, kept, draft_settings(given), token)
         tables = self._tables(managed, kept, given, seat, problems)
         if (
             seat
@@ -168,7 +172,19 @@ class Launch(msgspec.Struct, frozen=True):
             new[ACCESS_KEY_FILE] = new_access_key()
         settings = settings_from(tables, file, environment, problems)
         enrollment.check(settings)
-        return _Plan(settings, kept, new)
+        return _Plan(settings, kept, new, host)
+
+    def _place_host(
+        self, managed: ManagedDirectory, kept: Tables, given: Settings, token: JoinToken | None
+    ) -> OwnHost | None:
+        """Put the host to advertise into `kept`; return what to remember about it. token: yet to be redeemed."""
+        if token:
+            kept["node"]["advertise"] = self.advertise or host_in(given) or host_towards(token)
+            return None
+        found = own_host(managed, kept["node"].get("advertise", ""), self.advertise, given)
+        if host := found.host if found else self.advertise:
+            kept["node"]["advertise"] = host
+        return found
 
     def _identity(self, managed: ManagedDirectory, given: Tables) -> Tables:
         """Return the settings to remember: those that the data depends on, and that a new host name must not change."""
@@ -223,11 +239,3 @@ class Launch(msgspec.Struct, frozen=True):
 
 def _host_name() -> str:
     return re.sub(r"[^a-zA-Z0-9_-]", "-", socket.gethostname().partition(".")[0])[:60] or "node"
-
-
-def _host_of_newcomer(token: JoinToken, given: Settings) -> str:
-    """Return the host that a joining node advertises without --advertise."""
-    for address in (given.node.advertise, given.node.listen):
-        if is_address(address) and not is_unspecified(address):
-            return split_address(address)[0]
-    return host_towards(token)

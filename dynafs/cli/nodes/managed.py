@@ -6,6 +6,7 @@ http-token         likewise
 access-key         the first access key as ID.SECRET, likewise
 provisioned.json   the first keys and buckets that have been created
 join.json          the id of the join token, which is not secret
+host.json          see `chosen_host`
 machine.json       see `seat`; only on a machine with several nodes
 probe              see `machine.probe`; likewise
 endpoint.json      see `config.endpoint`
@@ -28,6 +29,7 @@ from dynafs.storage.directory import IDENTITY_FILE, is_in_use, make_durably, wri
 KEPT_FILE, SECRET_FILE, TOKEN_FILE = "settings.json", "cluster-secret", "http-token"
 ACCESS_KEY_FILE, PROVISIONED_FILE = "access-key", "provisioned.json"
 JOIN_FILE, MACHINE_FILE, PROBE_FILE = "join.json", "machine.json", "probe"
+HOST_FILE = "host.json"
 
 T = TypeVar("T")
 

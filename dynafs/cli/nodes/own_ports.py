@@ -4,18 +4,19 @@ import errno
 import socket
 
 from dynafs.config import Settings, joined, split_address
+from dynafs.config.interfaces import socket_addresses
 
 
 def bind_error(address: str, kind: int = socket.SOCK_STREAM, *, is_shared: bool = False) -> OSError | None:
     """Return why HOST:PORT cannot be bound, None if it can."""
     try:
-        family, _, _, _, where = socket.getaddrinfo(*split_address(address), type=kind)[0]
-        with socket.socket(family, kind) as probe:
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, kind == socket.SOCK_STREAM)
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, is_shared)
-            if family == socket.AF_INET6:
-                probe.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)  # like the node's listeners
-            probe.bind(where)
+        for family, where in socket_addresses(*split_address(address)):
+            with socket.socket(family, kind) as probe:
+                probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, kind == socket.SOCK_STREAM)
+                probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, is_shared)
+                if family == socket.AF_INET6:
+                    probe.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)  # like the node's listeners
+                probe.bind(where)
     except OSError as error:
         return error
     return None

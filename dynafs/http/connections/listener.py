@@ -9,6 +9,7 @@ from typing import Any
 from aiohttp import web
 
 from dynafs.config import HttpSettings, split_address
+from dynafs.config.interfaces import hosts_to_bind
 from dynafs.http.connections.certificate import ServerCertificate
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.connection_events import ConnectionEvents
@@ -98,7 +99,7 @@ class Listener:
         if self._tls is not None:
             return await self._tls.listen(host, port)
         loop = asyncio.get_running_loop()
-        self._plain.append(await loop.create_server(self._server, host, port, backlog=1024))
+        self._plain.append(await loop.create_server(self._server, hosts_to_bind(host), port, backlog=1024))
         return int(self._plain[-1].sockets[-1].getsockname()[1])
 
     def share(self, address: str, is_ready: Callable[[], bool]) -> None:

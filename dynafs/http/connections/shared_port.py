@@ -13,6 +13,7 @@ from collections.abc import Callable
 from contextlib import ExitStack, suppress
 
 from dynafs.config import split_address
+from dynafs.config.interfaces import socket_addresses
 from dynafs.http.connections.lent_sockets import lend, retire
 from dynafs.http.connections.tls_listener import BACKLOG_COUNT
 
@@ -29,7 +30,7 @@ class SharedPort:
         self._listening: list[socket.socket] = []
         self._beacon: socket.socket | None = None
         try:
-            self._found = socket.getaddrinfo(*split_address(address), type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+            self._found = socket_addresses(*split_address(address))
             self._reserved = self._bind(is_listening=False)
         except OSError as error:
             raise OSError(error.errno, f"cannot share {address}: {error.strerror}") from None
@@ -57,7 +58,7 @@ class SharedPort:
     def _bind(self, *, is_listening: bool) -> list[socket.socket]:
         sockets = []
         with ExitStack() as stack:
-            for family, address in dict.fromkeys((one[0], one[4]) for one in self._found):
+            for family, address in self._found:
                 opened = stack.enter_context(socket.socket(family))
                 opened.settimeout(0)
                 opened.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)

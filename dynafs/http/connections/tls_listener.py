@@ -12,6 +12,7 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any
 
+from dynafs.config.interfaces import socket_addresses
 from dynafs.http.connections.certificate import ServerCertificate
 from dynafs.http.connections.connection import ClientConnection
 
@@ -33,10 +34,7 @@ class TlsListener:
 
     async def listen(self, host: str, port: int) -> int:
         """Listen on a host's addresses; return the port. Raises OSError."""
-        found = await asyncio.get_running_loop().getaddrinfo(
-            host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
-        )
-        for family, address in dict.fromkeys((one[0], one[4]) for one in found):
+        for family, address in await asyncio.to_thread(socket_addresses, host, port):
             opened = socket.create_server(address, family=family, backlog=BACKLOG_COUNT)
             opened.settimeout(0)
             self._sockets.append(opened)

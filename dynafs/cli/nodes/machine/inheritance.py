@@ -9,6 +9,7 @@ from dynafs.certificates.stored import authority_in
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.managed import (
     ACCESS_KEY_FILE,
+    HOST_FILE,
     JOIN_FILE,
     KEPT_FILE,
     MACHINE_FILE,
@@ -38,7 +39,7 @@ class Inheritance(NamedTuple):
         kept = merged({"cluster": {"seeds": [own_address(settings.node)]}}, managed.kept())
         for of_founder in ("members", "n", "partitions"):
             kept["cluster"].pop(of_founder, None)
-        paths = [managed.path / name for name in (SECRET_FILE, TOKEN_FILE, ACCESS_KEY_FILE, JOIN_FILE)]
+        paths = [managed.path / name for name in (SECRET_FILE, TOKEN_FILE, ACCESS_KEY_FILE, JOIN_FILE, HOST_FILE)]
         files = {path.name: path.read_text().strip() for path in paths if path.exists()}
         return cls(kept, files, authority_in(managed.data, datetime.now(UTC)).pem)
 
