@@ -102,6 +102,7 @@ async def test_commands_of_a_node_are_refused(laptop):
 async def test_operator_works_from_there(laptop):
     assert "n1" in await laptop.ok("ring", "status")
     assert "verdict" in json.loads((await laptop.run("status", "--json"))[1])
+    assert "small, multipart\n" in (await laptop.run("status", "--probe", laptop.s3_url))[1]
     assert (await laptop.run("lock", "locks/one", "--", "sh", "-c", "exit 7"))[0] == 7
     await laptop.ok("encryption", "new-key", "master.key")
     assert (await laptop.run("encryption", "new-key", "master.key"))[0] == 2
