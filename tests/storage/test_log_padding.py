@@ -163,6 +163,62 @@ def test_older_log_may_end_in_any_number_of_zeros(index, tmp_path, zeros, count)
         assert numbers(opened) == list(range(count))
 
 
+def cut_at_a_switch(index, home, end):
+    """Copy an index whose flush has not begun. Batch 0 ends at an offset of the older log, batch 1 follows it, and
+    batch 2 is in the newer log. Return the older log."""
+    put(index, 0, 20_000)
+    overhead_bytes = len(log_in(home).read_bytes().rstrip(b"\0")) - 20_000
+    put(index, 0, end - 20_000 - 2 * overhead_bytes + 1)
+    assert len(log_in(home).read_bytes().rstrip(b"\0")) == end
+    put(index, 1, 100)
+    copy = shutil.copytree(home / "index", home / "copy/index")
+    older = log_in(copy.parent)
+    rocks_family(index, "records").flush()
+    put(index, 2, 2 * BLOCK_BYTES)
+    shutil.copy(log_in(home), copy)
+    return older
+
+
+@pytest.mark.parametrize("end", [30_000, BLOCK_BYTES - 9, BLOCK_BYTES - 3])
+@pytest.mark.parametrize("loss", ["zeros", "shorter", "torn", "none"])
+def test_newer_log_counts_only_if_the_older_one_is_whole(index, tmp_path, end, loss):
+    older = cut_at_a_switch(index, tmp_path, end)
+    data, written = older.parents[1], older.read_bytes()
+    kept = {"zeros": written[:end].ljust(len(written), b"\0"), "shorter": written[:end], "torn": written[: end + 20]}
+    older.write_bytes(kept.get(loss, written))
+    expected = [0, 1, 2] if loss == "none" else [0]
+    with closing(PositionFile(data / "position", data / "index")) as file:
+        file.note(Position(RUN, 1))
+    assert exported(data) == (False, expected)
+    for number in 3, 4:
+        with closing(RocksIndex(data / "index", MIB, MIB)) as opened:
+            assert numbers(opened) == expected
+            put(opened, number, 10)
+            expected.append(number)
+
+
+def test_flushed_log_that_was_not_deleted_hides_nothing(index, tmp_path):
+    """Its successor was deleted, so the sequence numbers have a hole."""
+    put(index, 0, 100)
+    oldest = log_in(tmp_path)
+    written = oldest.read_bytes()
+    for number in 1, 2:
+        for family in "records", "node":
+            rocks_family(index, family).flush()
+        put(index, number, 100)
+    copy = shutil.copytree(tmp_path / "index", tmp_path / "copy/index", ignore=shutil.ignore_patterns("*.log"))
+    shutil.copy(log_in(tmp_path), copy)
+    (copy / oldest.name).write_bytes(written)
+    with closing(RocksIndex(copy, MIB, MIB)) as opened:
+        assert numbers(opened) == [0, 1, 2]
+
+
+def test_export_reports_the_lost_end_of_an_older_log_that_may_be_confirmed(index, tmp_path):
+    older = cut_at_a_switch(index, tmp_path, 30_000)
+    older.write_bytes(older.read_bytes()[:30_000] + bytes(4096))
+    assert exported(older.parents[1]) == (True, [0, 2])
+
+
 def test_torn_log_of_a_checkpoint_is_damage(index, tmp_path):
     with pytest.raises(StoreCorrupt, match="damaged"):
         list(read_all_rows(crashed(index, tmp_path, TORN, None) / "index"))

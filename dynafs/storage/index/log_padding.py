@@ -6,7 +6,7 @@ disk. So does the first write into space from fallocate.
 Rule: a sync that finds the log grown appends zeros first, which the following writes replace. RocksDB writes at its own
 offset and skips zeros when it reads. They go through O_APPEND, so they cannot land on a record, whatever RocksDB does
 meanwhile. Without the file's size as a guard, a power cut can keep an unsynced record and lose the one before it;
-`mark_gaps` makes RocksDB stop there.
+`mark_gaps` makes RocksDB stop there. That also goes for the last records of a log whose successor was kept.
 
 Alternatives: RocksDB's recycled logs only help after two write buffers have been filled since the start, and keep the
 contents of deleted files.
@@ -14,9 +14,11 @@ contents of deleted files.
 
 import os
 import struct
+from collections.abc import Iterator
 from contextlib import suppress
 from enum import Enum, auto
 from functools import partial
+from itertools import pairwise
 from pathlib import Path
 from typing import BinaryIO
 
@@ -32,7 +34,11 @@ SECTOR_BYTES = 512
 _CRC_OFFSET = 0xA282EAD8
 #: checksum, length, type
 _HEADER = struct.Struct("<IHB")
-_WRONG_CHECKSUM = _HEADER.pack(0, 0, 1)
+#: Types of records: a whole batch, its first part, its last part.
+_FULL, _FIRST, _LAST = 1, 2, 4
+_WRONG_CHECKSUM = _HEADER.pack(0, 0, _FULL)
+#: How a batch begins: the sequence number of its first change, and the number of changes.
+_BATCH = struct.Struct("<QI")
 
 
 class LogPadding:
@@ -76,7 +82,7 @@ class Ending(Enum):
     ZEROS = auto()
     #: the start of a record, then only padding
     TORN = auto()
-    #: a sector of zeros, then data: from a power cut, or from damage
+    #: a sector of zeros, then data, or too few records for the next log to follow: from a power cut, or from damage
     GAP = auto()
     #: a bad record that no unwritten sector explains
     DAMAGE = auto()
@@ -88,19 +94,61 @@ def mark_gaps(index: Path) -> None:
     RocksDB stops at damage, but would skip zeros, and so apply a batch without an earlier one. What follows the gap
     stays in the file, for a salvage. Padding that is shorter than a header would count as damage.
     """
-    for path in index.glob("*.log"):
-        offset, ending = find_ending(path)
+    for path, (offset, ending) in find_endings(index).items():
         if ending is Ending.ZEROS:
             os.truncate(path, offset)
         elif ending is not Ending.NOTHING:
             with path.open("r+b") as log:
-                _, length, kind = _HEADER.unpack(os.pread(log.fileno(), _HEADER.size, offset))
+                header = os.pread(log.fileno(), _HEADER.size, offset)
+                _, length, kind = _HEADER.unpack(header.ljust(_HEADER.size, b"\0"))
                 if not length and not kind:
                     os.pwrite(log.fileno(), _WRONG_CHECKSUM, offset)
 
 
-def find_ending(path: Path) -> tuple[int, Ending]:
-    """Return the offset at which a log's intact records end, and what follows. Raises OSError."""
+def find_endings(index: Path) -> dict[Path, tuple[int, Ending]]:
+    """Return for each log, the oldest first, the offset at which its intact records end and what follows. Raises
+    OSError.
+
+    RocksDB compares the sequence numbers of two logs only after damage, and refuses to open if a table is newer than
+    the damage. So a clean end counts as a gap only if the numbers prove that batches are missing.
+    """
+    logs = sorted(index.glob("*.log"), key=lambda one: (len(one.name), one.name))
+    endings = {log: _find_ending(log) for log in logs}
+    if len(logs) < 2:
+        return endings
+    spans = [(log, span) for log in logs if (span := _sequence_numbers(log, endings[log][0])) is not None]
+    for (log, span), (_, following) in pairwise(spans):
+        offset, ending = endings[log]
+        if span.stop < following.start and ending in (Ending.NOTHING, Ending.ZEROS):
+            room_bytes = -offset % BLOCK_BYTES
+            endings[log] = (offset + room_bytes if room_bytes < _HEADER.size else offset), Ending.GAP
+    return endings
+
+
+def _sequence_numbers(path: Path, end: int) -> range | None:
+    """Return the sequence numbers of the whole batches before an offset, None if there is no batch."""
+    found, head = None, b""
+    for kind, start in _records(path, end):
+        head = start if kind in (_FULL, _FIRST) else (head + start)[: _BATCH.size]
+        if kind in (_FULL, _LAST) and len(head) == _BATCH.size:
+            first, count = _BATCH.unpack(head)
+            found = range(first if found is None else found.start, first + count)
+    return found
+
+
+def _records(path: Path, end: int) -> Iterator[tuple[int, bytes]]:
+    """Yield the type and the first bytes of each record. end: of the intact ones."""
+    with path.open("rb") as log:
+        while block := log.read(min(BLOCK_BYTES, end - log.tell())):
+            offset = 0
+            while offset + _HEADER.size <= len(block):
+                _, length, kind = _HEADER.unpack_from(block, offset)
+                offset += _HEADER.size
+                yield kind, block[offset : offset + min(length, _BATCH.size)]
+                offset += length
+
+
+def _find_ending(path: Path) -> tuple[int, Ending]:
     with path.open("rb") as log:
         start = 0
         while block := log.read(BLOCK_BYTES):

@@ -23,7 +23,7 @@ from dynafs.storage.directory import POSITION_FILE
 from dynafs.storage.disk import Batch, Index
 from dynafs.storage.index.family_scanner import FamilyScanner
 from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, current_naming, data_files, manifests
-from dynafs.storage.index.log_padding import Ending, find_ending, mark_gaps
+from dynafs.storage.index.log_padding import Ending, find_endings, mark_gaps
 from dynafs.storage.os_errors import translate
 from dynafs.storage.position_file import PositionFile
 from dynafs.storage.progress import has_reached
@@ -167,9 +167,8 @@ def confirmed_position(data: Path, index: Path) -> Position | None:
 
 def _log_endings(index: Path) -> list[Ending]:
     """Return how each log with contents ends, the oldest first."""
-    logs = sorted(index.glob("*.log"), key=lambda one: (len(one.name), one.name))
     try:
-        return [find_ending(log)[1] for log in logs if log.stat().st_size]
+        return [ending for log, (_, ending) in find_endings(index).items() if log.stat().st_size]
     except OSError:
         # RocksDB names the cause.
         return [Ending.DAMAGE]
