@@ -1,8 +1,10 @@
 """Asks what the page cache has, and tells it when to read and write. All of it is advice, and may do nothing."""
 
 import ctypes
+import errno
 import mmap
 import os
+from pathlib import Path
 
 from dynafs.storage.failed_calls import note_failure
 
@@ -18,6 +20,17 @@ _quick.mmap.restype = ctypes.c_void_p
 _quick.mmap.argtypes = ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int, ctypes.c_int, ctypes.c_int, ctypes.c_int64
 _quick.mincore.argtypes = ctypes.c_void_p, ctypes.c_size_t, ctypes.c_void_p
 _quick.munmap.argtypes = ctypes.c_void_p, ctypes.c_size_t
+
+
+def open_without_atime(path: str | Path, flags: int) -> int:
+    """Open a file so that reads leave its access time alone: an update can wait for the file system's journal, even
+    in a call that otherwise never waits. Only the file's owner may ask for that. Raises OSError."""
+    try:
+        return os.open(path, flags | os.O_NOATIME, 0o600)
+    except PermissionError as error:
+        if error.errno != errno.EPERM:
+            raise
+    return os.open(path, flags, 0o600)
 
 
 def has_page(fd: int, offset: int) -> bool:

@@ -21,7 +21,7 @@ from dynafs.storage.cached_read import read_cached
 from dynafs.storage.direct_io import ALIGNMENT_BYTES, DirectWriter, first_bytes
 from dynafs.storage.directory import BALLAST_FILE, DataDirectory, sync_directory
 from dynafs.storage.index.rocks_index import RocksIndex
-from dynafs.storage.page_cache import has_page, start_reading, start_writeback
+from dynafs.storage.page_cache import has_page, open_without_atime, start_reading, start_writeback
 from dynafs.storage.posix_root import PosixRoot, hold_index
 
 T = TypeVar("T")
@@ -60,7 +60,7 @@ class PosixFile:
 
     def __init__(self, path: Path, flags: int) -> None:
         self._fd = -1
-        self._fd = os.open(path, flags | os.O_CLOEXEC, 0o600)
+        self._fd = open_without_atime(path, flags)
 
     def write(self, buffers: Sequence[memoryview], offset: int) -> int:
         """Write at an offset and return the number of bytes written."""

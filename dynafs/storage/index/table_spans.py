@@ -10,7 +10,7 @@ from operator import attrgetter
 
 from dynafs.storage.disk import ScanTooLong
 from dynafs.storage.index.table_format import Extent, TableLayout, read_index, read_layout
-from dynafs.storage.page_cache import is_wholly_cached
+from dynafs.storage.page_cache import is_wholly_cached, open_without_atime
 
 #: Minimum size of a span. A hard disk transfers it in a twentieth of the time of a seek.
 SPAN_BYTES = 64 << 10
@@ -89,7 +89,7 @@ class Table:
     def _opened(self, *, may_wait: bool) -> Iterator[int]:
         if not may_wait:
             raise ScanTooLong
-        fd = os.open(self._path, os.O_RDONLY | os.O_CLOEXEC)
+        fd = open_without_atime(self._path, os.O_RDONLY)
         try:
             yield fd
         finally:
