@@ -1,6 +1,9 @@
 """Clients that read a response, and that may read slowly or not at all."""
 
 import asyncio
+import fcntl
+import sys
+import termios
 from collections.abc import AsyncIterator
 from typing import Self
 
@@ -22,6 +25,17 @@ log = get_logger()
 LOOK_EVERY_S = 0.5
 
 Data = bytes | bytearray | memoryview
+
+
+def _unacknowledged_bytes(transport: asyncio.Transport) -> int:
+    """Return the size of the kernel's queue (SIOCOUTQ), 0 if it does not tell. The kernel takes more from the transport
+    only after the client has read half a MiB, which would make a slow reader look stalled."""
+    if (socket := transport.get_extra_info("socket")) is None:
+        return 0
+    try:
+        return int.from_bytes(fcntl.ioctl(socket.fileno(), termios.TIOCOUTQ, bytes(4)), sys.byteorder)
+    except (OSError, ValueError):
+        return 0
 
 
 class Outflow(Pace):
@@ -123,10 +137,11 @@ class Outflow(Pace):
         transport = self._connection.transport
         if transport is None or self.is_cut:
             return
-        taken_bytes = self._offered_bytes - transport.get_write_buffer_size()
+        taken_bytes = self._offered_bytes - transport.get_write_buffer_size() - _unacknowledged_bytes(transport)
         if taken_bytes > self._taken_bytes:
             self.move(taken_bytes - self._taken_bytes)
-            self._taken_bytes = taken_bytes
+        # It can fall: the kernel's queue may hold an earlier response, and TLS has a buffer that neither number covers.
+        self._taken_bytes = taken_bytes
         if self.is_waited_for:
             if self.is_too_slow or self.lag_s() >= self._stall_timeout_s:
                 self.cut()
