@@ -67,9 +67,15 @@ async def test_files_go_in_and_out(laptop):
 async def test_pipe_is_uploaded(laptop):
     os.mkfifo(pipe := laptop.home / "pipe")
     for source, stdin in (("-", pipe), (pipe, os.devnull)):
-        writing = asyncio.to_thread(pipe.write_text, text := f"from {source}")
-        await asyncio.gather(laptop.ok("put", source, "pipes/x", stdin=stdin), writing)
-        assert await laptop.ok("cat", "pipes/x") == text
+        writer = await asyncio.create_subprocess_exec("sh", "-c", 'echo "from $1" > "$0"', pipe, source)
+        try:
+            await laptop.ok("put", source, "pipes/x", stdin=stdin)
+        except BaseException:
+            writer.kill()
+            raise
+        finally:
+            await writer.wait()
+        assert await laptop.ok("cat", "pipes/x") == f"from {source}\n"
 
 
 async def test_interrupt_ends_an_upload_from_a_silent_pipe(laptop):
