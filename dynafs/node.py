@@ -269,7 +269,7 @@ class Node:
             self._on_members,
             failed_assertions=self.failed_assertions.found,
             detours=self.pool.detours,
-            failing=self.failures.found,
+            failures=self.failures,
         )
 
     async def _find_cluster(self) -> None:

@@ -73,6 +73,8 @@ class AntiEntropy:
         self._due_s = -math.inf
         #: Peers that went away and were not compared since, and those of them that the current run compares.
         self.behind, self._catching_up = set[str](), set[str]()
+        #: when the latest run began that had no error
+        self._compared_s: float | None = None
         self._rebuild_interval_s = settings.tree_rebuild_interval_s
         self._rebuild_due_s = clock.monotonic_s() + self._rebuild_interval_s
         self.job = jobs.add("anti-entropy", self._run, settings.anti_entropy_interval_s, UNLIMITED)
@@ -98,6 +100,7 @@ class AntiEntropy:
             await self._rebuild(job)
             self._rebuild_due_s = self._clock.monotonic_s() + self._rebuild_interval_s
         self._exchange.begin()
+        began_s = self._clock.monotonic_s()
         self._catching_up = set(filter(self._cluster.is_up, self.behind))
         for kind in TREE_KINDS:
             if self._is_refilling(kind):
@@ -109,6 +112,11 @@ class AntiEntropy:
             )
         if not job.has_error:
             self.behind.difference_update(self._catching_up)
+            self._compared_s = began_s
+
+    def compared_ago_s(self) -> float | None:
+        """Return the time since the start of the latest run without an error, None without one."""
+        return None if self._compared_s is None else self._clock.monotonic_s() - self._compared_s
 
     async def _repair(self, kind: str, batch: Ranges) -> None:
         await self._exchange.repair(kind, batch, refilling=self._left_out.get(kind, ()))

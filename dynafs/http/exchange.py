@@ -15,6 +15,7 @@ from dynafs.errors import BodyIncomplete, DynafsError, ExpectationFailed, Header
 from dynafs.http.access.audit import AuditLog, Sent
 from dynafs.http.access.callers import CALLER, Caller
 from dynafs.http.access.rate_limits import ADMIT_AGAIN, RateLimits
+from dynafs.http.failures import count_failed_request
 from dynafs.http.heartbeat import Heartbeat
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.request import ClientRequest
@@ -51,6 +52,7 @@ class Exchange:
             response = await answer(request)
         except DynafsError as error:
             response, refusal = refuse(request, error), error
+            count_failed_request(request.method, response.status, error)
             await self._audit.slow_down(request, error)
             if isinstance(error, BodyIncomplete | HeadersTooLarge):
                 response.force_close()
@@ -89,6 +91,8 @@ class Exchange:
             self.requests.add_response(
                 sent.method, sent.path, sent.request_id, status, began_s, sent.size_bytes, sent_bytes
             )
+        if error is not None:
+            count_failed_request(sent.method, status, error)
         self._audit.add_line(sent, status, error)
 
     def admit(self, request: ClientRequest, caller: Caller, *, is_limited: bool = True) -> None:

@@ -7,6 +7,7 @@ import time
 from urllib.parse import unquote
 
 from dynafs.errors import DynafsError
+from dynafs.http.failures import count_failed_request
 from dynafs.observe import metrics
 from dynafs.observe.assertions import note_bug
 from dynafs.observe.events import get_logger
@@ -60,6 +61,7 @@ class RequestLog:
 
     def add_failure(self, error: Exception, method: str, path: str, request_id: str) -> DynafsError:
         """Record an unexpected exception; return the error to respond with."""
+        count_failed_request(method, 500, error)
         if note_bug(error):
             shown = redacted(path)[:PATH_SIZE_MAX]
             log.error("http.failed", method=method, path=shown, request=request_id, exc_info=error)

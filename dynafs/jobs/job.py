@@ -8,10 +8,12 @@ from functools import partial
 
 from dynafs.api.operating.jobs import JobStatus
 from dynafs.errors import DynafsError
+from dynafs.errors.blame import blame_of
 from dynafs.jobs.progress import Progress
 from dynafs.jobs.throttle import Throttle
 from dynafs.observe import metrics
 from dynafs.observe.assertions import note_bug
+from dynafs.observe.failures import LASTING, NODE, REPEATED, count_failure, end_failures, public_text
 from dynafs.observe.supervision import described, log_bug, outcome_of, supervised
 from dynafs.ports import Clock
 from dynafs.ring.names import BYTES_PER_S_MAX
@@ -29,6 +31,13 @@ REQUESTED_SHARE_MIN = 0.5
 UNLIMITED = BYTES_PER_S_MAX
 #: Time by which transfers may catch up with their limit, because timers are coarser than one small move.
 BURST_S = 0.05
+#: The next run may be hours away, so only that can end a streak of failures.
+_FAILING = LASTING._replace(count_min=REPEATED.count_min)
+
+
+def work_of(job: str) -> str:
+    """Return the name under which the failures of a job are counted."""
+    return f"run the job {job}"
 
 
 class Job:
@@ -71,8 +80,8 @@ class Job:
         self._moved_bytes, self._moved_since_s = 0, clock.monotonic_s()
         #: consecutive runs that ended in a bug, and the last bug; state shown between runs
         self._bugs, self._bug, self._rest_state = 0, "", "idle"
-        #: whether the current run has recorded an error
-        self._has_error = False
+        #: whether the current run has recorded an error, and one for which this node is to blame
+        self._has_error = self._is_to_blame = False
         #: time at which the bytes admitted so far are within the limit
         self._admitted_s = -math.inf
         self.progress = Progress(status, clock.monotonic_s)
@@ -184,6 +193,13 @@ class Job:
     def note(self, error: DynafsError) -> None:
         """Record an error that does not end the run."""
         self.status.last_error, self._has_error = error.message, True
+        self._count(error)
+
+    def _count(self, error: BaseException) -> None:
+        if blame_of(error) == "node":
+            self._is_to_blame = True
+            cure = f"remove the cause, then run `dynafs jobs --node {NODE} --start {self.status.name}`"
+            count_failure(work_of(self.status.name), public_text(error), _FAILING, cure)
 
     @property
     def has_error(self) -> bool:
@@ -245,7 +261,7 @@ class Job:
         self.status.state, self._next_s = "busy", math.inf
         self.status.begun += 1
         self._stepped_s = self._moved_since_s = self._clock.monotonic_s()
-        self._moved_bytes, self._has_error = 0, False
+        self._moved_bytes, self._has_error, self._is_to_blame = 0, False, False
         error = await outcome_of(partial(self._work, self))
         self.progress.end()
         if error is not None:
@@ -268,11 +284,14 @@ class Job:
         else:
             self.status.runs += 1
             self.status.last_error = self.status.last_error if self._has_error else ""
+            if not self._is_to_blame:
+                end_failures(work_of(self.status.name))
         # A request that arrived during the run starts another one.
         self._next_s = min(self._next_s, self._due_s())
 
     def _fail(self, error: BaseException) -> None:
         """Finish a run that ended in a bug. Earlier requests for a run wait for the pause, too."""
+        self._count(error)
         bug = described(error)
         if bug != self._bug:
             # A repeated bug is logged once.

@@ -5,6 +5,7 @@ from functools import partial
 from typing import Any, cast
 
 from dynafs.errors import DynafsError, PeerTimeout
+from dynafs.observe.failures import count_replica_failure
 from dynafs.observe.supervision import report_failure
 from dynafs.ports import Answer, Body, Peers, RequestHandler, Storing
 from dynafs.ports.peers import R
@@ -41,6 +42,7 @@ class Calls:
         try:
             answer = self.serve(request, body if isinstance(body, bytes | bytearray) else bytes(body))
         except DynafsError as error:
+            count_replica_failure(error)
             future = self._loop.create_future()
             future.set_exception(error)
             return future
@@ -58,11 +60,14 @@ class Calls:
         if isinstance(answer, Storing):
             return cast("asyncio.Future[Answer[R]]", answer.future)
         serving = asyncio.ensure_future(answer)
-        serving.add_done_callback(_report_bug)
+        serving.add_done_callback(_report_failure)
         return serving
 
 
-def _report_bug(serving: "asyncio.Future[Any]") -> None:
-    """A quorum takes a bug in this node for one failed owner, and succeeds without it."""
-    if not serving.cancelled() and (error := serving.exception()) is not None and not isinstance(error, DynafsError):
+def _report_failure(serving: "asyncio.Future[Any]") -> None:
+    """A quorum takes an error in this node for one failed owner, and succeeds without it."""
+    if serving.cancelled() or (error := serving.exception()) is None:
+        return
+    count_replica_failure(error)
+    if not isinstance(error, DynafsError):
         report_failure("request", error)

@@ -41,7 +41,7 @@ class FailedAssertions:
 
     def add(self, error: AssertionError) -> bool:
         """Remember a failure; return whether it is time to log it."""
-        place = _place_of(error)
+        place = place_of(error)
         with self._lock:
             if len(self._messages) < PLACES_MAX:
                 self._messages.setdefault(place, str(error))
@@ -63,7 +63,7 @@ def note_bug(error: BaseException | None) -> bool:
     return False
 
 
-def _place_of(error: AssertionError) -> str:
+def place_of(error: BaseException) -> str:
     """Return the innermost line of this package that the exception has passed."""
     for frame, line in reversed(list(traceback.walk_tb(error.__traceback__))):
         path = Path(frame.f_code.co_filename)

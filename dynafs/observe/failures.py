@@ -13,6 +13,7 @@ Alternatives: a share of all requests would hide failing uploads among many down
 import math
 import os
 import threading
+from collections.abc import Callable
 from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -20,12 +21,17 @@ from typing import NamedTuple
 import msgspec
 
 from dynafs.api.operating.status import Level
+from dynafs.errors import ClockSkewed, DynafsError, QuorumError, StoreError, StoreFull
+from dynafs.errors.blame import blame_of
+from dynafs.observe.assertions import place_of
 from dynafs.ports import Clock
 
 #: Streaks that are kept. The first ones are the likeliest causes.
 STREAKS_MAX = 64
 #: A supervisor sends the paths and problems of all its nodes in one message.
 TEXT_LENGTH_MAX = 300
+#: Stands for the name of the node in a cure.
+NODE = "{node}"
 
 _current: ContextVar["Failures | None"] = ContextVar("failures", default=None)
 
@@ -34,17 +40,32 @@ class Rule(NamedTuple):
     """When a streak is a problem. Times are multiples of `timeouts.request_s`.
 
     count_min: failures from which it is one. quiet: time without a failure after which it is over.
+    duration_min: from its first failure to its latest, before it is one.
+    successes: counts the times that the work has succeeded. The level "unavailable" needs `count_min` failures since
+    the last success, else it is "warning". unproven: replaces `quiet` while nothing has succeeded since the latest
+    failure, because an idle node may well be as broken as before.
+    is_effect: the cause is not this node. misses_writes: its replicas fall behind while this is a problem.
     """
 
     level: Level
     count_min: int
     quiet: float
+    duration_min: float = 0
+    successes: Callable[[], int] = lambda: 0
+    unproven: float = 0
+    is_effect: bool = False
+    misses_writes: bool = False
 
+
+#: Times for rules: 10 seconds and 15 minutes by default.
+BRIEF, UNPROVEN = 2.5, 225
 
 #: For work that is tried again and again. It is over after a minute without a failure.
 REPEATED = Rule("warning", count_min=3, quiet=15)
 #: For a state, such as a file that cannot be read. It is a problem at once, and until `end_failures`.
 LASTING = Rule("warning", count_min=1, quiet=math.inf)
+#: For what a replica does.
+REPLICA = REPEATED._replace(level="degraded", misses_writes=True)
 
 
 class Failing(msgspec.Struct, frozen=True):
@@ -56,16 +77,46 @@ class Failing(msgspec.Struct, frozen=True):
     cure: str
     count: int
     since_unix_ms: int
+    is_effect: bool = False
 
 
 @dataclass(slots=True)
 class _Streak:
+    """Its times are monotonic, in the unit of `Rule`. successes: at the latest failure. in_a_row: failures since the
+    last success before that."""
+
     rule: Rule
     since_unix_ms: int
-    latest_s: float
+    first: float
+    latest: float = 0
     count: int = 0
+    successes: int = 0
+    in_a_row: int = 0
     error: str = ""
     cure: str = ""
+
+    def add(self, now: float) -> None:
+        self.in_a_row = 1 if self.has_succeeded else self.in_a_row + 1
+        self.count += 1
+        self.latest, self.successes = now, self.rule.successes()
+
+    @property
+    def has_succeeded(self) -> bool:
+        return self.rule.successes() > self.successes
+
+    @property
+    def is_problem(self) -> bool:
+        return self.count >= self.rule.count_min and self.latest - self.first >= self.rule.duration_min
+
+    def is_over(self, now: float) -> bool:
+        idle = now - self.latest
+        return idle >= self.rule.quiet and (idle >= self.rule.unproven or self.has_succeeded)
+
+    def report(self, work: str, now: float) -> Failing:
+        rule, error, cure = self.rule, sendable(self.error), sendable(self.cure)
+        is_total = self.in_a_row >= rule.count_min and not self.has_succeeded and now - self.latest < rule.quiet
+        level = "warning" if rule.level == "unavailable" and not is_total else rule.level
+        return Failing(level, sendable(work), error, cure, self.count, self.since_unix_ms, rule.is_effect)
 
 
 class Failures:
@@ -74,7 +125,9 @@ class Failures:
     def __init__(self, clock: Clock, request_s: float) -> None:
         self._clock, self._request_s = clock, request_s
         self._lock = threading.Lock()
-        self._streaks: dict[str, _Streak] = {}
+        #: {(work, whether it fails as an effect): its streak}
+        self._streaks: dict[tuple[str, bool], _Streak] = {}
+        self._missed_s: float | None = None
 
     def attach(self) -> None:
         """Collect the failures of the current context, and of all that is started from it."""
@@ -82,36 +135,61 @@ class Failures:
 
     def add(self, work: str, error: str, rule: Rule, cure: str) -> None:
         """See `count_failure`."""
-        now_s = self._clock.monotonic_s()
+        key = work, rule.is_effect
         with self._lock:
-            self._expire(now_s)
-            if work not in self._streaks and len(self._streaks) >= STREAKS_MAX:
+            now = self._expire()
+            if key not in self._streaks and len(self._streaks) >= STREAKS_MAX:
                 return
-            streak = self._streaks.setdefault(work, _Streak(rule, self._clock.wall_ms(), now_s))
-            streak.count += 1
-            streak.rule, streak.latest_s = rule, now_s
-            streak.error, streak.cure = error, cure
+            streak = self._streaks.setdefault(key, _Streak(rule, self._clock.wall_ms(), now))
+            streak.rule, streak.error, streak.cure = rule, error, cure
+            streak.add(now)
+            if rule.misses_writes and streak.is_problem:
+                self.note_missed()
+
+    def note_missed(self) -> None:
+        """Note that this node has not stored a write which the other owners may have."""
+        self._missed_s = self._clock.monotonic_s()
+
+    def missed_ago_s(self) -> float | None:
+        """Return the time since it last did that, None if never."""
+        return None if self._missed_s is None else self._clock.monotonic_s() - self._missed_s
 
     def end(self, work: str) -> None:
         """See `end_failures`."""
         with self._lock:
-            self._streaks.pop(work, None)
+            self._streaks.pop((work, False), None)
+
+    def end_effects(self) -> None:
+        """End the streaks whose cause lay elsewhere: a peer is back."""
+        with self._lock:
+            self._streaks = {key: one for key, one in self._streaks.items() if not one.rule.is_effect}
 
     def found(self) -> list[Failing]:
         """Return the streaks that are problems now, the oldest first."""
         with self._lock:
-            self._expire(self._clock.monotonic_s())
-            return [_failing(work, one) for work, one in self._streaks.items() if one.count >= one.rule.count_min]
+            now = self._expire()
+            return [one.report(work, now) for (work, _), one in self._streaks.items() if one.is_problem]
 
-    def _expire(self, now_s: float) -> None:
-        for work, streak in list(self._streaks.items()):
-            if now_s - streak.latest_s >= streak.rule.quiet * self._request_s:
-                del self._streaks[work]
+    def _expire(self) -> float:
+        """Drop the streaks that are over, and return the time."""
+        now = self._clock.monotonic_s() / self._request_s
+        self._streaks = {key: one for key, one in self._streaks.items() if not one.is_over(now)}
+        return now
 
 
-def _failing(work: str, streak: _Streak) -> Failing:
-    error, cure = sendable(streak.error), sendable(streak.cure)
-    return Failing(streak.rule.level, sendable(work), error, cure, streak.count, streak.since_unix_ms)
+def public_text(error: BaseException) -> str:
+    """Return what may be said about an error outside the log. Its message may quote a client or a secret, unless it is
+    of a kind that speaks only of disks and nodes."""
+    if isinstance(error, StoreError | QuorumError | ClockSkewed):
+        return error.message
+    if isinstance(error, DynafsError) and error.code != DynafsError.code:
+        return error.code
+    text = f"{type(error).__name__} at {place_of(error)}"
+    if isinstance(error, OSError) and error.errno:
+        path = f" for {error.filename}" if error.filename else ""
+        return f"{text} ({os.strerror(error.errno)}{path})"
+    # Those are written by us, and shown in any case.
+    return f"{text} ({error})" if isinstance(error, AssertionError) and error.args else text
 
 
 def sendable(text: str) -> str:
@@ -126,6 +204,15 @@ def count_failure(work: str, error: str, rule: Rule = REPEATED, cure: str = "") 
     """
     if (failures := _current.get()) is not None:
         failures.add(work, error, rule, cure)
+
+
+def count_replica_failure(error: BaseException) -> None:
+    """Count an error in this node's part of a request, if it is to blame. A quorum hides that from the client."""
+    if blame_of(error) == "node":
+        count_failure("serve its replicas", public_text(error), REPLICA)
+    elif isinstance(error, StoreFull) and error.evidence["mark"] != "soft" and (failures := _current.get()):
+        # Above the soft mark, it refuses only what it would keep for others.
+        failures.note_missed()
 
 
 def end_failures(work: str) -> None:

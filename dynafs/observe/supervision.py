@@ -18,6 +18,7 @@ from typing import Any
 from dynafs.observe import metrics
 from dynafs.observe.assertions import note_bug
 from dynafs.observe.events import get_logger
+from dynafs.observe.failures import REPEATED, count_failure, public_text
 
 log = get_logger()
 
@@ -35,6 +36,12 @@ def report_failure(task: str, error: BaseException) -> None:
     """Log and count an unexpected exception that ended a task or one round of it. task: short name of the work."""
     metrics.task_failures.labels(task).inc()
     log_bug("task.failed", error, task=task)
+
+
+def _report_repeatable(task: str, error: BaseException) -> None:
+    report_failure(task, error)
+    # Long enough for the longest pause before a restart.
+    count_failure(f"run its task '{task}'", public_text(error), REPEATED._replace(quiet=2 * REPEATED.quiet))
 
 
 def log_bug(event: str, error: BaseException, **fields: object) -> None:
@@ -76,7 +83,7 @@ async def _supervise(task: str, work: Callable[[], Awaitable[None]]) -> None:
         error = await outcome_of(work)
         if error is None:
             return
-        report_failure(task, error)
+        _report_repeatable(task, error)
         if loop.time() - started_s > RESTART_S_MAX:
             pause_s = RESTART_S_MIN
         await asyncio.sleep(pause_s)
@@ -95,7 +102,7 @@ def reporting(task: str) -> Iterator[None]:
     try:
         yield
     except Exception as error:  # noqa: BLE001  any bug is reported
-        report_failure(task, error)
+        _report_repeatable(task, error)
 
 
 def on_loop_failure(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:  # noqa: ARG001

@@ -127,7 +127,8 @@ class Changes:
                 return self._summarize_activity()
 
     async def _summarize_cluster(self) -> object:
-        view, reports, healths, hints = await self._health.take()
+        survey = await self._health.take()
+        view, reports, healths, hints = survey
         nodes = [
             (
                 node,
@@ -151,7 +152,7 @@ class Changes:
             (one.directories, one.watermark, one.problems, one.census, one.behind, one.failing)
             for one in healths.values()
         ]
-        return view.version, nodes, hints, self._newcomers.waiting, own
+        return view.version, survey.uncompared, nodes, hints, self._newcomers.waiting, own
 
     async def _summarize_jobs(self, node: str) -> object:
         # Rates and counts of runs change all the time.

@@ -7,17 +7,16 @@ which node a shared port or a load balancer picks.
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import suppress
 from typing import NamedTuple
 
 import msgspec
 
 from dynafs.api.operating.jobs import Census, JobStatus
 from dynafs.api.operating.status import Problem
-from dynafs.errors import DynafsError
+from dynafs.errors import DynafsError, PeerOutdated, PeerUnreachable, failure_code
 from dynafs.jobs.job import JobRegistry
 from dynafs.membership.cluster import Cluster
-from dynafs.observe.failures import Failing, sendable
+from dynafs.observe.failures import Failing, Failures, sendable
 from dynafs.operations.copies import CopyInspector
 from dynafs.operations.node_reports import decode_report
 from dynafs.operations.node_status import NodeReport, StatusSurvey
@@ -41,7 +40,9 @@ class NodeHealth(msgspec.Struct, frozen=True):
     is_failed: its disk is gone. watermark: see `Store.reached_mark`. jobs: those that are at work.
     census_age_ms: since the start of its latest census. Unlike a time, it compares across clocks.
     refused: the peers that try to connect with a key that it does not accept. behind: see `AntiEntropy`.
-    blocked_rebuild: see `Rebuilds.blocked`; None from wire version 7. failing: see `Failures.found`."""
+    blocked_rebuild: see `Rebuilds.blocked`; None from wire version 7. failing, missed_ago_s: see `Failures`.
+    compared_ago_s: see `AntiEntropy`; 0 from wire version 7, which does not tell.
+    error: why the node has not sent its health, if it can."""
 
     directories: dict[str, Directory] = {}
     is_failed: bool = False
@@ -54,6 +55,9 @@ class NodeHealth(msgspec.Struct, frozen=True):
     behind: list[str] = []
     blocked_rebuild: list[str] | None = None
     failing: list[Failing] = []
+    missed_ago_s: float | None = None
+    compared_ago_s: float | None = 0
+    error: str = ""
 
 
 class Survey(NamedTuple):
@@ -81,6 +85,18 @@ class Survey(NamedTuple):
         """The members that are back with their disks, and that some node has yet to compare its data with."""
         named = {node for health in self.healths.values() for node in health.behind}
         return {node for node, one in self.reports.items() if node in named and one.is_intact and not one.is_refilling}
+
+    @property
+    def uncompared(self) -> dict[str, list[str]]:
+        """{member that has failed or refused writes: the others that have not compared their data with it since}"""
+        found: dict[str, list[str]] = {}
+        missed = {node: one.missed_ago_s for node, one in self.healths.items() if one.missed_ago_s is not None}
+        for node, missed_ago_s in missed.items():
+            for peer, other in self.healths.items():
+                is_due = other.compared_ago_s is None or other.compared_ago_s > missed_ago_s
+                if is_due and peer != node and peer not in self.view.away:
+                    found.setdefault(node, []).append(peer)
+        return found
 
     @property
     def starting(self) -> dict[str, list[str]]:
@@ -126,7 +142,8 @@ class OwnHealth(NamedTuple):
     refused: Callable[[], Iterable[str]]
     behind: Iterable[str]
     blocked_rebuild: Callable[[], list[str]]
-    failing: Callable[[], list[Failing]]
+    failures: Failures
+    compared_ago_s: Callable[[], float | None]
 
 
 class HealthSurvey:
@@ -157,7 +174,9 @@ class HealthSurvey:
             list(own.refused()),
             sorted(own.behind),
             own.blocked_rebuild(),
-            own.failing(),
+            own.failures.found(),
+            own.failures.missed_ago_s(),
+            own.compared_ago_s(),
         )
         return Answer(Report(), msgspec.msgpack.encode(health))
 
@@ -180,9 +199,12 @@ class HealthSurvey:
 
     async def _healths(self, nodes: Sequence[str], request: ReadHealth) -> dict[str, NodeHealth]:
         async def ask(node: str) -> NodeHealth:
-            with suppress(DynafsError):  # its status says why
+            try:
                 return decode_report((await self._cluster.call(node, request)).body, NodeHealth)
-            return NodeHealth()
+            except (PeerOutdated, PeerUnreachable):  # its status says why
+                return NodeHealth()
+            except DynafsError as error:
+                return NodeHealth(error=failure_code(error))
 
         names = sorted(nodes)
         return dict(zip(names, await asyncio.gather(*map(ask, names)), strict=True))

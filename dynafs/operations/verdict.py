@@ -6,6 +6,8 @@ from typing import NamedTuple
 from dynafs.api.operating.coding import Tolerance
 from dynafs.api.operating.jobs import Census
 from dynafs.api.operating.status import BackgroundWork, ClusterStatus, Disk, LatestCensus, Problem
+from dynafs.causality.stamp import Stamp, hybrid_time
+from dynafs.jobs.job import work_of
 from dynafs.operations.absence_problems import TURN_ON, HealingRules, absence_problems
 from dynafs.operations.capacity import capacity_of
 from dynafs.operations.code_plan import tolerance_of
@@ -92,7 +94,7 @@ def _next_step(problems: Sequence[Problem], survey: Survey) -> str:
     """Return the first action: a cause stands before its effects, and a warning after both."""
     urgent = [one for one in problems if one.level != "warning"] or problems
     # Waiting is in vain while a job that repairs does not run.
-    candidates = [*urgent, *_job_problems(survey, without=LONG_JOBS)]
+    candidates = [*urgent, *_job_problems(survey, without=LONG_JOBS), *failure_problems(survey, problems)]
     return next((one.action for one in candidates if one.action), "wait: the cluster repairs this by itself")
 
 
@@ -110,9 +112,11 @@ def _problems(survey: Survey, standards: Standards, census: Census | None) -> li
         *_space_problems(survey, standards.quorum, is_serving=is_serving),
         *absence_problems(survey, HealingRules(standards.is_healing, standards.quorum, standards.unmet)),
         *_returns(survey),
+        *_replaced_disks(survey, standards.quorum),
         *_job_problems(survey),
-        *failure_problems(survey),
     ]
+    found += failure_problems(survey, found)
+    found += _missed_writes(survey)
     # While a node is away or catching up, another count would only say so again, and the ring cannot change.
     if any(one.level != "warning" for one in found):
         return found
@@ -149,6 +153,33 @@ def _returns(survey: Survey) -> Iterator[Problem]:
         yield Problem("degraded", text)
 
 
+def _missed_writes(survey: Survey) -> Iterator[Problem]:
+    for node, peers in survey.uncompared.items() if survey.view.n > 1 else ():
+        health = survey.healths[node]
+        # While the cause lasts, it is the problem, and no comparison can succeed.
+        is_failing = health.is_failed or any(one.level == "degraded" for one in health.failing)
+        if not (is_failing or survey.reports[node].status.is_full or node in survey.view.away):
+            until = "until the job anti-entropy has run on the other nodes"
+            text = f"{node} has failed to store writes, and may lack them {until}"
+            commands = ", ".join(f"`dynafs jobs --node {peer} --start anti-entropy`" for peer in peers)
+            yield Problem("degraded", text, f"wait, or run {commands}")
+
+
+def _replaced_disks(survey: Survey, quorum: QuorumPolicy) -> Iterator[Problem]:
+    """Yield what fails while nodes assume the promises that they may have lost with a disk (`replica.promises`)."""
+    statuses = {node: one.status for node, one in sorted(survey.reports.items())}
+    nodes = [node for node, one in statuses.items() if one.lost_before > hybrid_time(one.wall_ms)]
+    if not nodes or not has_quorum(survey, quorum) or has_quorum(survey, quorum, without=nodes):
+        return
+    left_ms = max(Stamp(statuses[node].lost_before, node).wall_ms - statuses[node].wall_ms for node in nodes)
+    # A read that asks fewer owners than a write needs must have the others confirm the version.
+    policy = quorum.at(survey.view.n)
+    fails_reads = policy.r < policy.w
+    what = "reads and conditional writes" if fails_reads else "conditional writes"
+    text = f"the disk of {', '.join(nodes)} was just replaced: {what} can fail, for {left_ms // 1000 + 1} s more"
+    yield Problem("unavailable" if fails_reads else "warning", text, "wait: this ends by itself")
+
+
 def _space_problems(survey: Survey, quorum: QuorumPolicy, *, is_serving: bool) -> Iterator[Problem]:
     full = [node for node, one in survey.reports.items() if one.status.is_full]
     if is_serving and not has_quorum(survey, quorum, without=full):
@@ -164,8 +195,9 @@ def _job_problems(survey: Survey, without: Collection[str] = ()) -> Iterator[Pro
     for node, health in survey.healths.items():
         for job in (one for one in health.jobs if one.name not in without):
             start = f"run `dynafs jobs --node {node} --start {job.name}`"
-            if job.state == "failed":
-                text = f"the job {job.name} fails on {node}: {job.last_error}"
+            if job.state == "failed" and not any(one.work == work_of(job.name) for one in health.failing):
+                # Only the exception's class: its message may quote a client.
+                text = f"the job {job.name} fails on {node}: {job.last_error.partition(':')[0]}"
                 yield Problem("warning", text, f"report the bug in `job.failed` in the log of {node}, and {start}")
             elif job.is_paused:
                 yield Problem("warning", f"the job {job.name} is paused on {node}", start)
@@ -191,7 +223,7 @@ def _survives(survey: Survey, census: Census | None) -> Tolerance | None:
     counts = [found.zones, found.machines, found.disks]
     # Which data is behind is unknown, so assume the worst.
     lacking = {node for node in reports.keys() - away if survey.hints[node] or reports[node].status.disk.quarantined}
-    behind = len(lacking | survey.behind)
+    behind = len(lacking | survey.behind | (survey.uncompared.keys() - away))
     counts = [max(one - behind, 0) if one > 0 else one for one in counts]
     if census is not None and not census.is_whole and not census.silent and (least := census.survives):
         counts = list(map(min, counts, (least.zones, least.disks, least.disks)))

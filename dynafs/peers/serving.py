@@ -9,6 +9,7 @@ from typing import Any, Protocol, TypeVar
 from dynafs.errors import DynafsError, LocalProtocolError, RemoteProtocolError, ReplyTooLarge
 from dynafs.observe.assertions import note_bug
 from dynafs.observe.events import get_logger
+from dynafs.observe.failures import count_replica_failure
 from dynafs.peers.gate import Gated, ReceiveGate
 from dynafs.ports import Answer, Body, RequestHandler, Storing
 from dynafs.wire.frames import Frame, FrameKind, FrameTooLarge
@@ -220,6 +221,7 @@ class RequestServer:
 
     def _send_error(self, request_id: int, error: BaseException) -> None:
         """Send an error of ours. A bug is logged; the peer learns only that there was one."""
+        count_replica_failure(error)
         sent = error if isinstance(error, DynafsError) and not isinstance(error, LocalProtocolError) else None
         if sent is None:
             if note_bug(error):

@@ -16,7 +16,7 @@ from dynafs.membership import Calls, DiskHistory, Gossip, Liveness, RingConsensu
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.peer_keys import PeerKeys
 from dynafs.membership.rollback_watch import RollbackWatch
-from dynafs.observe.failures import Failing
+from dynafs.observe.failures import Failures
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Clock, Peers, Store
 from dynafs.ports.webhooks import Webhooks
@@ -32,7 +32,7 @@ class Ground(NamedTuple):
     """What the services need from their surroundings. gossip: None if the node does not gossip. connect: opens
     connections to {node: HOST:PORT} outside the ring. chunk_size_bytes: overrides that of every bucket, so that the
     simulator's small files have many chunks. run_apart: computes without holding up the event loop.
-    failed_assertions: see `FailedAssertions.found`. failing: see `Failures.found`."""
+    failed_assertions: see `FailedAssertions.found`. failures: None if none are counted."""
 
     clock: Clock
     store: Store
@@ -50,7 +50,7 @@ class Ground(NamedTuple):
     run_apart: Callable[..., Awaitable[Any]] = asyncio.to_thread
     failed_assertions: Callable[[], Sequence[tuple[str, str]]] = lambda: ()
     detours: Callable[[], Mapping[str, tuple[str, str]]] = dict
-    failing: Callable[[], list[Failing]] = list
+    failures: Failures | None = None
 
 
 class _PeerService(Protocol):
@@ -66,6 +66,7 @@ class GroundServices:
         self._store, self.clock = ground.store, ground.clock
         name, store, clock = settings.node.name, ground.store, ground.clock
         self.dispatcher = Dispatcher()
+        self.failures = ground.failures or Failures(clock, ground.limits.request_s)
         self.gate = DiskGate(
             name,
             store,

@@ -189,12 +189,13 @@ class OperationServices(HealingServices):
             self.trust.refused,
             self.anti_entropy.behind,
             lambda: self.rebuilds.blocked,
-            self._ground.failing,
+            self.failures,
+            self.anti_entropy.compared_ago_s,
         )
         self.health = HealthSurvey(self.cluster, self.clock, self.surveyor, self.inspector, own)
         self.changes = Changes(self.health, self.newcomers, self.node_jobs, self.activity.log, self.usage)
         wake = (self.handoff.on_peer_up, self.anti_entropy.on_peer_up, self.rebalancer.on_peer_up)
-        on_up = (*wake, self.fragment_refill.wake, self.conversion.wake)
+        on_up = (*wake, self.fragment_refill.wake, self.conversion.wake, self.failures.end_effects)
         self.watch = PeerWatch(self.cluster, on_up, self.anti_entropy.on_peer_down, self.absences.note_missed)
 
     def _compose_absences(self) -> None:

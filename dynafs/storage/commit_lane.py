@@ -11,8 +11,10 @@ from contextlib import suppress
 from typing import Generic, Protocol, TypeVar
 
 from dynafs.errors import DynafsError, StoreFailed
+from dynafs.errors.blame import blame_of
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
+from dynafs.observe.failures import LASTING, REPLICA, UNPROVEN, count_failure, public_text
 from dynafs.observe.supervision import log_bug
 from dynafs.storage.disk import Worker
 
@@ -75,6 +77,11 @@ class CommitLane(Generic[P]):
         self._refusal: StoreFailed | None = None
         self._commits = metrics.commits.labels(name)
         self._writes = metrics.commit_writes.labels(name)
+        #: writes that have become durable
+        self._durable_count = 0
+        #: the latest error, which all writes of a batch share, and which counts once
+        self._counted: Exception | None = None
+        self._failure_rule = REPLICA._replace(successes=lambda: self._durable_count, unproven=UNPROVEN)
         worker.start(self._run)
 
     def submit(self, write: P) -> None:
@@ -126,6 +133,9 @@ class CommitLane(Generic[P]):
                 batch = self._batch = []
         except Exception as error:  # noqa: BLE001  fail the writes that wait for this thread
             self._stop(batch, StoreFailed(f"the {self._name} commit thread failed; restart the node"))
+            count_failure(
+                f"commit {self._name}", public_text(error), LASTING._replace(level="degraded"), "restart the node"
+            )
             log_bug("commit.stopped", error, lane=self._name)
 
     def _stop(self, batch: list[P], reason: StoreFailed) -> None:
@@ -184,7 +194,7 @@ class CommitLane(Generic[P]):
         except Exception as error:  # noqa: BLE001  any bug
             # An unexpected exception must fail the waiting writers instead of leaving them waiting.
             log_bug("commit.failed", error, lane=self._name, writes=len(batch))
-            return StoreFailed(f"commit failed: {error!r}")
+            return StoreFailed(f"commit failed: {public_text(error)}")
         return None
 
     def _settle_all(self, batch: Sequence[P], failure: DynafsError | None) -> None:
@@ -194,6 +204,11 @@ class CommitLane(Generic[P]):
     def _settle(self, write: P, error: Exception | None) -> None:
         if self._on_settled is not None:
             self._on_settled(write, error)
+        if error is None:
+            self._durable_count += 1
+        elif error is not self._counted and blame_of(error) == "node":
+            self._counted = error
+            count_failure(f"write {self._name} to its disk", public_text(error), self._failure_rule)
         if error is not None or self._take_over is None or not self._take_over(write):
             resolve(write.future, error)
 

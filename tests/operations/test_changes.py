@@ -4,6 +4,7 @@ from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 from dynafs.operations import changes
+from dynafs.operations.node_health import Survey
 from dynafs.operations.node_status import NodeReport
 from dynafs.wire.messages.ring import NodeStatus
 from tests.support.waiting import WAIT_S_MAX
@@ -14,7 +15,7 @@ async def test_node_that_learns_of_a_staged_change_is_a_change(monkeypatch):
     monkeypatch.setattr(changes, "PERIOD_S", 0.01)
     reports = {"n1": NodeReport(NodeStatus(2, 1, 0, 0)), "n2": NodeReport(NodeStatus(1, 1, 0, 0))}
     subjects = changes.Changes(
-        health=SimpleNamespace(take=AsyncMock(return_value=(SimpleNamespace(version=2), reports, {}, {}))),
+        health=SimpleNamespace(take=AsyncMock(return_value=Survey(SimpleNamespace(version=2), reports, {}, {}))),
         newcomers=SimpleNamespace(waiting={}),
         jobs=None,
         activity=None,

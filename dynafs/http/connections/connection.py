@@ -23,6 +23,7 @@ from dynafs.http.common_fields import COMMON_HEADERS, DEFAULT_CONTENT_SECURITY_P
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
 from dynafs.http.errors import error_parts
+from dynafs.http.failures import count_overload
 from dynafs.http.request_log import redacted
 from dynafs.observe import metrics
 from dynafs.observe.assertions import note_bug
@@ -147,6 +148,7 @@ class ClientConnection(web.RequestHandler):
 
     def _refuse(self, limit: str) -> None:
         self._events.refused(limit, self.address)
+        count_overload()
         self._end_with(Overloaded("too many connections"), 0 if limit == "descriptors" else LINGER_S)
         self._limits.add_refused(self)
 

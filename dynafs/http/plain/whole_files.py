@@ -17,6 +17,7 @@ from dynafs.http.access.callers import Caller
 from dynafs.http.access.proxies import Peer
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outflow import Outflow
+from dynafs.http.failures import count_failed_request
 from dynafs.http.plain.plain_reads import PlainRead
 from dynafs.http.plain.ready import rendered
 from dynafs.http.request_log import RequestLog
@@ -104,6 +105,7 @@ class WholeFiles:
             status, fields, body = self._api.refusal(error, read, request_id)
             if is_refusal(status, error):
                 return None  # the general way adds refusals to the audit log
+            count_failed_request(method, status, error)
         except Exception as error:  # noqa: BLE001  it is logged
             failure = requests.add_failure(error, method, path, request_id)
             status, fields, body = self._api.refusal(failure, read, request_id)

@@ -20,6 +20,7 @@ from dynafs.http.access.permit import Permit
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.listener import Listener, connecting, request_factory
 from dynafs.http.download import Sender
+from dynafs.http.failures import count_failed_request
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.request import ClientRequest
 from dynafs.http.routing.parameters import decoded
@@ -113,6 +114,7 @@ async def _serve(site: Website, visit: Visit, reader: SiteReader) -> web.StreamR
     except DynafsError as error:
         status = refusal_of(error).status
         if redirect := site.redirect(visit, status):
+            count_failed_request("GET", status, error)
             return _redirected(redirect)
         if site.error and isinstance(error, _ABSENT):
             with suppress(DynafsError):
