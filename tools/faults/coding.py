@@ -36,6 +36,7 @@ from tools.faults.coding_load import LargeFiles, LockedVersions, SmallFiles
 from tools.faults.progress import check, print_step
 from tools.faults.restarts import restart_rolling
 from tools.faults.stage import drain, until, until_whole
+from tools.faults.status_watch import WatchedCluster
 from tools.faults.upgrade_load import Load
 from tools.faults.workplace import workplace
 
@@ -260,7 +261,7 @@ def main() -> int:
         except UnknownRevision as error:
             print(f"stress coding: {error}", file=sys.stderr)
             return 2
-        cluster = ProcessCluster(path / "cluster", len(MACHINE_OF), room=8, has_s3=True, healing=HEALING)
+        cluster = WatchedCluster(path / "cluster", len(MACHINE_OF), room=8, has_s3=True, healing=HEALING)
         asyncio.run(test(cluster, source, chosen.seed, chosen.lose))
     print_step("all checks passed")
     return 0

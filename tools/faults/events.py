@@ -26,6 +26,7 @@ from tests.support.processes import ProcessCluster
 from tools.faults.client import CLIENT_TIMEOUT
 from tools.faults.progress import check, print_step
 from tools.faults.stage import until
+from tools.faults.status_watch import WatchedCluster
 from tools.faults.workplace import workplace
 
 BUCKET, CLIENTS = "demo", 12
@@ -137,7 +138,7 @@ def main() -> None:
         parser.error("--writes: use at least 100")
     print_step(f"seed {chosen.seed}")
     with workplace("events", chosen.keep) as path:
-        asyncio.run(test(ProcessCluster(path, 3), chosen.writes, chosen.outage, random.Random(chosen.seed)))
+        asyncio.run(test(WatchedCluster(path, 3), chosen.writes, chosen.outage, random.Random(chosen.seed)))
 
 
 if __name__ == "__main__":

@@ -29,6 +29,7 @@ from dynafs.sim.checks.linearizability import Operation, first_violation, is_lin
 from tests.support.processes import QUICK_HEALING, ProcessCluster
 from tools.faults.client import CLIENT_TIMEOUT, Client
 from tools.faults.progress import check, print_step
+from tools.faults.status_watch import WatchedCluster
 
 MIB = 1 << 20
 NODES_MAX = 9
@@ -37,7 +38,7 @@ HOT_FILES, SIZES = 12, (20, 3_000, 70_000, 400_000)
 CHANGE_MAX_S = 240.0
 
 
-class GrowingCluster(ProcessCluster):
+class GrowingCluster(WatchedCluster):
     """A cluster that more nodes can join."""
 
     async def add(self) -> str:

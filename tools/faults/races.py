@@ -30,6 +30,7 @@ import aiohttp
 from dynafs.sim.checks.linearizability import Operation, first_violation, is_linearizable
 from tests.support.processes import QUICK_HEALING, ProcessCluster
 from tools.faults.progress import check, print_step
+from tools.faults.status_watch import WatchedCluster
 from tools.faults.trouble import Trouble
 from tools.faults.workplace import workplace
 
@@ -190,7 +191,7 @@ async def race_to_write(racers: Racers, histories: int) -> None:
 async def run(path: Path, chosen: argparse.Namespace) -> None:
     """Run all races on one cluster."""
     timeouts = {"request_s": REQUEST_S}
-    cluster = ProcessCluster(path, 3, healing=QUICK_HEALING, timeouts=timeouts)
+    cluster = WatchedCluster(path, 3, healing=QUICK_HEALING, timeouts=timeouts)
     trouble, timeout = Trouble(cluster, chosen.seed), aiohttp.ClientTimeout(total=CLIENT_S)
     await trouble.connect()
     async with aiohttp.ClientSession(timeout=timeout, connector=aiohttp.TCPConnector(limit=0)) as session:

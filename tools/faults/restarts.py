@@ -30,6 +30,7 @@ from tools.faults.client import CLIENT_TIMEOUT, Client
 from tools.faults.mixed_load import mixed_load
 from tools.faults.progress import check, print_step
 from tools.faults.stage import drain
+from tools.faults.status_watch import WatchedCluster
 from tools.faults.upgrade_load import Load
 from tools.faults.workplace import workplace
 
@@ -114,7 +115,7 @@ def main() -> int:
         for count, stops in ((3, chosen.stops - chosen.stops // 2), (5, chosen.stops // 2)):
             if stops:
                 print_step(f"seed {chosen.seed}: {stops} stops among {count} nodes")
-                asyncio.run(test(ProcessCluster(path / f"{count}-nodes", count, has_s3=True), stops, chosen.seed))
+                asyncio.run(test(WatchedCluster(path / f"{count}-nodes", count, has_s3=True), stops, chosen.seed))
     print_step("all checks passed")
     return 0
 

@@ -30,6 +30,7 @@ from dynafs.cli.nodes.dev_s3 import KEY_ID, s3_lines
 from dynafs.cli.nodes.dev_settings import read_plan
 from tests.support.processes import QUICK_HEALING, ProcessCluster
 from tools.faults.progress import check, print_step
+from tools.faults.status_watch import WatchedCluster
 from tools.faults.trouble import Trouble
 from tools.faults.workplace import workplace
 
@@ -167,7 +168,7 @@ async def race(connections: Sequence[Any], races: int, counts: Counter[str]) -> 
 
 async def run(path: Path, chosen: argparse.Namespace) -> None:
     """Run all races on one cluster."""
-    cluster = ProcessCluster(path, 3, has_s3=True, healing=QUICK_HEALING)
+    cluster = WatchedCluster(path, 3, has_s3=True, healing=QUICK_HEALING)
     counts, ended = Counter[str](), asyncio.Event()
     trouble = Trouble(cluster, chosen.seed, has_kills_only=True)
     try:

@@ -12,6 +12,7 @@ import aiohttp
 from tests.support.processes import QUICK_HEALING, ProcessCluster
 from tools.faults.client import CLIENT_TIMEOUT, Client
 from tools.faults.progress import print_step
+from tools.faults.status_watch import WatchedCluster
 
 MIB = 1 << 20
 
@@ -35,7 +36,7 @@ class Stage:
     @asynccontextmanager
     async def cluster(self, count: int, **sections: dict[str, object]) -> AsyncIterator[tuple[ProcessCluster, Client]]:
         """Create a cluster, not started yet, and a client; stop the cluster at the end."""
-        cluster = ProcessCluster(self.path, count, **{"healing": QUICK_HEALING, **sections})
+        cluster = WatchedCluster(self.path, count, **{"healing": QUICK_HEALING, **sections})
         async with aiohttp.ClientSession(timeout=CLIENT_TIMEOUT) as session:
             try:
                 yield cluster, Client(cluster, session, self.seed)

@@ -33,6 +33,7 @@ import aiohttp
 
 from tests.support.processes import QUICK_HEALING, ProcessCluster
 from tools.faults.progress import check, print_step
+from tools.faults.status_watch import WatchedCluster
 
 KIB, MIB = 1 << 10, 1 << 20
 STRANGER, HONEST = "127.0.0.2", "127.0.0.3"
@@ -217,7 +218,7 @@ async def judge(
 
 async def run(options: argparse.Namespace, path: Path) -> list[str]:
     """Return all problems."""
-    cluster = ProcessCluster(path, 3, healing=QUICK_HEALING)
+    cluster = WatchedCluster(path, 3, healing=QUICK_HEALING)
     try:
         await cluster.start()
         await prepare(cluster)

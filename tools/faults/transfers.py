@@ -26,6 +26,7 @@ from tests.support.browser import drop_files, find_chromium, open_chromium
 from tests.support.processes import ProcessCluster
 from tools.faults.progress import print_step
 from tools.faults.stage import until
+from tools.faults.status_watch import WatchedCluster
 
 MIB = 1 << 20
 #: Large files, which are sent in parts, and their share of all bytes.
@@ -144,7 +145,7 @@ async def run(path: Path, files: int, size_mib: int, ways: list[str]) -> None:
     folder = path / "holiday"
     make_folder(folder, files, size_mib * MIB)
     print_step(f"{files} files, {size_mib} MiB")
-    cluster = ProcessCluster(path / "cluster")
+    cluster = WatchedCluster(path / "cluster")
     try:
         await cluster.start()
         check = Check(cluster, folder)

@@ -32,6 +32,7 @@ from dynafs.errors import DynafsError, OutcomeUnknown, ServerRefused
 from tests.support.processes import QUICK_HEALING, ProcessCluster
 from tools.checkout import ROOT
 from tools.faults.progress import check, print_step
+from tools.faults.status_watch import WatchedCluster
 from tools.faults.workplace import workplace
 
 BUCKET, AT_ONCE, TAGGED_EVERY = "work", 32, 25
@@ -177,7 +178,7 @@ async def damage_and_restore(cluster: ProcessCluster, operator: DynafsClient, co
 
 async def run(path: Path, count: int, seed: int) -> None:
     """Run the drill on three new nodes."""
-    cluster, token = ProcessCluster(path, 3, has_s3=True, healing=dict(QUICK_HEALING)), secrets.token_hex(16)
+    cluster, token = WatchedCluster(path, 3, has_s3=True, healing=dict(QUICK_HEALING)), secrets.token_hex(16)
     cluster.environment = {name: {"DYNAFS_HTTP_TOKEN": token} for name in cluster.names}
     try:
         await cluster.start()

@@ -36,6 +36,7 @@ from tools.faults.client import CLIENT_TIMEOUT, Client
 from tools.faults.code_versions import CodeVersions, Incompatible, check_compatible, versions_of
 from tools.faults.progress import check, print_step
 from tools.faults.stage import drain, until, until_whole
+from tools.faults.status_watch import WatchedCluster
 from tools.faults.upgrade_history import check_history, enable_versioning
 from tools.faults.upgrade_load import Load
 
@@ -158,7 +159,7 @@ def main() -> int:
         old, new = versions_of(source), versions_of(ROOT)
         check_compatible(old, new)
         print_step(f"wire version {old.wire} to {new.wire}")
-        cluster = ProcessCluster(path / "cluster", storage={"durability": '"fsync"'}, peers={"seal": '"always"'})
+        cluster = WatchedCluster(path / "cluster", storage={"durability": '"fsync"'}, peers={"seal": '"always"'})
         asyncio.run(test(cluster, source, old.wire, chosen))
         _check_key_changes(cluster, old, new)
     except (Incompatible, UnknownRevision) as error:

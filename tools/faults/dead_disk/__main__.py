@@ -7,6 +7,7 @@ nodes, nodes-coded         one of four nodes is killed; settings change, space i
 three, three-coded         the same with three nodes, which cannot rebuild
 machine, machine-coded     the same on four disks of one `dynafs serve`; the dead disk is mounted again
 replaced, replaced-coded   the same, but it is replaced
+two-disks                  one of the two disks of a machine is replaced while a client reads
 full, zone, zone-alone     a node dies where there is no room, or no other node in its zone
 return, return-coded, return-rebuilt, return-rebuilt-coded
                            the bytes that a return moves after 1 % of the data has changed
@@ -27,6 +28,7 @@ from tools.faults.dead_disk.dead_ends import dead_zone, full_disks
 from tools.faults.dead_disk.differences import differences
 from tools.faults.dead_disk.outage import REBUILD_AFTER_S, outage
 from tools.faults.dead_disk.sites import Box, Nodes
+from tools.faults.dead_disk.two_disks import two_disks
 from tools.faults.progress import print_step
 from tools.faults.stage import Stage
 from tools.faults.workplace import workplace
@@ -49,6 +51,7 @@ def _cases(suffix: str, *, is_coded: bool) -> dict[str, Case]:
 CASES: dict[str, Case] = {
     **_cases("", is_coded=False),
     **_cases("-coded", is_coded=True),
+    "two-disks": two_disks,
     "full": full_disks,
     "zone": partial(dead_zone, is_helped=True),
     "zone-alone": partial(dead_zone, is_helped=False),

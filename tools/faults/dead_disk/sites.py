@@ -18,10 +18,11 @@ from dynafs.api.operating.status import ClusterStatus
 from dynafs.client import DynafsClient
 from dynafs.errors import DynafsError
 from tests.support.machines import Machine
-from tests.support.processes import QUICK_HEALING, ProcessCluster
+from tests.support.processes import QUICK_HEALING
 from tests.support.stored_files import command
 from tools.faults.progress import check, print_step
 from tools.faults.stage import MIB, Stage, run, until
+from tools.faults.status_watch import StatusWatch, WatchedCluster
 
 WAIT_S_MAX = 240.0
 OUT_AFTER_S = 5.0
@@ -177,7 +178,7 @@ class Nodes(Site):
     """Processes of their own, each in its own zone."""
 
     def __init__(self, stage: Stage, count: int, rebuild_after_s: float) -> None:
-        self.cluster = ProcessCluster(stage.path, count, room=0, has_s3=True, **sections(rebuild_after_s))
+        self.cluster = WatchedCluster(stage.path, count, room=0, has_s3=True, **sections(rebuild_after_s))
         super().__init__(stage, self.cluster.names)
 
     @property
@@ -210,11 +211,13 @@ class Nodes(Site):
 
 
 class Box(Site):
-    """One `dynafs serve` on four file systems. Each is mounted twice, so that its contents outlast an unmount."""
+    """One `dynafs serve` on several file systems. Each is mounted twice, so that its contents outlast an unmount."""
 
-    def __init__(self, stage: Stage, rebuild_after_s: float) -> None:
-        super().__init__(stage, [f"box-{number}" for number in range(1, 5)])
+    def __init__(self, stage: Stage, rebuild_after_s: float, disks: int = 4) -> None:
+        super().__init__(stage, [f"box-{number}" for number in range(1, disks + 1)])
         self._machine: Any = Machine(stage.path, "box")
+        urls = {name: f"http://127.0.0.1:{self._machine.port + number}" for number, name in enumerate(self.names, 1)}
+        self._watch = StatusWatch(lambda: urls, lambda: self.token)
         self.token = self._machine.token
         for name in ("CLUSTER_PARTITIONS", "TIMEOUTS_PING_TIMEOUT_S"):
             del self._machine.variables[f"DYNAFS_{name}"]
@@ -235,9 +238,13 @@ class Box(Site):
 
     async def start(self) -> None:
         await self._machine.start([self._insert(name, name) for name in self.names])
+        self._watch.start()
 
     async def stop(self) -> None:
-        await self._machine.stop()
+        try:
+            await self._watch.finish()
+        finally:
+            await self._machine.stop()
 
     async def lose(self, name: str) -> None:
         exits = len(self._machine.events("machine.node_exited", node=name))
