@@ -46,18 +46,19 @@ class Prompt:
         self.terminals: set[_Terminal] = set()
 
     async def start(self) -> None:
-        """Listen. Raises OSError."""
-        path = self._directory / SOCKET_NAME
-        path.unlink(missing_ok=True)
-        listening = socket.socket(socket.AF_UNIX)
+        """Listen, if the file system can hold a socket. The node does not need one."""
+        path, listening = self._directory / SOCKET_NAME, socket.socket(socket.AF_UNIX)
         try:
+            path.unlink(missing_ok=True)
             with short_path(path) as address:
                 listening.bind(address)
             # Nobody can connect before the socket listens. A umask would also apply to the files of other threads.
             path.chmod(0o600)
-        except BaseException:
+        except OSError as error:
             listening.close()
-            raise
+            cure = "to use `dynafs attach`, keep the data directory on a file system with sockets, such as ext4 or XFS"
+            log.warning("prompt.unavailable", path=str(path), reason=error.strerror or str(error), next=cure)
+            return
         loop = asyncio.get_running_loop()
         self._server = await loop.create_unix_server(lambda: _Terminal(self.terminals, self._names), sock=listening)
 

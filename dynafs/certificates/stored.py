@@ -13,7 +13,7 @@ from dynafs.config.addresses import is_unspecified
 from dynafs.config.endpoint import CA_FILE
 from dynafs.errors import StoreRefused
 from dynafs.observe.events import get_logger
-from dynafs.observe.failures import LASTING, count_failure, end_failures
+from dynafs.observe.failures import LASTING, count_file_failure, end_failures
 from dynafs.storage.directory import CA_KEY_FILE, CERTIFICATE_FILE, write_durably
 
 log = get_logger()
@@ -106,7 +106,7 @@ class AutoCertificate:
         except OSError as error:
             self._since, self._due = now, now + RETRY_AFTER
             log.warning("certificate.renewal_failed", path=str(self.path), reason=error.strerror)
-            count_failure(work, str(error.strerror), LASTING)
+            count_file_failure(work, error, self.path, LASTING)
         else:
             end_failures(work)
             self._since, self._due = _span_of(pair.certificate)

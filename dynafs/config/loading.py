@@ -14,6 +14,7 @@ from dynafs.api.sizes import parse_bytes_per_s, parse_size_bytes
 from dynafs.config.checks import check_sections
 from dynafs.config.defaults import with_defaults
 from dynafs.config.master_key import fill_master_keys
+from dynafs.config.obstacles import reason_of
 from dynafs.config.overrides import Tables, merged
 from dynafs.config.paths import with_expanded_paths
 from dynafs.config.problems import Problems
@@ -78,7 +79,7 @@ def read_tables(path: Path) -> Tables:
             raise ConfigError([f"{path}: a settings file can have at most {FILE_SIZE_BYTES_MAX} bytes"])
         return tomllib.loads(decode_text(data, path))
     except OSError as error:
-        raise ConfigError([f"{path}: cannot be read: {error.strerror}"]) from None
+        raise ConfigError([f"{path}: cannot be read: {reason_of(error)}"]) from None
     except (ValueError, RecursionError) as error:
         # ValueError: of TOML, and of numbers with thousands of digits.
         raise ConfigError([f"{path}: not valid TOML: {error}"]) from None

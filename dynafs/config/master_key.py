@@ -8,6 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from dynafs.config.obstacles import reason_of
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import SIZE_BYTES_MAX, check_private
 from dynafs.config.sections import EncryptionSettings, Settings
@@ -38,7 +39,7 @@ def read_master_key(path: Path) -> bytes:
         is_raw = len(data) == KEY_SIZE_BYTES and not data.isascii()
         return data if is_raw else parse_master_key(decode_text(data, path, "replace"))
     except OSError as error:
-        raise ValueError(f"{path} cannot be read: {error.strerror}") from None
+        raise ValueError(f"{path} cannot be read: {reason_of(error)}") from None
     except ValueError:
         raise ValueError(f"{path} holds no key: {_NOTATION}") from None
 

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from dynafs.config.obstacles import exposure_cure, reason_of
 from dynafs.config.problems import Problems
 from dynafs.config.user_files import decode_text, user_path
 
@@ -62,7 +63,7 @@ def read_secret(field: str, path: Path, problems: Problems) -> str:
             return text.rstrip("\r\n")
         problems.add(field, f"{path} must hold a secret of up to {SIZE_BYTES_MAX} bytes and nothing else")
     except OSError as error:
-        problems.add(field, f"{path} cannot be read: {error.strerror}")
+        problems.add(field, f"{path} cannot be read: {reason_of(error)}")
     except ValueError:
         problems.add(field, "a path cannot contain a NUL character")
     return ""
@@ -70,14 +71,19 @@ def read_secret(field: str, path: Path, problems: Problems) -> str:
 
 def check_private(field: str, path: Path, problems: Problems) -> None:
     """Add a problem if others can read a file, and need not."""
+    if is_exposed(path):
+        problems.add(field, f"every user of this machine can read it in {path}; {exposure_cure(path)}")
+
+
+def is_exposed(path: Path) -> bool:
+    """Return whether others can read a file, and need not."""
     if not hasattr(os, "geteuid"):
-        return  # on Windows, the mode does not say who can
+        return False  # on Windows, the mode does not say who can
     try:
         status = path.stat()
     except (OSError, ValueError):
-        return  # reported when the file is read
+        return False  # reported when the file is read
     if stat.S_ISDIR(status.st_mode):
-        return  # the same; it may be that of all secrets, which has to stay as it is
+        return False  # the same; it may be that of all secrets, which has to stay as it is
     is_own = status.st_uid == os.geteuid() or status.st_gid in (os.getegid(), *os.getgroups())
-    if status.st_mode & stat.S_IROTH and is_own:
-        problems.add(field, f"every user of this machine can read it in {path}; run: chmod 600 {path}")
+    return bool(status.st_mode & stat.S_IROTH) and is_own

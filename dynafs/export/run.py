@@ -20,6 +20,7 @@ from dynafs.export.target import REPORT_FILE, Target
 from dynafs.files import FileName, Record, Version
 from dynafs.files.name import ROWS_PREFIX, SYSTEM_BUCKETS
 from dynafs.storage.directory import FORMER_PREFIX
+from dynafs.storage.listing import files_in
 
 
 def export_files(
@@ -39,7 +40,7 @@ def export_files(
         sources = [Source(path, stack, index_homes=directories) for path in directories]
         paired = {one.index_home for one in sources if one.index_home != one.path}
         sources = [one for one in sources if one.path not in paired]
-        former = [Source(path, stack) for one in sources for path in sorted(one.path.glob(f"{FORMER_PREFIX}*"))]
+        former = [Source(path, stack) for one in sources for path in sorted(files_in(one.path, FORMER_PREFIX))]
         damaged = [one for one in (*sources, *former) if one.needs_salvage()]
         salvaged = [Source(one.path, stack, is_salvage=True, index_homes=directories) for one in damaged]
         merged = MergedSources([*sources, *former, *salvaged])

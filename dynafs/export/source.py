@@ -10,6 +10,7 @@ from pathlib import Path
 
 import msgspec
 
+from dynafs.config.obstacles import raise_if_obstacle
 from dynafs.errors import DynafsError, StoreError, StoreRefused
 from dynafs.files import Record
 from dynafs.membership.disk_history import GENERATION_FACT, STATE_FACT, RefillState
@@ -17,6 +18,7 @@ from dynafs.membership.kept_keys import KEPT_KEYS_FACT, decode_kept_keys
 from dynafs.membership.stored_ring import read_ring_file, stored_ring
 from dynafs.ring.store_keys import KeySet
 from dynafs.ring.transition import RingState
+from dynafs.storage.access import check_access
 from dynafs.storage.directory import DIRECTORY_FORMAT, IDENTITY_FILE, LOCK_FILE, Identity
 from dynafs.storage.disk import ChunkPlace
 from dynafs.storage.index.marker_rows import MARKED
@@ -39,6 +41,7 @@ class Source:
         """stack: closes it. is_salvage: see `ReadOnlyIndex`. index_homes: where a separate index may be now.
         Raises StoreRefused, OSError."""
         self.path, self._stack = path, stack
+        check_access(path, is_read_only=True)
         if not {"index", "segments"} & {one.name for one in path.iterdir()}:
             raise StoreRefused(f"{path} is not a data directory: it contains neither index nor segments")
         self._lock(path)
@@ -46,6 +49,8 @@ class Source:
         self.index_home = path
         if self.identity and self.identity.index_dir:
             homes = (path, *index_homes, Path(self.identity.index_dir))
+            for home in homes[1:]:
+                check_access(home, is_read_only=True)
             self.index_home = next((home for home in homes if self._has_own_index(home)), path)
             self._lock(self.index_home)
         index = stack.enter_context(closing(ReadOnlyIndex(self.index_home / "index", is_salvage=is_salvage, data=path)))
@@ -165,9 +170,12 @@ class Source:
         return None if row is None else self._read(chunk_id, ChunkPlace(*row))
 
     def _read(self, chunk_id: bytes, place: ChunkPlace) -> bytes | None:
-        with suppress(OSError), closing(self._segments.open(place.segment)) as file:
-            return read_chunk_at(file, chunk_id, place)
-        return None
+        try:
+            with closing(self._segments.open(place.segment)) as file:
+                return read_chunk_at(file, chunk_id, place)
+        except OSError as error:
+            raise_if_obstacle(error)
+            return None
 
     @cached_property
     def _all_entries(self) -> sqlite3.Connection:
@@ -186,10 +194,12 @@ class Source:
         entries = self._stack.enter_context(closing(sqlite3.connect("")))
         entries.execute("CREATE TABLE entries (id PRIMARY KEY, segment, start, size, plain) WITHOUT ROWID")
         for number, start in starts.items():
-            with suppress(OSError):
+            try:
                 found = scan_segment(self._segments.open(number), number, start)
                 rows = ((one.header.chunk_id, *one.place) for one in found)
                 entries.executemany("INSERT OR IGNORE INTO entries VALUES (?, ?, ?, ?, ?)", rows)
+            except OSError as error:
+                raise_if_obstacle(error)
         return entries
 
 

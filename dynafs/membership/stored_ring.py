@@ -9,24 +9,29 @@ from contextlib import closing, suppress
 from pathlib import Path
 
 from dynafs.config import Settings
+from dynafs.config.obstacles import raise_if_obstacle
 from dynafs.errors import DynafsError, StoreRefused
 from dynafs.membership.ring_register import STATE_FACT
+from dynafs.observe.failures import REPEATED, count_file_failure
 from dynafs.ring.transition import RingState
 from dynafs.storage.checkpoints import latest_checkpoint, restore_advice
 from dynafs.storage.directory import RING_FILE, read_identity, write_durably
 from dynafs.storage.disk import Index
 from dynafs.storage.index.index_files import data_files, is_older
 from dynafs.storage.index.read_only_index import ReadOnlyIndex
-from dynafs.storage.index_home import check_index_home, has_index_of, index_home_of
+from dynafs.storage.index_home import check_directories, check_index_home, has_index_of, index_home_of
 from dynafs.wire.ring import decode_ring_state, encode_ring_state
 
 
 def write_ring_file(directory: Path, state: RingState) -> None:
     """Update the file if the disk allows it. A running node does not need it."""
     path, data = directory / RING_FILE, encode_ring_state(state)
-    with suppress(OSError):
+    try:
         if not path.exists() or path.read_bytes() != data:
             write_durably(path, data)
+    except OSError as error:
+        # Not LASTING: only the next change of the ring tries again.
+        count_file_failure("update its copy of the ring", error, path, REPEATED._replace(count_min=1))
 
 
 class RingFile:
@@ -46,10 +51,12 @@ class RingFile:
 
 
 def read_ring_file(directory: Path) -> RingState | None:
-    """Return the ring in the file, None if it is missing or damaged."""
-    with suppress(DynafsError, OSError):
+    """Return the ring in the file, None if it is missing or damaged. Raises OSError."""
+    try:
         return decode_ring_state((directory / RING_FILE).read_bytes())
-    return None
+    except (DynafsError, OSError) as error:
+        raise_if_obstacle(error)
+        return None
 
 
 def stored_ring(directory: Path, index: Index) -> RingState | None:
@@ -110,6 +117,7 @@ def _lost_part(settings: Settings) -> str:
 def check_disks(settings: Settings) -> None:
     """Raise StoreRefused if the node must not start on its directories, for example because the only copy of its
     records is missing and it would answer 404 for all files. Changes nothing. Raises OSError."""
+    check_directories(settings)
     check_index_home(settings)
     if (problem := _lost_part(settings)) and is_single_copy(settings):
         raise StoreRefused(problem)

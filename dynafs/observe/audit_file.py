@@ -12,7 +12,7 @@ from pathlib import Path
 
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
-from dynafs.observe.failures import LASTING, count_failure, end_failures
+from dynafs.observe.failures import LASTING, count_file_failure, end_failures
 from dynafs.observe.pace import EventPace
 
 log = get_logger()
@@ -66,7 +66,7 @@ class AuditFile:
         try:
             await asyncio.to_thread(self._append, b"".join(lines))
         except OSError as error:
-            count_failure(work, str(error.strerror), LASTING._replace(count_min=3))
+            count_file_failure(work, error, self._path, LASTING._replace(count_min=3))
             if (suppressed := self._failures.admit("", time.monotonic())) is not None:
                 log.warning(
                     "audit.failed",

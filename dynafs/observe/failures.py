@@ -16,11 +16,13 @@ import threading
 from collections.abc import Callable
 from contextvars import ContextVar
 from dataclasses import dataclass
+from pathlib import Path
 from typing import NamedTuple
 
 import msgspec
 
 from dynafs.api.operating.status import Level
+from dynafs.config.obstacles import Obstacle, obstacle_of
 from dynafs.errors import ClockSkewed, DynafsError, QuorumError, StoreError, StoreFull
 from dynafs.errors.blame import blame_of
 from dynafs.observe.assertions import place_of
@@ -213,6 +215,12 @@ def count_replica_failure(error: BaseException) -> None:
     elif isinstance(error, StoreFull) and error.evidence["mark"] != "soft" and (failures := _current.get()):
         # Above the soft mark, it refuses only what it would keep for others.
         failures.note_missed()
+
+
+def count_file_failure(work: str, error: OSError, path: Path, rule: Rule) -> None:
+    """Like `count_failure`, with the cure if the error is an obstacle."""
+    obstacle = obstacle_of(error, path) or Obstacle(str(error.strerror), "")
+    count_failure(work, obstacle.text, rule, obstacle.cure)
 
 
 def end_failures(work: str) -> None:

@@ -2,6 +2,7 @@
 
 from dynafs.api.operating.status import Problem
 from dynafs.errors import StoreError
+from dynafs.observe.failures import sendable
 from dynafs.ports import Store
 from dynafs.wire.messages.ring import DiskStatus
 
@@ -19,6 +20,19 @@ def disk_status(store: Store, dead_bytes: int | None) -> DiskStatus:
     return DiskStatus(dead_bytes, quarantined, store.index_state(), *sizes)
 
 
+def has_index_fault(disk: DiskStatus) -> bool:
+    """Return whether the index or its disk is at fault. A node reports an obstacle itself."""
+    return disk.index not in ("", "obstructed")
+
+
+def obstacle_problems(node: str, store: Store) -> list[Problem]:
+    """Return what keeps this node from creating files."""
+    # What is in the place of a directory that has gone is not the node's.
+    if store.progress.failure or (obstacle := store.obstacle()) is None:
+        return []
+    return [Problem("degraded", sendable(obstacle.text), sendable(f"on {node}, {obstacle.cure}"))]
+
+
 def disk_problems(node: str, disk: DiskStatus) -> list[Problem]:
     """Return what is wrong with a node's disk, each with its remedy."""
     found = []
@@ -26,7 +40,7 @@ def disk_problems(node: str, disk: DiskStatus) -> list[Problem]:
         text = f"the index of {node} is damaged: stop the node and run `dynafs storage rebuild-index`"
         action = f"stop {node} or its machine, and run `dynafs storage rebuild-index` with its --data or --config"
         found.append(Problem("degraded", text, action))
-    elif disk.index:
+    elif has_index_fault(disk):
         text = f"the last write to the index of {node} failed: its log has the disk's error"
         found.append(Problem("degraded", text, f"check the disk of {node}; its log has the error"))
     if disk.quarantined:

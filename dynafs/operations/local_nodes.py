@@ -38,6 +38,7 @@ class LocalNode(msgspec.Struct, frozen=True):
     is_blank: it had never seen the ring when it started. can_join: it listens, and no other new node is still starting.
     path: the --data that it is in. problem: why it cannot run there; it then has no address and no key.
     is_awaited: it has neither crashed nor lost its disk. is_listening: it has opened its directory and its ports.
+    cure: of the problem, if that is an obstacle and so no failure of the disk.
     """
 
     node: str
@@ -50,6 +51,7 @@ class LocalNode(msgspec.Struct, frozen=True):
     problem: str = ""
     is_awaited: bool = False
     is_listening: bool = False
+    cure: str = ""
 
 
 class LocalNodes:
@@ -66,7 +68,11 @@ class LocalNodes:
     @property
     def directories(self) -> dict[str, Directory]:
         """{node of this machine: its directory}."""
-        return {one.node: Directory(one.path, one.problem, self._is_starting(one)) for one in self._told if one.path}
+        return {
+            one.node: Directory(one.path, one.problem, self._is_starting(one), one.cure)
+            for one in self._told
+            if one.path
+        }
 
     def _is_starting(self, one: LocalNode) -> bool:
         return one.is_awaited and (not one.is_listening or self._is_new(one.node))

@@ -28,11 +28,17 @@ from dynafs.wire.messages.operations import ReadHealth, Report
 
 class Directory(msgspec.Struct, frozen=True):
     """Where a node's data is on its machine. problem: why the node cannot run there, else empty.
-    is_starting: the node has yet to open it, or to enter the ring."""
+    is_starting: the node has yet to open it, or to enter the ring. cure: of a problem that is an obstacle."""
 
     path: str
     problem: str = ""
     is_starting: bool = False
+    cure: str = ""
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether the problem is that of a disk."""
+        return bool(self.problem) and not self.cure
 
 
 class NodeHealth(msgspec.Struct, frozen=True):

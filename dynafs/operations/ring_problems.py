@@ -152,8 +152,8 @@ def _absences(survey: Survey, *, has_quorum: bool) -> Iterator[Problem]:
             by_directory.setdefault(directories[node], []).append(node)
         for directory, names in by_directory.items():
             if directory.problem:
-                cause = f"has failed: {directory.problem}"
-                yield absence(f"the disk {directory.path} of {machine}", names, _replace(machine, directory), cause)
+                cause = f"{'has failed' if directory.has_failed else 'cannot be used'}: {directory.problem}"
+                yield absence(f"the disk {directory.path} of {machine}", names, _remedy(machine, directory), cause)
         for node in [one for one in nodes if one in left]:
             if node in survey.starting.get(machine, ()):
                 yield absence(node, [node], f"wait for {machine}", "is opening its disk")
@@ -180,7 +180,9 @@ def _out_in_words(view: RingView, nodes: Sequence[str]) -> list[str]:
     return ["it is out"] if view.out.issuperset(nodes) else []
 
 
-def _replace(machine: str, directory: Directory) -> str:
+def _remedy(machine: str, directory: Directory) -> str:
+    if directory.cure:
+        return f"on {machine}, {directory.cure}"
     command = f"`dynafs machine init-disk {shlex.quote(directory.path)}`"
     return f"on {machine}, mount the disk of {directory.path} again, or replace it and run {command}"
 

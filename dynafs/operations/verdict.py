@@ -13,7 +13,7 @@ from dynafs.operations.capacity import capacity_of
 from dynafs.operations.code_plan import tolerance_of
 from dynafs.operations.code_status import code_status
 from dynafs.operations.data_sizes import by_file_system
-from dynafs.operations.disk_status import disk_problems
+from dynafs.operations.disk_status import disk_problems, has_index_fault
 from dynafs.operations.failure_problems import failure_problems
 from dynafs.operations.node_health import Directory, Survey, newest_census
 from dynafs.operations.remedies import REVIEW_STAGED
@@ -210,7 +210,10 @@ def _census_problem(census: Census) -> Problem:
             "warning", f"the latest census ran while {', '.join(sorted(census.silent))} did not answer", again
         )
     if lost := census.files.get(0, 0) + census.chunks.get(0, 0):
-        action = "upload again or delete the objects that `dynafs census` names, then run it once more"
+        action = (
+            "run `dynafs census`, and cure any error that it shows for a node, such as store_failed; only if all "
+            "replicas are missing or damaged, upload again or delete the objects that it names"
+        )
         return Problem("unavailable", f"the latest census found no good replica of {lost} objects or chunks", action)
     short = sum(count for one in (census.files, census.chunks) for copies, count in one.items() if copies < census.n)
     return Problem("degraded", f"the latest census found {short} objects or chunks with missing replicas", again)
@@ -267,11 +270,11 @@ def _failure(survey: Survey, nodes: Sequence[str], directories: Mapping[str, Dir
     """Return why the disk of these nodes has failed, empty if it has not."""
     for node in nodes:
         report = survey.reports[node]
-        if report.problem and node in directories and directories[node].problem:
+        if report.problem and node in directories and directories[node].has_failed:
             return directories[node].problem
         if survey.healths[node].is_failed:
             return report.status.disk_problem or f"{node} confirms no writes"
-        if report.status.disk.index:
+        if has_index_fault(report.status.disk):
             return disk_problems(node, report.status.disk)[0].text
     return ""
 

@@ -4,6 +4,7 @@ from asyncio import Future
 from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol
 
+from dynafs.config.obstacles import Obstacle
 from dynafs.ports.progress import Progress
 from dynafs.ports.rows import (
     Body,
@@ -401,7 +402,11 @@ class Store(Records, Hints, Facts, Chunks, References, Segments, Trees, Protocol
         ...
 
     def index_state(self) -> str:
-        """Return "damaged" after a checksum error, "failing" while the index rejects writes, else empty."""
+        """Return "damaged" after a checksum error, "failing" or "obstructed" while writes fail, else empty."""
+        ...
+
+    def obstacle(self) -> Obstacle | None:
+        """Return what keeps this node from creating files now, other than a lack of space."""
         ...
 
     def check_room(self, *, is_for_others: bool = False) -> None:

@@ -21,6 +21,7 @@ from dynafs.operations.absences import AbsenceKeeper
 from dynafs.operations.census import Census
 from dynafs.operations.changes import Changes
 from dynafs.operations.copies import CopyInspector
+from dynafs.operations.disk_status import obstacle_problems
 from dynafs.operations.encryption import EncryptionControl
 from dynafs.operations.explain import Explainer
 from dynafs.operations.fork_problems import split_problem, unmet_problem
@@ -221,7 +222,13 @@ class OperationServices(HealingServices):
         unfinished = [Problem("warning", text, text) for text in changing]
         if obstacle := self.rebuilds.obstacle:
             unfinished.append(Problem("warning", obstacle, obstacle))
-        return [*self._fork_problems(), *self.trust.problems(), *setting_problems(self.settings.peers), *unfinished]
+        return [
+            *obstacle_problems(self.cluster.me, self._store),
+            *self._fork_problems(),
+            *self.trust.problems(),
+            *setting_problems(self.settings.peers),
+            *unfinished,
+        ]
 
     def _reported_problems(self) -> list[Problem]:
         """Only a restart clears the further ones, so they are not for `ring check`, on which rolling restarts wait."""

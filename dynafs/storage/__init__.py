@@ -26,6 +26,7 @@ commit, by kill -9 of real processes, and by rebuilding the index.
 from collections.abc import Callable
 
 from dynafs.config import StorageSettings
+from dynafs.config.obstacles import obstacle_of
 from dynafs.errors import StoreCorrupt, StoreFailed
 from dynafs.storage.checkpoints import restore_advice
 from dynafs.storage.directory import DataDirectory
@@ -41,6 +42,8 @@ def open_store_in(directory: DataDirectory, settings: StorageSettings, wall_ms: 
         return LocalStore(PosixDisk(directory, settings), settings, wall_ms)
     except (StoreFailed, StoreCorrupt) as error:
         directory.close()
+        if obstacle_of(error) is not None:
+            raise
         raise type(error)(error.message + restore_advice(directory.path)) from error
     except BaseException:
         directory.close()

@@ -23,6 +23,7 @@ from dynafs.storage.directory import CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, DataDi
 from dynafs.storage.disk import FAMILIES
 from dynafs.storage.index.read_only_index import ReadOnlyIndex
 from dynafs.storage.index.table_format import TABLE_END_BYTES, read_end
+from dynafs.storage.listing import files_in
 from dynafs.storage.os_errors import translate
 
 EARLIER_GENERATION_KEPT_MS = 7 * 86_400_000
@@ -47,9 +48,9 @@ class Checkpoint(NamedTuple):
 
 
 def checkpoints_in(data: Path) -> list[Checkpoint]:
-    """Return the checkpoints of a data directory, the newest first."""
+    """Return the checkpoints of a data directory, the newest first. Raises OSError."""
     found = []
-    for path in data.glob(f"{CHECKPOINTS_FOLDER}/*"):
+    for path in files_in(data / CHECKPOINTS_FOLDER):
         if named := re.fullmatch(r"(\d{8}T[\d.]+Z)-(\w+)", path.name):
             with suppress(ValueError):
                 found.append(Checkpoint(round(datetime.fromisoformat(named[1]).timestamp() * 1000), named[2], path))
@@ -138,7 +139,7 @@ class CheckpointWriter:
         for table in target.glob("*.sst"):
             # RocksDB reads filters and block indexes when it opens the copy, holding the interpreter lock.
             yield len(read_end(table, TABLE_END_BYTES))
-        yield from read_all_rows(target, self._draft)
+        yield from read_all_rows(target, self._draft if _allows_symlinks(self._draft) else None)
 
     def _check_room(self, size_bytes: int) -> None:
         usage = shutil.disk_usage(self._data)
@@ -160,6 +161,15 @@ class CheckpointWriter:
     def remove_all(self) -> None:
         """Delete all checkpoints."""
         shutil.rmtree(self._draft.parent, ignore_errors=True)
+
+
+def _allows_symlinks(folder: Path) -> bool:
+    try:
+        (folder / "link").symlink_to(".")
+    except OSError:
+        return False
+    (folder / "link").unlink()
+    return True
 
 
 def _supersede(checkpoint: Checkpoint, now_ms: int) -> float:

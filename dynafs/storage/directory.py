@@ -29,7 +29,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from types import TracebackType
 from typing import Self
@@ -37,8 +37,10 @@ from typing import Self
 import msgspec
 
 from dynafs.config.endpoint import CA_FILE, MANAGED_FOLDER
+from dynafs.config.obstacles import obstacle_of, reason_of
 from dynafs.errors import StoreRefused
 from dynafs.observe.events import get_logger
+from dynafs.storage.listing import files_in
 from dynafs.storage.position_file import PositionFile
 
 log = get_logger()
@@ -52,6 +54,8 @@ SETTINGS_FILE = "settings.toml"
 CA_KEY_FILE, CERTIFICATE_FILE = "ca-key.pem", "tls.pem"
 CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, INDEX_DRAFT = "checkpoints", "index.snapshot", "index.new"
 MOVING_FILE = "moving"
+#: Beside an index that has a directory of its own; see `index_home`.
+OWNER_FILE = "owner.json"
 NODE_FOLDER_PREFIX, INIT_FILE = "node-", "init-disk"
 KEY_SIZE_BYTES = 32
 #: A directory gets format 2 with the first feature that 0.1.0 would misread, and this one with its first compressed
@@ -97,7 +101,9 @@ def name_in(path: Path) -> str | None:
         return msgspec.json.decode((path / IDENTITY_FILE).read_bytes(), type=Identity).node
     except FileNotFoundError:
         return None
-    except (OSError, UnicodeDecodeError, msgspec.DecodeError) as error:
+    except OSError as error:
+        raise StoreRefused(f"cannot read {obstacle_of(error, home=path) or error}") from error
+    except (UnicodeDecodeError, msgspec.DecodeError) as error:
         raise StoreRefused(f"{path / IDENTITY_FILE} cannot be read: {error}") from None
 
 
@@ -108,7 +114,7 @@ def read_identity(directory: Path, cluster: str, node: str) -> Identity | None:
     """
     path = directory / IDENTITY_FILE
     if not path.exists():
-        if any(directory.glob("segments/*")) or (directory / "index").exists():
+        if files_in(directory / "segments") or (directory / "index").exists():
             raise StoreRefused(f"{path} is missing but the directory holds data; restore the file")
         return None
     try:
@@ -141,8 +147,8 @@ def is_in_use(path: Path) -> bool:
         return False
     try:
         fcntl.flock(lock_fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except OSError:
-        return True
+    except OSError as error:
+        return isinstance(error, BlockingIOError)
     finally:
         os.close(lock_fd)
     return False
@@ -154,7 +160,7 @@ def locked(path: Path) -> Iterator[None]:
     with os.fdopen(os.open(path / LOCK_FILE, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600), "rb") as file:
         try:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except OSError:
+        except BlockingIOError:
             raise StoreRefused(f"data directory {path} is in use by another process") from None
         yield
 
@@ -183,7 +189,9 @@ class DataDirectory:
         except OSError as error:
             self.close()
             where = f"{path}" if self.index_home == path else f"{path} or its index directory {self.index_home}"
-            raise StoreRefused(f"data directory {where} cannot be used: {error.strerror}") from None
+            raise StoreRefused(
+                f"data directory {where} cannot be used: {obstacle_of(error, path) or error.strerror}"
+            ) from error
         except BaseException:
             self.close()
             raise
@@ -196,7 +204,7 @@ class DataDirectory:
                 write_durably(path, new_key)
             return read_node_key(path)
         except OSError as error:
-            raise StoreRefused(f"{path} cannot be used: {error.strerror}") from None
+            raise StoreRefused(f"{path} cannot be used: {reason_of(error, path)}") from error
 
     @property
     def index_path(self) -> Path:
@@ -231,13 +239,12 @@ class DataDirectory:
             if not mode & OTHERS:
                 continue
             is_shared = directory == self.path and any(not _is_ours(entry.name) for entry in self.path.iterdir())
-            try:
-                if not is_shared:
+            if not is_shared:
+                # Only the owner may, and a file system without modes refuses or ignores it.
+                with suppress(OSError):
                     # Without the setgid bit, too: systemd's RestrictSUIDSGID refuses any mode that has it.
                     directory.chmod(mode & PRIVATE_DIRECTORY)
-            except PermissionError:
-                is_shared = True
-            if is_shared:
+            if directory.stat().st_mode & OTHERS:
                 log.warning("directory.exposed", path=str(directory), mode=f"{mode:04o}")
             else:
                 log.info("directory.tightened", path=str(directory), mode=f"{mode:04o}")

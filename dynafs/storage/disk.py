@@ -12,6 +12,7 @@ from typing import NamedTuple, Protocol, TypeVar
 
 import msgspec
 
+from dynafs.config.obstacles import Obstacle
 from dynafs.errors import StoreRefused
 from dynafs.ports.progress import Doubt, Position
 from dynafs.storage.activity import DiskActivity
@@ -228,7 +229,8 @@ class Index(ABC):
 
     @property
     def state(self) -> str:
-        """Empty if the index is healthy; "damaged" after a checksum error, "failing" while it rejects writes."""
+        """Empty if the index is healthy; "damaged" after a checksum error, "failing" while it rejects writes, or
+        "obstructed" if that is because of an obstacle."""
         return ""
 
     def size_bytes(self) -> int:
@@ -314,7 +316,7 @@ class DiskRoot(Protocol):
         ...
 
     def is_in_place(self) -> bool:
-        """Return whether the next start would find the files that are being written."""
+        """Return whether the next start would find the files that are being written. Raises StoreFailed."""
         ...
 
     def renew(self, generation: str) -> None:
@@ -386,6 +388,10 @@ class Disk(Protocol):
 
     def file_system(self) -> str:
         """Return an id that is equal for all nodes whose segments share a file system, empty if unknown."""
+        ...
+
+    def obstacle(self) -> Obstacle | None:
+        """Return what keeps the store from creating files now, other than a lack of space."""
         ...
 
     def temporary_file(self) -> RawIOBase | BytesIO:

@@ -16,10 +16,12 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
+from dynafs.config.obstacles import obstacle_of
 from dynafs.errors import ChunkCorrupt, ChunkMismatch, StoreFailed
 from dynafs.storage.chunk_batch import ChunkWrite, CloseSegment, PutChunk
 from dynafs.storage.commit_lane import resolve
 from dynafs.storage.disk import ChunkPlace, Disk
+from dynafs.storage.os_errors import translate
 from dynafs.storage.segments import SegmentFiles
 from dynafs.wire.fragments import checked_id
 from dynafs.wire.segments import ENTRY_HEADER_SIZE_BYTES, KEY_SIZE_BYTES_MAX, ends_with_header
@@ -79,8 +81,13 @@ class DuplicateChecks:
             self._disk.segments.size_bytes(place.segment)
             before = self._files.read_plain(ChunkPlace(place.segment, start, place.offset - start))
             return ends_with_header(bytes(before), write.chunk_id) and self._files.read_plain(place) == write.body
-        except (OSError, StoreFailed):
-            return False
+        except (OSError, StoreFailed) as error:
+            if obstacle_of(error) is None:
+                return False
+            # The copy may well be intact, but the put must not rely on it.
+            if isinstance(error, OSError):
+                raise translate(error, f"read segment {place.segment}") from error
+            raise
 
     async def close(self) -> None:
         """Wait for the running checks. Call it once the lane is closed."""

@@ -16,13 +16,16 @@ from pathlib import Path
 import msgspec
 
 from dynafs.config import Settings
+from dynafs.config.obstacles import obstacle_of
 from dynafs.errors import StoreRefused
 from dynafs.observe.events import get_logger
+from dynafs.storage.access import check_access
 from dynafs.storage.directory import (
     BALLAST_FILE,
     IDENTITY_FILE,
     INDEX_DRAFT,
     MOVING_FILE,
+    OWNER_FILE,
     DataDirectory,
     Identity,
     locked,
@@ -37,7 +40,6 @@ from dynafs.storage.mounts import check_mounts
 
 log = get_logger()
 
-OWNER_FILE = "owner.json"
 #: 0.1.0 would take a directory without `index/` for one that has lost it.
 SPLIT_FORMAT = 2
 
@@ -76,7 +78,9 @@ def _read_owner(home: Path) -> _Owner | None:
         return msgspec.json.decode((home / OWNER_FILE).read_bytes(), type=_Owner)
     except FileNotFoundError:
         return None
-    except (OSError, UnicodeDecodeError, msgspec.DecodeError) as error:
+    except OSError as error:
+        raise StoreRefused(f"cannot read {obstacle_of(error, home=home) or error}") from error
+    except (UnicodeDecodeError, msgspec.DecodeError) as error:
         raise StoreRefused(f"{home / OWNER_FILE} cannot be read: {error}") from None
 
 
@@ -106,6 +110,15 @@ def _former_home(settings: Settings) -> Path | None:
         return None
     former = Path(identity.index_dir or data)
     return former if has_index_of(former, data, identity) else None
+
+
+def check_directories(settings: Settings) -> None:
+    """Raise StoreRefused if a required disk is not mounted, or an obstacle is in the way. Changes nothing."""
+    data = Path(settings.node.data_dir)
+    # First: a bare mount point often belongs to root.
+    check_mounts(data, settings.storage, may_be_nested=bool(settings.node.machine))
+    for home in dict.fromkeys((data, index_home_of(settings))):
+        check_access(home)
 
 
 def check_index_home(settings: Settings) -> None:
@@ -190,6 +203,7 @@ def move_index(settings: Settings, new_generation: str) -> Path | None:
         if not has_index_of(home, data, identity):
             raise StoreRefused(f"found no index of {data} to move; check that its disk is mounted")
         return None
+    check_access(former)
     with ExitStack() as stack:
         for path in dict.fromkeys((data, former, home)):
             make_durably(path)

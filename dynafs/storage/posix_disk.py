@@ -8,19 +8,22 @@ import threading
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextvars import copy_context
+from contextvars import Context, copy_context
 from io import RawIOBase
 from pathlib import Path
 from typing import TypeVar
 
 from dynafs.config import StorageSettings
+from dynafs.config.obstacles import Obstacle
 from dynafs.errors import StoreFailed
+from dynafs.storage.access import obstacle_in
 from dynafs.storage.activity import DiskActivity
 from dynafs.storage.ballast import Ballast
 from dynafs.storage.cached_read import read_cached
 from dynafs.storage.direct_io import ALIGNMENT_BYTES, DirectWriter, first_bytes
 from dynafs.storage.directory import BALLAST_FILE, DataDirectory, sync_directory
 from dynafs.storage.index.rocks_index import RocksIndex
+from dynafs.storage.listing import files_in
 from dynafs.storage.page_cache import has_page, open_without_atime, start_reading, start_writeback
 from dynafs.storage.posix_root import PosixRoot, hold_index
 
@@ -157,7 +160,7 @@ class PosixSegments:
 
     def numbers(self) -> list[int]:
         """Return the numbers of all segments, ascending."""
-        return sorted(int(file.stem) for file in self._path.glob("*.segment"))
+        return sorted(int(file.stem) for file in files_in(self._path, suffix=".segment"))
 
     def size_bytes(self, number: int) -> int:
         """Return a segment's size."""
@@ -280,7 +283,7 @@ class PosixDisk:
         )
         self.root = PosixRoot(directory, position, self.index.checkpoint)
         self._loop = asyncio.get_running_loop()
-        self._readers = ThreadPoolExecutor(READER_THREADS, thread_name_prefix="store-read")
+        self._readers = ThreadPoolExecutor(READER_THREADS, "store-read", _adopt, (copy_context(),))
         self.activity = DiskActivity(time.monotonic)
 
     def room_bytes(self) -> tuple[int, int]:
@@ -314,6 +317,12 @@ class PosixDisk:
         except OSError:
             return ""
 
+    def obstacle(self) -> Obstacle | None:
+        """Return what keeps the store from creating files now, other than a lack of space."""
+        directory = self._directory
+        folders = (directory.path, directory.segments_path, directory.index_home, directory.index_path)
+        return next(filter(None, map(obstacle_in, dict.fromkeys(folders))), self.index.obstacle)
+
     def temporary_file(self) -> RawIOBase:
         """Return an empty file without a name, on the device of the segments."""
         return tempfile.TemporaryFile(buffering=0, dir=self._path / self._directory.segments_path.name)
@@ -332,6 +341,12 @@ class PosixDisk:
         self.index.close()
         self._ballast.close()
         self._directory.close()
+
+
+def _adopt(context: Context) -> None:
+    """Give a thread the variables of a context, which tell to which node its failures belong."""
+    for variable, value in context.items():
+        variable.set(value)
 
 
 def _room_bytes(path: Path) -> tuple[int, int]:

@@ -55,6 +55,8 @@ class PosixRoot:
             # RocksDB keeps its lock file open, so no other file can get that inode.
             self._watched = (str(directory.index_path / "LOCK"), str(directory.segments_path))
             self._inodes = list(map(_inode, map(os.stat, self._watched)))
+            above = {parent for path in self._watched for parent in Path(path).absolute().parents}
+            self._inodes_above = {path: _inode(path.stat()) for path in above}
         except OSError as error:
             raise translate(error, "open the data directory") from error
 
@@ -67,12 +69,22 @@ class PosixRoot:
         self._file.sync()
 
     def is_in_place(self) -> bool:
-        """Return whether the next start would find the files that are being written."""
+        """Return whether the next start would find the files that are being written. Raises StoreFailed."""
         try:
             return list(map(_inode, map(os.stat, self._watched))) == self._inodes
         except OSError as error:
+            if error.errno == errno.EACCES and not self._is_replaced_above():
+                raise translate(error, "check the data directory") from error
             # Other errors may be transient, and they fail the writes themselves.
             return error.errno not in (errno.ENOENT, errno.ENOTDIR, errno.EACCES, errno.ESTALE)
+
+    def _is_replaced_above(self) -> bool:
+        """Return whether a directory that can still be seen is another one now, such as a bare mount point."""
+        for path, inode in self._inodes_above.items():
+            with suppress(OSError):
+                if _inode(path.stat()) != inode:
+                    return True
+        return False
 
     def renew(self, generation: str) -> None:
         """Store a new generation. Raises StoreError."""

@@ -25,6 +25,8 @@ class DiskProgress:
         self._commits, self._run_key = 0, _run_key(disk.root.run)
         self.position: Position | None = None
         self.has_changed, self.failure = True, ""
+        #: whether an obstacle has failed the last check, so that the next batch would be written but not confirmed
+        self._is_unchecked = False
         noted = self._root.noted
         self.doubt = Doubt.BEHIND if noted is not None and not self.has_reached(noted) else self._root.doubt
         self._root.release_index(is_damaged=self.doubt is Doubt.BEHIND)
@@ -35,8 +37,8 @@ class DiskProgress:
 
     def count(self, batch: Batch) -> Position:
         """Add the next position to a batch of records and return it. Raises StoreFailed."""
-        if self.failure:
-            raise StoreFailed(self.failure)
+        if self.failure or self._is_unchecked:
+            self.check_in_place()
         self._commits += 1
         batch.put("node", self._run_key, b"%d" % self._commits)
         return Position(self._root.run, self._commits)
@@ -53,8 +55,17 @@ class DiskProgress:
         self.doubt, self.has_changed = None, True
 
     def check_in_place(self) -> None:
-        """Raise StoreFailed, now and from now on, if the data directory was removed, replaced or unmounted."""
-        if not self._root.is_in_place():
+        """Raise StoreFailed, now and from now on, if the data directory was removed, replaced or unmounted.
+
+        An obstacle that hides the directory raises it only while it lasts.
+        """
+        try:
+            is_in_place = self._root.is_in_place()
+        except StoreFailed:
+            self._is_unchecked = True
+            raise
+        self._is_unchecked = False
+        if not is_in_place:
             self._fail("the data directory was removed, replaced or unmounted")
         if self.failure:
             raise StoreFailed(self.failure)

@@ -39,6 +39,7 @@ class LocalStore:
         self._disk, self._index = disk, disk.index
         self.snapshot_index = disk.index.checkpoint
         self.is_resting = disk.activity.is_resting
+        self.obstacle = disk.obstacle
         self.marks = Watermarks(disk, settings)
         self.progress = DiskProgress(disk)
         self.spool = DiskSpool(disk, self.marks)
@@ -177,7 +178,7 @@ class LocalStore:
         return self._index.size_bytes()
 
     def index_state(self) -> str:
-        """Return "damaged" or "failing", empty if the index is healthy."""
+        """Return "damaged", "failing" or "obstructed", empty if the index is healthy."""
         return self._index.state
 
     async def compact_records(self, start: bytes) -> bytes | None:

@@ -93,6 +93,8 @@ class Watermarks:
         except OSError:
             return None
         soft, hard = 0 if level else soft, 0 if level in ("hard", "reserve") else hard
+        if self._disk.obstacle() is not None:
+            soft = hard = 0
         return DiskSpace(total_bytes, free_bytes, hard, self._disk.file_system(), index_free_bytes, soft)
 
     def check(self, *, is_for_others: bool = False) -> None:

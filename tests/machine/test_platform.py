@@ -14,7 +14,7 @@ from packaging.requirements import Requirement
 from dynafs.cli.nodes.machine import disks
 from dynafs.cli.nodes.machine.inventory import Inventory
 from dynafs.cli.nodes.seat import Roster, Seat, Volume
-from dynafs.config import StorageSettings
+from dynafs.config import StorageSettings, file_systems
 from tests.support.commands import ROOT, start_command
 from tests.support.machines import check_files, data_options, write_files
 from tests.support.ports import free_port
@@ -28,8 +28,9 @@ class Kernel:
         self.folder, self._mounts, self._paths = folder, mounts, []
         (folder / "block").mkdir(parents=True)
         (folder / "mountinfo").write_text("1 0 8:1 / / rw - ext4 /dev/root rw\n")
-        for name, place in (("BLOCK_DEVICES", "block"), ("BTRFS", "btrfs"), ("MOUNTS", "mountinfo")):
+        for name, place in (("BLOCK_DEVICES", "block"), ("BTRFS", "btrfs")):
             monkeypatch.setattr(disks, name, folder / place, raising=False)
+        monkeypatch.setattr(file_systems, "MOUNTS", folder / "mountinfo")
 
     def device(self, name, number, *below):
         """name: DISK, or DISK/PARTITION."""
@@ -130,7 +131,7 @@ async def test_a_machine_whose_disks_turn_out_to_be_one_can_still_be_operated(bo
     table = tmp_path / "mountinfo"
     table.write_text("".join(f"2 1 0:1 / {path} rw - zfs tank/{path.name} rw\n" for path in paths))
     (tmp_path / "sitecustomize.py").write_text(
-        f"from dynafs.cli.nodes.machine import disks\ndisks.MOUNTS = disks.Path({str(table)!r})"
+        f"from dynafs.config import file_systems\nfile_systems.MOUNTS = file_systems.Path({str(table)!r})"
     )
     box.variables["PYTHONPATH"] = f"{ROOT}:{tmp_path}"
     await box.start(paths)

@@ -15,6 +15,7 @@ import os
 import runpy
 import signal
 import socket
+import struct
 import sys
 import threading
 from contextlib import suppress
@@ -23,6 +24,9 @@ from pathlib import Path
 REQUEST_BYTES_MAX = 1 << 20
 #: See `networks.py`.
 NAMESPACES_VARIABLE = "TEST_NAMESPACES_OF"
+#: If it is set, owners and modes apply to the command, and to all that it starts, even if the tests run as root.
+UNPRIVILEGED_VARIABLE = "TEST_UNPRIVILEGED"
+CAPABILITY_VERSION, PR_SET_NO_NEW_PRIVS = 0x20080522, 38
 SOURCE = Path(os.environ["PYTHONPATH"])
 #: An earlier release runs as it was released: these modules know only the code of this checkout.
 IS_THIS_CHECKOUT = Path(__file__).parents[2] == SOURCE
@@ -55,6 +59,12 @@ def enter_namespaces(pid):
         with open(f"/proc/{pid}/ns/{kind}", "rb") as namespace:
             if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), 0):
                 raise OSError(ctypes.get_errno(), f"cannot enter the {kind} namespace of {pid}")
+
+
+def drop_capabilities():
+    libc = ctypes.CDLL(None)
+    assert not libc.prctl(PR_SET_NO_NEW_PRIVS, *map(ctypes.c_ulong, (1, 0, 0, 0)))
+    assert not libc.capset(struct.pack("Ii", CAPABILITY_VERSION, 0), bytes(24))
 
 
 def reap(*_):
@@ -122,6 +132,8 @@ def main():
     signal.signal(signal.SIGINT, signal.default_int_handler)
     if holder := environment.get(NAMESPACES_VARIABLE):
         enter_namespaces(holder)
+    if UNPRIVILEGED_VARIABLE in environment:
+        drop_capabilities()
     os.chdir(directory)
     os.environ.clear()
     os.environ.update(environment)

@@ -13,6 +13,8 @@ from pathlib import Path
 from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, JOIN_FILE, SECRET_FILE, TOKEN_FILE, ManagedDirectory
 from dynafs.config import Settings, is_loopback, joined, split_address
 from dynafs.config.interfaces import own_ip_towards
+from dynafs.config.obstacles import exposure_cure, reason_of
+from dynafs.config.secret_files import is_exposed
 from dynafs.config.user_files import read_text, user_path
 from dynafs.errors import JoinRefused
 from dynafs.peers.joining import redeem, unreachable
@@ -65,6 +67,9 @@ class Enrollment:
                 managed.write_json(JOIN_FILE, token.id)
             if not key_file.exists():
                 write_durably(key_file, os.urandom(KEY_SIZE_BYTES))
+            # Before the token is spent on a secret that the start would refuse to read.
+            if is_exposed(key_file):
+                raise JoinRefused(f"every user of this machine can read {key_file}; {exposure_cure(key_file)}")
             identity = Identity(read_node_key(key_file))
             try:
                 grant = redeem(token, NewcomerExchange(token, settings.node.name, identity, os.urandom(KEY_SIZE_BYTES)))
@@ -98,7 +103,7 @@ class Enrollment:
         except OSError as error:
             if self._has_cluster:
                 return None  # the file of a used token may well be deleted
-            raise JoinRefused(f"the file of the join token cannot be read: {error.strerror}") from None
+            raise JoinRefused(f"the file of the join token cannot be read: {reason_of(error)}") from None
 
 
 def host_towards(token: JoinToken) -> str:

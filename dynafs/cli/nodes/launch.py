@@ -29,10 +29,11 @@ from dynafs.config.paths import with_expanded_paths
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import SECRETS
 from dynafs.config.user_files import user_path
-from dynafs.errors import ConfigError
+from dynafs.errors import ConfigError, DynafsError
 from dynafs.membership.stored_ring import check_disks
 from dynafs.ring.names import is_address
 from dynafs.runtime import named
+from dynafs.storage.access import check_access
 from dynafs.storage.directory import SETTINGS_FILE, name_in
 from dynafs.wire.join import JoinToken
 
@@ -103,7 +104,13 @@ class Launch(msgspec.Struct, frozen=True):
     def settings(self) -> Settings:
         """Return the validated settings without writing anything. Secrets that do not exist yet are placeholders."""
         if self.data is not None:
-            return self._plan(ManagedDirectory(self.data)).settings
+            try:
+                return self._plan(ManagedDirectory(self.data)).settings
+            except (DynafsError, OSError):
+                # A file that cannot be opened may have been taken for missing.
+                if os.path.lexists(self.data):
+                    check_access(self.data)
+                raise
         assert self.config is not None
         problems = Problems()
         tables = merged(read_tables(self.config), self._options(problems))
@@ -119,14 +126,26 @@ class Launch(msgspec.Struct, frozen=True):
         Enrollment(managed, self.join).complete(settings)
         with managed.locked():
             plan = self._plan(managed)
-            for name, text in plan.secrets.items():
-                managed.write(name, text)
+            self._store_secrets(managed, plan.secrets)
             managed.write_json(KEPT_FILE, plan.kept)
             if plan.host is not None:
                 with suppress(OSError):  # an upgraded node must start on a full disk
                     managed.write_json(HOST_FILE, plan.host)
             managed.write_json(ENDPOINT_FILE, endpoint_of(plan.settings))
         return plan.settings
+
+    def _store_secrets(self, managed: ManagedDirectory, new: dict[str, str]) -> None:
+        """Store new secrets, unless later starts would refuse them, as on a file system that ignores modes."""
+        if not new:
+            return
+        for name, text in new.items():
+            managed.write(name, text)
+        try:
+            self._plan(managed)
+        except ConfigError:
+            for name in new:
+                (managed.path / name).unlink()
+            raise
 
     def _options(self, problems: Problems) -> Tables:
         return from_assignments([*self.assignments, *(["http.insecure=true"] if self.is_insecure else [])], problems)

@@ -7,9 +7,11 @@ import signal
 import sys
 from contextlib import suppress
 from functools import partial
+from pathlib import Path
 
 import uvloop
 
+from dynafs.cli.nodes.errors import message_with_cure
 from dynafs.cli.nodes.installed import InstalledVersion
 from dynafs.cli.nodes.interpreter import own_command, own_environment
 from dynafs.cli.nodes.launch import Launch
@@ -21,7 +23,7 @@ from dynafs.cli.nodes.own_ports import taken_ports
 from dynafs.cli.nodes.provisioning import provision, provisions_of
 from dynafs.cli.nodes.seat import seat_in
 from dynafs.cli.nodes.supervised import SupervisorLink
-from dynafs.cli.output import EXIT_USAGE, fail, message_of
+from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.cli.terminal import print_text
 from dynafs.config import Settings
 from dynafs.config.defaults import PORT_OFFSET_MAX
@@ -33,7 +35,9 @@ from dynafs.observe.lossy_stream import ignore_stderr_failures
 from dynafs.observe.service_manager import is_supervised
 from dynafs.runtime import serve as serve_node
 from dynafs.services import Services
+from dynafs.storage.access import ownership_warning
 from dynafs.storage.directory import is_in_use
+from dynafs.storage.index_home import index_home_of
 
 
 def run_launch(launch: Launch) -> None:
@@ -51,6 +55,9 @@ def run_launch(launch: Launch) -> None:
         get_logger().warning("node.variable_ignored", reason=warning)
     for warning in warnings:
         get_logger().warning("node.option_ignored", reason=warning)
+    for home in dict.fromkeys((Path(settings.node.data_dir), index_home_of(settings))):
+        if warning := ownership_warning(home):
+            get_logger().warning("directory.foreign", reason=warning)
     if not is_supervised():
         warn_of_memory_limit(settings)
     try:
@@ -62,7 +69,7 @@ def run_launch(launch: Launch) -> None:
         fail(error.message, EXIT_USAGE)
     except OSError as error:
         get_logger().error("node.failed", code="os_error", error=str(error))
-        fail(message_of(error), EXIT_USAGE)
+        fail(message_with_cure(error), EXIT_USAGE)
 
 
 def _prepare_or_exit(launch: Launch) -> tuple[Settings, list[str]]:
@@ -77,7 +84,7 @@ def _prepare_or_exit(launch: Launch) -> tuple[Settings, list[str]]:
     except ConfigError as error:
         fail(f"invalid settings in {launch.source}:", EXIT_USAGE, error.problems)
     except (DynafsError, OSError) as error:
-        fail(message_of(error), EXIT_USAGE)
+        fail(message_with_cure(error), EXIT_USAGE)
 
 
 def _exit_if_ports_are_taken(launch: Launch) -> None:
@@ -107,7 +114,7 @@ async def _welcome(managed: ManagedDirectory, services: Services, *, is_new: boo
     try:
         await provision(services, managed, provisions_of(managed, os.environ))
     except (DynafsError, OSError) as error:
-        get_logger().error("node.not_provisioned", reason=message_of(error))
+        get_logger().error("node.not_provisioned", reason=message_with_cure(error))
     await services.local_nodes.wait_for_copies()
     if is_new and is_supervised():
         await services.local_nodes.wait_for_disks(is_founder=bool(services.settings.cluster.members))

@@ -12,6 +12,7 @@ from pathlib import Path
 import msgspec
 
 from dynafs import __version__
+from dynafs.cli.nodes.errors import message_with_cure
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.machine.copies import check_single
 from dynafs.cli.nodes.machine.directories import Directories, is_machine
@@ -27,6 +28,7 @@ from dynafs.node import ring_of
 from dynafs.observe.events import configure_logs
 from dynafs.peers.asking import ask_at
 from dynafs.peers.credentials import Credentials
+from dynafs.storage.access import ownership_warning
 from dynafs.storage.directory import KEY_FILE, read_identity, read_node_key
 from dynafs.storage.index_home import index_home_of
 from dynafs.system import SystemClock
@@ -81,7 +83,7 @@ def run_check(launch: Launch, paths: Sequence[Path], nodes_per_disk: int, *, wit
     except ConfigError as error:
         found.problems += error.problems
     except (DynafsError, OSError) as error:
-        found.problems.append(message_of(error))
+        found.problems.append(message_with_cure(error))
     if as_json:
         print_json(found)
     for warning in [*found.warnings, *(f"{member} does not answer" for member in found.unreached)]:
@@ -112,7 +114,7 @@ def _check(settings: Settings, found: StartCheck, *, with_peers: bool) -> None:
     if settings.node.data_dir.startswith("~"):
         found.warnings.append(f"node.data_dir is {found.data_dir}, not in a home directory; set it to that path")
     for directory in dict.fromkeys((path, index_home_of(settings))):
-        _check_writable(directory.absolute(), found)
+        _check_directory(directory.absolute(), found)
     check_disks(settings)
     check_backend(read_ring_file(path))
     identity = read_identity(path, settings.cluster.id, settings.node.name)
@@ -129,12 +131,12 @@ def _check(settings: Settings, found: StartCheck, *, with_peers: bool) -> None:
         asyncio.run(_check_peers(settings, Identity(read_node_key(path / KEY_FILE)), found))
 
 
-def _check_writable(directory: Path, found: StartCheck) -> None:
+def _check_directory(directory: Path, found: StartCheck) -> None:
     existing = next(one for one in (directory, *directory.parents) if os.path.lexists(one))
     if not existing.is_dir():
         found.problems.append(f"{existing} is not a directory")
-    elif not os.access(existing, os.W_OK | os.X_OK):
-        found.problems.append(f"user {os.getuid()} cannot write to {existing}; check its owner, mode and mount options")
+    elif warning := ownership_warning(directory):
+        found.warnings.append(warning)
 
 
 def _check_address(address: str, found: StartCheck, *, is_shared: bool = False) -> None:

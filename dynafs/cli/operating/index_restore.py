@@ -20,7 +20,10 @@ def run_restore(settings: Settings, name: str, *, is_confirmed: bool) -> None:
     """Restore the named checkpoint, by default the newest. Raises StoreError, OSError."""
     check_index_home(settings)
     if not is_single_copy(settings):
-        raise StoreRefused("other nodes have this node's records; use `dynafs storage rebuild-index --from-scratch`")
+        raise StoreRefused(
+            "other nodes have this node's records; use `dynafs storage rebuild-index`, and add "
+            "--from-scratch only if that finds the index beyond repair"
+        )
     data, state = Path(settings.node.data_dir), ring_on_disk(settings)
     is_alone = state is not None and len(state.nodes) == 1
     checkpoint = _choose(data, name)

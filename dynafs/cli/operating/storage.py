@@ -9,7 +9,8 @@ from typing import Annotated
 import typer
 
 from dynafs.cli.nodes.commands import ConfigOption, DataOption, SetOption, launch_of
-from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, human_size, message_of
+from dynafs.cli.nodes.errors import message_with_cure
+from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, human_size
 from dynafs.cli.terminal import err, out
 from dynafs.config import Settings
 from dynafs.config.user_files import user_path
@@ -54,7 +55,7 @@ def rebuild(
                 out.say("restored index/CURRENT; the records are kept")
             count = rebuild_index(directory, settings.storage)
     except (DynafsError, OSError) as error:
-        fail(message_of(error), EXIT_USAGE)
+        fail(message_with_cure(error), EXIT_USAGE)
     out.say(f"{count} chunks indexed")
 
 
@@ -75,7 +76,7 @@ def restore(
     try:
         run_restore(_stopped_node(context, data, config, assignments), checkpoint, is_confirmed=yes)
     except (DynafsError, OSError) as error:
-        fail(message_of(error), EXIT_USAGE)
+        fail(message_with_cure(error), EXIT_USAGE)
 
 
 @storage_app.command("move-index")
@@ -89,22 +90,26 @@ def move(
         settings = _stopped_node(context, data, config, assignments)
         former, home = move_index(settings, token_hex(4)), index_home_of(settings)
     except (DynafsError, OSError) as error:
-        fail(message_of(error), EXIT_USAGE)
+        fail(message_with_cure(error), EXIT_USAGE)
     out.say(f"the index is already in {home}" if former is None else f"moved the index from {former} to {home}")
 
 
 def _stopped_node(
     context: typer.Context, data: Path | None, config: Path | None, assignments: list[str] | None
 ) -> Settings:
-    """Return the settings of a node that has data; exit if it has none."""
+    """Return the settings of a node that has data; exit if it has none. Raises StoreRefused, OSError."""
+    from dynafs.storage.access import ownership_warning  # noqa: PLC0415
     from dynafs.storage.directory import IDENTITY_FILE  # noqa: PLC0415
+    from dynafs.storage.index_home import check_directories  # noqa: PLC0415
 
     settings = launch_of(context, data, config, assignments, insecure=True).settings()
     path = Path(settings.node.data_dir)
+    if path.exists():
+        check_directories(settings)
     if not (path / IDENTITY_FILE).exists():
         fail(f"{path} is not a data directory: check node.data_dir, and that its disk is mounted", EXIT_USAGE)
-    if (owner := (path / IDENTITY_FILE).stat().st_uid) != os.geteuid():
-        err.warn(f"{path} belongs to user {owner}; give the files that this command writes to that user (chown -R)")
+    if warning := ownership_warning(path):
+        err.warn(warning)
     return settings
 
 
@@ -174,7 +179,7 @@ def export(
     except BrokenPipeError:
         raise
     except (DynafsError, OSError) as error:
-        fail(message_of(error), EXIT_USAGE, [f"the export to {to} did not finish"] if counts else [])
+        fail(message_with_cure(error), EXIT_USAGE, [f"the export to {to} did not finish"] if counts else [])
     written = counts["exported"] + counts["renamed"]
     out.say(f"files exported: {written:,} ({human_size(size_bytes)}), listed in {to / REPORT_FILE}")
     if counts["incomplete"]:

@@ -9,6 +9,7 @@ from cryptography import x509
 
 from dynafs.certificates.stored import AutoCertificate
 from dynafs.config import HttpSettings, Settings
+from dynafs.config.obstacles import reason_of
 from dynafs.config.user_files import read_text
 from dynafs.errors import ConfigError
 from dynafs.observe import metrics
@@ -124,4 +125,4 @@ def _read(field: str, path: Path) -> bytes:
     try:
         return read_text(path, errors="replace").encode()  # comments between PEM blocks may have any encoding
     except OSError as error:
-        raise ConfigError([f"{field}: {path} cannot be read: {error.strerror}"]) from None
+        raise ConfigError([f"{field}: {path} cannot be read: {reason_of(error)}"]) from None

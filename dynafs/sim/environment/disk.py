@@ -15,6 +15,7 @@ from typing import Any, TypeVar
 
 from greenlet import GreenletExit, getcurrent, greenlet
 
+from dynafs.config.obstacles import Obstacle
 from dynafs.ports.progress import Position
 from dynafs.sim.environment.loop import Life
 from dynafs.sim.environment.medium import Platter, PlatterFile
@@ -81,6 +82,10 @@ class SimDisk:
 
     def make_room(self, size_bytes: int, *, was_refused: bool = False) -> None:
         """Do nothing."""
+
+    def obstacle(self) -> Obstacle | None:
+        """Return none: a platter has no owner, and no inodes."""
+        return None
 
     def temporary_file(self) -> io.BytesIO:
         """Return a file that ends with this life."""

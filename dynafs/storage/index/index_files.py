@@ -4,24 +4,28 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
+from dynafs.config.obstacles import raise_if_obstacle
+from dynafs.storage.listing import files_in
+
 CURRENT_FILE = "CURRENT"
 
 
 def data_files(index: Path) -> list[Path]:
-    """Return the tables and logs."""
-    return [*index.glob("*.sst"), *index.glob("*.log")]
+    """Return the tables and logs. Raises OSError."""
+    return [*files_in(index, suffix=".sst"), *files_in(index, suffix=".log")]
 
 
 def manifests(index: Path) -> list[Path]:
-    """Return all manifests, the newest first."""
-    return sorted(index.glob("MANIFEST-*"), key=lambda one: (len(one.name), one.name), reverse=True)
+    """Return all manifests, the newest first. Raises OSError."""
+    return sorted(files_in(index, "MANIFEST-"), key=lambda one: (len(one.name), one.name), reverse=True)
 
 
 def current_manifest(index: Path) -> Path | None:
-    """Return the manifest that CURRENT names, None if either is missing or CURRENT is damaged."""
+    """Return the manifest that CURRENT names, None if either is missing or CURRENT is damaged. Raises OSError."""
     try:
         named = (index / CURRENT_FILE).read_bytes()
-    except OSError:
+    except OSError as error:
+        raise_if_obstacle(error)
         return None
     return next((one for one in manifests(index) if named == current_naming(one)), None)
 

@@ -13,6 +13,7 @@ from pathlib import Path
 from dynafs.storage.directory import sync_directory
 from dynafs.storage.index.index_files import CURRENT_FILE, manifest_position, manifests
 from dynafs.storage.index.table_format import is_complete
+from dynafs.storage.listing import files_in
 
 
 def copy_live(index: Path, target: Path, tables: Collection[str], log_lock: AbstractContextManager[object]) -> bool:
@@ -26,15 +27,15 @@ def copy_live(index: Path, target: Path, tables: Collection[str], log_lock: Abst
         draft.mkdir()
         # Synced, or after a power cut the index would look older than its copy.
         position = manifest_position(index, is_synced=True)
-        for table in index.glob("*.sst"):
+        for table in files_in(index, suffix=".sst"):
             with suppress(FileNotFoundError):
                 if table.name in tables or is_complete(table):
-                    os.link(table, draft / table.name)
-        copied = [index / CURRENT_FILE, *manifests(index), *index.glob("OPTIONS-*")]
+                    _link(table, draft / table.name)
+        copied = [index / CURRENT_FILE, *manifests(index), *files_in(index, "OPTIONS-")]
         for file in copied:
             shutil.copyfile(file, draft / file.name)
         with log_lock:
-            for log in index.glob("*.log"):
+            for log in files_in(index, suffix=".log"):
                 with suppress(FileNotFoundError):
                     copied.append(shutil.copyfile(log, draft / log.name))
         if position is None or position != manifest_position(index):
@@ -50,3 +51,12 @@ def copy_live(index: Path, target: Path, tables: Collection[str], log_lock: Abst
         shutil.rmtree(draft, ignore_errors=True)
     sync_directory(target.parent)
     return True
+
+
+def _link(table: Path, target: Path) -> None:
+    try:
+        os.link(table, target)
+    except PermissionError:
+        # A file system without hard links, such as exFAT. RocksDB's checkpoint would fail, too.
+        with shutil.copyfile(table, target).open("rb") as copy:
+            os.fsync(copy)

@@ -24,6 +24,8 @@ from typing import BinaryIO
 
 from crc32c import crc32c
 
+from dynafs.storage.listing import files_in
+
 PADDING_BYTES = 512 << 10
 #: The log is padded after this many syncs in a row that took this long. On a faster disk, it is not worth the wear.
 SLOW_SYNCS, SLOW_SYNC_S = 4, 0.005
@@ -112,7 +114,7 @@ def find_endings(index: Path) -> dict[Path, tuple[int, Ending]]:
     RocksDB compares the sequence numbers of two logs only after damage, and refuses to open if a table is newer than
     the damage. So a clean end counts as a gap only if the numbers prove that batches are missing.
     """
-    logs = sorted(index.glob("*.log"), key=lambda one: (len(one.name), one.name))
+    logs = sorted(files_in(index, suffix=".log"), key=lambda one: (len(one.name), one.name))
     endings = {log: _find_ending(log) for log in logs}
     if len(logs) < 2:
         return endings

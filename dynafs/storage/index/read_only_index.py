@@ -17,6 +17,7 @@ from typing import Any
 
 from rocksdict import AccessType, DBRecoveryMode, Options, Rdict
 
+from dynafs.config.obstacles import raise_if_obstacle
 from dynafs.errors import StoreError, StoreFailed, StoreRefused
 from dynafs.ports.progress import Position
 from dynafs.storage.directory import POSITION_FILE
@@ -24,6 +25,7 @@ from dynafs.storage.disk import Batch, Index
 from dynafs.storage.index.family_scanner import FamilyScanner
 from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, current_naming, data_files, manifests
 from dynafs.storage.index.log_padding import Ending, find_endings, mark_gaps
+from dynafs.storage.listing import files_in
 from dynafs.storage.os_errors import translate
 from dynafs.storage.position_file import PositionFile
 from dynafs.storage.progress import has_reached
@@ -33,7 +35,7 @@ OPEN_TABLES_MAX = 32
 
 
 class ReadOnlyIndex(Index):
-    """The index of any release. One that cannot be opened is empty.
+    """The index of any release. One that is too damaged to be opened is empty. An obstacle raises OSError.
 
     manifest: the one that was usable, if any. damage: why rows may be missing or outdated, else empty.
     """
@@ -50,7 +52,15 @@ class ReadOnlyIndex(Index):
         self.damage = ""
         #: whether a log ends as after a power cut, which is no damage unless it was synced whole
         self.is_torn = False
-        if not data_files(path):
+        try:
+            self._open_best(data, is_salvage=is_salvage)
+        except BaseException:
+            with suppress(OSError):
+                self.close()
+            raise
+
+    def _open_best(self, data: Path | None, *, is_salvage: bool) -> None:
+        if not data_files(self.path):
             self.damage = "the index is missing"
             return
         if is_salvage:
@@ -81,15 +91,15 @@ class ReadOnlyIndex(Index):
         if self.manifest is None:
             return bool(data_files(self.path))
         listed = {Path(one["name"]).name for one in self._tables["records"].live_files()}
-        return any(table.name not in listed for table in self.path.glob("*.sst"))
+        return any(table.name not in listed for table in files_in(self.path, suffix=".sst"))
 
     def _open_prefix(self, manifest: Path, confirmed: Position | None) -> bool:
         """Open the index as its node would. Return False, with nothing open, if it fails or loses confirmed writes."""
         with suppress(OSError, StoreError):
-            links = self._link_with(manifest, list(self.path.glob("*.sst")))
+            links = self._link_with(manifest, files_in(self.path, suffix=".sst"))
             # The copies go as soon as their rows are in memory, or if they do not fit.
             try:
-                for log in self.path.glob("*.log"):
+                for log in files_in(self.path, suffix=".log"):
                     shutil.copyfile(log, links / log.name)
                 mark_gaps(links)
                 failure = self._open(links, DBRecoveryMode.point_in_time())
@@ -123,18 +133,33 @@ class ReadOnlyIndex(Index):
             database = Rdict(str(links), options, families, AccessType.read_only(error_if_log_file_exist=False))
             self._tables = {name: database.get_column_family(name) for name in families}
         except Exception as error:  # noqa: BLE001  the library has no class of its own
+            self._raise_if_obstacle(error)
             return str(error).replace(str(links), str(self.path))
         self._scanners = {
-            name: FamilyScanner(links, partial(self._tables.__getitem__, name), partial(_damaged, name))
+            name: FamilyScanner(links, partial(self._tables.__getitem__, name), partial(self._damaged, name))
             for name in families
         }
         return ""
+
+    def _raise_if_obstacle(self, error: Exception) -> None:
+        """Raise OSError, with the file's own path instead of its link. Callers take a StoreError for damage."""
+        try:
+            raise_if_obstacle(error)
+        except OSError as found:
+            if found.filename and (file := self.path / Path(found.filename).name).exists():
+                found.filename = str(file)
+            raise
+
+    def _damaged(self, family: str, error: Exception) -> StoreFailed:
+        self._raise_if_obstacle(error)
+        return StoreFailed(f"the index has a damaged block in its family {family!r}")
 
     def get(self, family: str, key: bytes) -> bytes | None:
         """Return a raw value. Raises StoreFailed."""
         try:
             return self._tables[family].get(key) if family in self._tables else None
         except Exception as error:
+            self._raise_if_obstacle(error)
             raise translate(error, "read the index") from error
 
     def scan(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
@@ -169,7 +194,8 @@ def _log_endings(index: Path) -> list[Ending]:
     """Return how each log with contents ends, the oldest first."""
     try:
         return [ending for log, (_, ending) in find_endings(index).items() if log.stat().st_size]
-    except OSError:
+    except OSError as error:
+        raise_if_obstacle(error)
         # RocksDB names the cause.
         return [Ending.DAMAGE]
 
@@ -180,10 +206,6 @@ def _may_be_power_cut(endings: list[Ending], confirmed: Position | None) -> bool
         # Any record after the fault may have been confirmed.
         return faults == endings[-1:] == [Ending.TORN]
     return bool(faults) and Ending.DAMAGE not in faults
-
-
-def _damaged(family: str, _: Exception) -> StoreFailed:
-    return StoreFailed(f"the index has a damaged block in its family {family!r}")
 
 
 def _options() -> Any:

@@ -19,15 +19,18 @@ import threading
 import time
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from contextvars import copy_context
 from functools import partial
 from pathlib import Path
 from typing import Any, NoReturn, cast
 
 from rocksdict import Checkpoint, Rdict, WriteBatch, WriteOptions
 
+from dynafs.config.obstacles import Obstacle, obstacle_of
 from dynafs.errors import StoreError, StoreFailed, StoreFull
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import report_failure, reporting
+from dynafs.storage.access import obstacle_in
 from dynafs.storage.ballast import Ballast
 from dynafs.storage.directory import BALLAST_FILE
 from dynafs.storage.disk import FAMILIES, Batch, Index, NotCached
@@ -79,11 +82,14 @@ class RocksIndex(Index):
         self._is_broken, self._closing, self._retry_at_s = False, threading.Event(), 0.0
         #: whether the index is broken for lack of space
         self._was_full = False
+        #: why it is broken, if that says nothing about the disk
+        self.obstacle: Obstacle | None = None
         #: whether a compaction has run out of space, and none has reached its end since
         self._was_compaction_refused = False
         #: {family: rows removed since its last flush}
         self._removals = dict.fromkeys(FAMILIES, 0)
         self._reopener: threading.Thread | None = None
+        self._reopener_lock = threading.Lock()
         self._resident = ResidentRows()
         self._page_cache = PageCacheWatch()
         self._padding, self._log_lock = LogPadding(path), threading.Lock()
@@ -97,7 +103,11 @@ class RocksIndex(Index):
             raise
 
     def _open(self) -> None:
-        if current_manifest(self._path) is None and data_files(self._path):
+        try:
+            is_unnamed = current_manifest(self._path) is None and data_files(self._path)
+        except OSError as error:
+            raise self._failure(error, "open the index") from error
+        if is_unnamed:
             # Without CURRENT, RocksDB would start an empty database and delete the tables.
             raise StoreFailed(f"cannot open the index: {self._path / CURRENT_FILE} names no manifest; {REPAIR_ADVICE}")
         options, families = index_options(
@@ -122,7 +132,9 @@ class RocksIndex(Index):
     @property
     def state(self) -> str:
         """See `Index.state`."""
-        return "damaged" if self._is_damaged else "failing" if self._is_broken else ""
+        if self._is_damaged:
+            return "damaged"
+        return "" if not self._is_broken else "failing" if self.obstacle is None else "obstructed"
 
     def size_bytes(self) -> int:
         """Return the size of the tables and of the rows that are only in the log so far, without asking the disk."""
@@ -134,8 +146,8 @@ class RocksIndex(Index):
         return tables_bytes + min(memory_bytes, self.ballast.unflushed_bytes)
 
     def _failure(self, error: Exception, doing: str) -> StoreError:
-        if not str(error).startswith("Corruption"):
-            return translate(error, doing)
+        if not str(error).startswith("Corruption") or obstacle_of(error) is not None:
+            return translate(error, doing, self._path)
         self._is_damaged = True
         return StoreFailed(f"cannot {doing}: {error}; {REPAIR_ADVICE}")
 
@@ -337,7 +349,15 @@ class RocksIndex(Index):
             raise error
         failure = self._failure(error, doing)
         self._is_broken, self._was_full = True, isinstance(failure, StoreFull)
+        self._note_obstacle(error)
         raise failure from error
+
+    def _note_obstacle(self, error: Exception) -> None:
+        found = obstacle_of(error, self._path)
+        self.obstacle = None if found is None or found.is_disk_fault or found.is_lack_of_space else found
+        if self.obstacle is not None:
+            # No write may come that would show that it is gone.
+            self._reopen_later()
 
     def kept_open(self) -> Writers:
         """See `Index.kept_open`."""
@@ -350,10 +370,14 @@ class RocksIndex(Index):
         with self._writers.lock:
             if not self._is_broken:
                 return
+            cause = StoreFull if self._was_full else StoreFailed
             if time.monotonic() < self._retry_at_s:
-                cause = StoreFull if self._was_full else StoreFailed
-                raise cause("a write to the index has failed; the index will be reopened soon")
+                reason = "the index will be reopened soon" if self.obstacle is None else self.obstacle
+                raise cause(f"a write to the index has failed; {reason}")
             self._retry_at_s = time.monotonic() + REOPEN_EVERY_S
+            if (obstacle := obstacle_in(self._path)) is not None:
+                # The attempt would leave the index closed, and so end reads too.
+                raise cause(f"cannot reopen the index: {obstacle}")
             try:
                 with self.ballast.lent():
                     _probe(self._path.with_name("probe"), self.ballast.opening_bytes)
@@ -363,7 +387,9 @@ class RocksIndex(Index):
                         self._wait_until(lambda: all(map(self._may_flush, FAMILIES)))
             except StoreError as error:
                 self._was_full = isinstance(error, StoreFull)
+                self._note_obstacle(error)
                 raise
+            self.obstacle = None
         log.info("store.mended", opening=self.opening)
 
     def _reopen(self) -> None:
@@ -391,9 +417,11 @@ class RocksIndex(Index):
 
     def _reopen_later(self) -> None:
         """Keep retrying in a thread, because a closed index cannot be read either."""
-        if self._reopener is None or not self._reopener.is_alive():
-            self._reopener = threading.Thread(target=self._keep_reopening, name="index-reopener", daemon=True)
-            self._reopener.start()
+        with self._reopener_lock:
+            if self._reopener is None or not self._reopener.is_alive():
+                run = partial(copy_context().run, self._keep_reopening)
+                self._reopener = threading.Thread(target=run, name="index-reopener", daemon=True)
+                self._reopener.start()
 
     def _keep_reopening(self) -> None:
         while self._is_broken and not self._closing.wait(REOPEN_EVERY_S):
@@ -434,4 +462,4 @@ def _probe(path: Path, size_bytes: int) -> None:
             file.flush()
             os.fdatasync(file.fileno())
     except OSError as error:
-        raise translate(error, "write to the disk") from error
+        raise translate(error, "write to the disk", path) from error

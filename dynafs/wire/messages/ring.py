@@ -107,7 +107,7 @@ class CodingStatus(msgspec.Struct, frozen=True, array_like=True):
 
 class DiskStatus(msgspec.Struct, frozen=True, array_like=True):
     """dead_bytes: that compaction has yet to free, None if unknown. quarantined: damaged chunks without a replacement.
-    index: "damaged" or "failing", empty if it is healthy. space: None before wire version 5. saved_bytes: by
+    index: see `Store.index_state`. space: None before wire version 5. saved_bytes: by
     compression, None if unknown; so is `forms`."""
 
     dead_bytes: int | None = None

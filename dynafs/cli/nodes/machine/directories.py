@@ -2,7 +2,7 @@
 
 import os
 import secrets
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from functools import partial
@@ -24,6 +24,7 @@ from dynafs.cli.nodes.seat import Roster, Seat, Volume
 from dynafs.cli.output import message_of
 from dynafs.config.defaults import MACHINE_NODES_MAX, own_address
 from dynafs.config.master_key import check_apart
+from dynafs.config.obstacles import Obstacle, obstacle_of
 from dynafs.config.problems import Problems
 from dynafs.errors import ConfigError, DynafsError, StoreRefused
 from dynafs.observe.service_manager import is_supervised
@@ -31,6 +32,7 @@ from dynafs.operations.local_nodes import LocalNode
 from dynafs.ring.ring import Ring
 from dynafs.ring.survival import domains_of
 from dynafs.ring.transition import Step
+from dynafs.storage.access import check_access
 from dynafs.storage.directory import INIT_FILE, NODE_FOLDER_PREFIX, RING_FILE, SETTINGS_FILE, is_in_use
 
 
@@ -46,7 +48,7 @@ class Stock(NamedTuple):
     while further nodes wait for the first one to find its cluster."""
 
     nodes: dict[Path, LocalNode]
-    problems: dict[Path, str]
+    problems: dict[Path, str | Obstacle]
     is_complete: bool
 
 
@@ -139,8 +141,8 @@ class Directories:
         }
         return list(self._failing)
 
-    def _look(self) -> tuple[dict[Path, Finding], dict[Path, str]]:
-        found, problems, storage = {}, dict(self._failing), self._given.storage
+    def _look(self) -> tuple[dict[Path, Finding], dict[Path, str | Obstacle]]:
+        found, problems, storage = {}, dict[Path, str | Obstacle](self._failing), self._given.storage
         for path in self._paths:
             if path in problems:
                 continue
@@ -149,7 +151,7 @@ class Directories:
                 # All records are lost with a common index device.
                 found[path] = one._replace(devices=frozenset({"index"})) if storage.index_dir else one
             except (DynafsError, OSError) as error:
-                problems[path] = message_of(error)
+                problems[path] = _problem_of(error, path)
         return found, problems
 
     def _first_seat(self, found: dict[Path, Finding]) -> Seat:
@@ -158,7 +160,7 @@ class Directories:
         if not (node := found[path].node if path in found else ""):
             # The machine may be on the very disk that is missing, and must not found a second cluster.
             if self._problems:
-                raise ConfigError(list(self._problems.values()))
+                raise ConfigError(list(map(str, self._problems.values())))
             for one in found:
                 check_not_on_root(one, found)
             token = Enrollment(ManagedDirectory(path), self._launch.join).pending
@@ -194,7 +196,11 @@ class Directories:
                     errors.append(error)
                 else:
                     return launch
-        raise errors[0] if errors else ConfigError([*self._problems.values(), "no directory has a complete node"])
+        raise (
+            errors[0]
+            if errors
+            else ConfigError([*map(str, self._problems.values()), "no directory has a complete node"])
+        )
 
     def launch_in(self, data: Path) -> Launch:
         """Return how a node that is set up starts."""
@@ -203,13 +209,13 @@ class Directories:
     def existing(self) -> tuple[list[Launch], list[str]]:
         """Return the nodes that a check can look at, and why directories would get none."""
         inventory = Inventory(replace(self.roster), self._paths, self._found)
-        launches, problems = [self.first], list(self._problems.values())
+        launches, problems = [self.first], list(map(str, self._problems.values()))
         for path in self._found:
             try:
                 folders = _folders(inventory.volume_for(path)).values()
                 launches += [self.launch_in(one) for one in folders if one != self.first.data and _is_set_up(one)]
             except (DynafsError, OSError) as error:
-                problems.append(message_of(error))
+                problems.append(str(_problem_of(error, path)))
         return launches, problems
 
     def check_unused(self) -> None:
@@ -229,8 +235,9 @@ class Directories:
             # Before the node starts, which would race with the setup of the other nodes for it.
             authority_in(data, datetime.now(UTC))
 
-    def take_stock(self) -> Stock:
-        """Look at all directories again, and set up the nodes that they lack."""
+    def take_stock(self, exited: Collection[Path] = ()) -> Stock:
+        """Look at all directories again, and set up the nodes that they lack. exited: those whose nodes have ended;
+        all their files are checked."""
         found, problems = self._look()
         problems |= conflicts(self.roster, found)
         inventory = Inventory(self.roster, self._paths, {path: found[path] for path in found if path not in problems})
@@ -247,18 +254,20 @@ class Directories:
                     del self._reserved[volume.path]
                     volumes[path] = volume
                 elif not any(other.node for other in inventory.found.values()):
-                    problems[path] = "no disk with the cluster's secrets is left; see `dynafs join-token --replace`"
+                    problems[path] = _without_secrets(problems)
             except (DynafsError, OSError) as error:
-                problems[path] = message_of(error)
+                problems[path] = _problem_of(error, path)
             if one.seat:
                 volumes[path] = self.roster.volumes[one.seat.number]
         for path, volume in volumes.items():
             for number, data in _folders(volume).items():
                 try:
+                    if data in exited:
+                        self._calls.run(path, partial(check_access, data))
                     if node := self._calls.run(path, partial(self._node_in, data, number, inventory)):
                         nodes[data] = node
                 except (DynafsError, OSError) as error:
-                    problems[data] = message_of(error)
+                    problems[data] = _problem_of(error, path)
         return Stock(nodes, problems, inheritance is not None)
 
     def _inheritance(self, inventory: Inventory) -> Inheritance | None:
@@ -312,6 +321,19 @@ class Directories:
             ManagedDirectory(data).write_json(MACHINE_FILE, seat)
         node = self.launch_in(data).settings().node
         return LocalNode(node.name, own_address(node), public_key_in(data), node.disk, not (data / RING_FILE).exists())
+
+
+def _problem_of(error: DynafsError | OSError, home: Path) -> str | Obstacle:
+    if isinstance(error, ConfigError):
+        return Obstacle("; ".join(error.problems), f"correct that in {home}; its nodes then start by themselves")
+    obstacle = obstacle_of(error, home, home)
+    return message_of(error) if obstacle is None else obstacle
+
+
+def _without_secrets(problems: dict[Path, str | Obstacle]) -> str:
+    if obstructed := [path for path, problem in problems.items() if isinstance(problem, Obstacle)]:
+        return f"it needs the cluster's secrets from {obstructed[0]}, which cannot be used"
+    return "no disk with the cluster's secrets is left; see `dynafs join-token --replace`"
 
 
 def _folders(volume: Volume) -> dict[int, Path]:

@@ -1,7 +1,6 @@
 """Looking at directories whose disks may be missing, failing or hung."""
 
 import os
-import re
 import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future, wait
@@ -13,6 +12,7 @@ from typing import Any, NamedTuple, TypeVar
 from dynafs.cli.nodes.managed import ManagedDirectory
 from dynafs.cli.nodes.seat import Seat, seat_in
 from dynafs.config import StorageSettings
+from dynafs.config.file_systems import mount_of
 from dynafs.errors import ConfigError, StoreRefused
 from dynafs.membership.stored_ring import read_ring_file
 from dynafs.ring.transition import RingState
@@ -20,7 +20,7 @@ from dynafs.storage.directory import INIT_FILE, SETTINGS_FILE, name_in
 from dynafs.storage.mounts import check_mounts
 
 ANSWER_S_MAX = 15.0
-BLOCK_DEVICES, BTRFS, MOUNTS = Path("/sys/dev/block"), Path("/sys/fs/btrfs"), Path("/proc/self/mountinfo")
+BLOCK_DEVICES, BTRFS = Path("/sys/dev/block"), Path("/sys/fs/btrfs")
 
 T = TypeVar("T")
 
@@ -66,7 +66,7 @@ def devices_of(path: Path) -> frozenset[str]:
     device = path.stat().st_dev
     found = _whole_disks(f"{os.major(device)}:{os.minor(device)}")
     # Each subvolume or dataset has a device number of its own, which names no disk.
-    kind, source = _mount_of(path)
+    _, kind, source, _ = mount_of(path)
     if kind == "zfs":
         found.add(f"zfs {source.partition('/')[0]}")
     elif kind == "btrfs":
@@ -99,19 +99,6 @@ def _disks_below(entry: Path) -> set[str]:
         return _whole_disks((entry / "dev").read_text().strip())
     except FileNotFoundError:  # a member of a RAID was pulled
         return set()
-
-
-def _mount_of(path: Path) -> tuple[str, str]:
-    """Return the type and the source of the file system that a directory is on; empty if they are unknown."""
-    mounts = {}
-    with suppress(OSError):
-        for line in os.fsdecode(MOUNTS.read_bytes()).split("\n")[:-1]:
-            fields, _, rest = line.partition(" - ")
-            point = re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), fields.split(" ")[4])
-            kind, source, *_ = rest.split(" ")
-            mounts[Path(point)] = kind, source
-    real = Path(os.path.realpath(path))
-    return next((mounts[one] for one in (real, *real.parents) if one in mounts), ("", ""))
 
 
 def check_distinct(real_paths: Sequence[tuple[Path, Path]]) -> None:

@@ -4,13 +4,13 @@ A disk that its nodes leave alone must be able to spin down, so the probe only o
 the device, but fails on a file system that has shut down or become read-only. Any other failure shows at the next use.
 """
 
-import errno
 import os
 import threading
 import time
 from pathlib import Path
 
 from dynafs.cli.nodes.managed import PROBE_FILE, ManagedDirectory
+from dynafs.config.obstacles import obstacle_of
 
 INTERVAL_S = 3.0
 #: Longest time without a write. With the default settings, the nodes use their disk sooner.
@@ -19,8 +19,6 @@ REST_S_MAX = 12 * 3600.0
 HUNG_S = 60.0
 #: Consecutive failed writes that make a disk unusable.
 FAILURES_MIN = 2
-#: Nodes handle a full or unmounted disk themselves, and the other errors are not the disk's.
-_IGNORED = (errno.ENOSPC, errno.EDQUOT, errno.ENOENT, errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 
 
 class DiskProbe:
@@ -58,7 +56,9 @@ class DiskProbe:
             finally:
                 os.close(fd)
         except OSError as error:
-            if error.errno not in _IGNORED:
+            # Nodes handle an unmounted disk themselves, and report obstacles.
+            obstacle = obstacle_of(error, self._path)
+            if not isinstance(error, FileNotFoundError) and (obstacle is None or obstacle.is_disk_fault):
                 self._error, self._failures = str(error), self._failures + 1
                 return
         self._failures = 0

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
+from dynafs.cli.nodes.errors import message_with_cure
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.login import greeting, login_command
 from dynafs.cli.nodes.machine.copies import survival_of
@@ -13,7 +14,7 @@ from dynafs.cli.nodes.machine.supervisor import Supervisor
 from dynafs.cli.nodes.memory import warn_of_memory_limit
 from dynafs.cli.nodes.own_ports import taken_ports
 from dynafs.cli.nodes.serving import tell_terminal
-from dynafs.cli.output import EXIT_USAGE, fail, human_size, message_of
+from dynafs.cli.output import EXIT_USAGE, fail, human_size
 from dynafs.config.endpoint import endpoint_of
 from dynafs.errors import ConfigError, DynafsError
 from dynafs.observe.events import configure_logs, get_logger
@@ -34,7 +35,7 @@ def run_machine(launch: Launch, paths: Sequence[Path], nodes_per_disk: int) -> N
     except ConfigError as error:
         fail("the machine cannot start:", EXIT_USAGE, error.problems)
     except (DynafsError, OSError) as error:
-        fail(message_of(error), EXIT_USAGE)
+        fail(message_with_cure(error), EXIT_USAGE)
     ignore_stderr_failures()
     configure_logs(directories.settings.log.level, directories.settings.log.format, machine=directories.roster.machine)
     for warning in directories.warnings:

@@ -10,6 +10,7 @@ import msgspec
 from dynafs.cli.nodes.machine.directories import Directories, Stock
 from dynafs.cli.nodes.machine.process import NodeProcess
 from dynafs.cli.output import message_of
+from dynafs.config.obstacles import Obstacle
 from dynafs.observe.events import get_logger
 from dynafs.observe.failures import sendable
 from dynafs.observe.service_manager import FOUNDING, OPENING, SEEKING, UNSTAGED, StatusReporter, report_end
@@ -100,10 +101,11 @@ class Supervisor:
         return is_waiting and time.monotonic() > self._looked_s + LOOK_S
 
     def _start_nodes(self) -> None:
-        before, self._stock, self._looked_s = self._stock, self._directories.take_stock(), time.monotonic()
+        before, self._stock = self._stock, self._directories.take_stock(self._pauses.keys() - self._running.keys())
+        self._looked_s = time.monotonic()
         for path, problem in self._stock.problems.items():
             if before.problems.get(path) != problem:
-                log.error("machine.disk_unusable", path=str(path), reason=problem)
+                log.error("machine.disk_unusable", path=str(path), reason=str(problem))
         for data in self._startable():
             try:
                 self._running[data] = NodeProcess(self._directories.launch_in(data), self._stock.nodes[data])
@@ -141,11 +143,13 @@ class Supervisor:
         roster, found = self._directories.roster, {one.node: one for one in running}
         for volume in (one for one in roster.volumes.values() if one.path):
             problems = [text for path, text in self._stock.problems.items() if path.is_relative_to(volume.path)]
+            problem, cure = _text_and_cure(problems[0] if problems else "")
             for name in map(roster.name_of, volume.numbers):
                 found[name] = msgspec.structs.replace(
                     found.get(name) or LocalNode(name, "", b"", volume.disk, is_blank=False),
                     path=sendable(volume.path),
-                    problem=sendable(problems[0]) if problems else "",
+                    problem=sendable(problem),
+                    cure=sendable(cure),
                 )
         return list(found.values())
 
@@ -174,3 +178,10 @@ class Supervisor:
         while None in [one.poll() for one in self._running.values()] and time.monotonic() < deadline_s:
             time.sleep(TICK_S)
         log.info("machine.stopped")
+
+
+def _text_and_cure(problem: str | Obstacle) -> tuple[str, str]:
+    """Return a problem, and its cure if the disk is not at fault."""
+    if isinstance(problem, Obstacle) and not problem.is_disk_fault:
+        return problem.text, problem.cure
+    return str(problem), ""

@@ -1,0 +1,36 @@
+"""What the kernel says about the file system that a path is on."""
+
+import os
+import re
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+MOUNTS = Path("/proc/self/mountinfo")
+#: Types whose modes usually come from mount options. ntfs-3g and exfat-fuse show as fuse or fuseblk.
+KINDS_WITHOUT_MODES = ("cifs", "exfat", "fuse", "fuseblk", "msdos", "ntfs", "ntfs3", "smb3", "vboxsf", "vfat")
+#: Beginnings of types that pass modes on to something else, which may ignore them.
+KINDS_THAT_FORWARD = ("fuse.", "9p", "virtiofs")
+
+
+class Mount(NamedTuple):
+    """kind, source: empty if unknown. options: of this mount, whatever has become of its file system since."""
+
+    point: Path
+    kind: str = ""
+    source: str = ""
+    options: tuple[str, ...] = ()
+
+
+def mount_of(path: Path) -> Mount:
+    """Return the mount that a path is on, or would be created on."""
+    mounts = {}
+    with suppress(OSError):
+        for line in os.fsdecode(MOUNTS.read_bytes()).split("\n")[:-1]:
+            before, _, rest = line.partition(" - ")
+            fields = before.split(" ")
+            point = Path(re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), fields[4]))
+            kind, source, *_ = rest.split(" ")
+            mounts[point] = Mount(point, kind, source, tuple(fields[5].split(",")))
+    real = Path(os.path.realpath(path))
+    return next((mounts[one] for one in (real, *real.parents) if one in mounts), Mount(real))

@@ -1,0 +1,122 @@
+"""Whether this process may use the files of a node. Checked before anything judges their contents.
+
+RocksDB and the code that looks for lost or outdated files would otherwise meet an obstacle halfway, and one by one.
+"""
+
+import errno
+import os
+import shlex
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from dynafs.config.endpoint import CA_FILE, MANAGED_FOLDER
+from dynafs.config.obstacles import Obstacle, lack_of_inodes, obstacle_of, user_name
+from dynafs.errors import StoreRefused
+from dynafs.storage.directory import (
+    BALLAST_FILE,
+    CA_KEY_FILE,
+    CERTIFICATE_FILE,
+    CHECKPOINTS_FOLDER,
+    IDENTITY_FILE,
+    KEY_FILE,
+    LOCK_FILE,
+    OWNER_FILE,
+    POSITION_FILE,
+    RING_FILE,
+)
+
+#: What holds the objects, and what else a start opens.
+_DATA = (IDENTITY_FILE, OWNER_FILE, LOCK_FILE, RING_FILE, POSITION_FILE, "index", "segments")
+_OTHERS = (MANAGED_FOLDER, KEY_FILE, CA_FILE, CA_KEY_FILE, CERTIFICATE_FILE, BALLAST_FILE, CHECKPOINTS_FOLDER)
+#: Files that are written in place, besides the logs of the index. All others are replaced, which needs the directory.
+_WRITTEN = (LOCK_FILE, POSITION_FILE, BALLAST_FILE)
+#: Never read: the diagnostics of RocksDB, and the supervisor's test file.
+_UNREAD = ("LOG", "probe")
+
+
+def check_access(home: Path, *, is_read_only: bool = False) -> None:
+    """Raise StoreRefused if an obstacle keeps a node from using or creating a data or index directory. Changes nothing.
+
+    is_read_only: the objects are only to be read.
+    """
+    existing = next(one for one in (home.absolute(), *home.absolute().parents) if os.path.lexists(one))
+    if os.path.isdir(existing):  # noqa: PTH112  Path.is_dir raises some errors
+        needs = os.X_OK if is_read_only else os.W_OK | os.X_OK
+        _check(existing, needs | os.R_OK if existing == home.absolute() else needs, home)
+    for name in _DATA if is_read_only else (*_DATA, *_OTHERS):
+        for path, needs in _needs(f"{home}/{name}"):
+            _check(path, needs & ~os.W_OK if is_read_only else needs, home)
+
+
+def obstacle_in(directory: Path) -> Obstacle | None:
+    """Return what keeps files from being created in a directory of a running node, other than a lack of space."""
+    try:
+        if not os.access(directory, os.R_OK | os.W_OK | os.X_OK, effective_ids=True):
+            _try(directory, os.R_OK | os.W_OK | os.X_OK)
+        return lack_of_inodes(directory)
+    except OSError as error:
+        return obstacle_of(error)
+
+
+def _needs(path: str) -> Iterator[tuple[str, int]]:
+    """Yield a file, or a directory and all in it, each with the access that a node needs. Strings, for their speed."""
+    name = path.rpartition("/")[2]
+    if not os.path.isdir(path):  # noqa: PTH112
+        yield path, os.R_OK | os.W_OK if name in _WRITTEN or name.endswith(".log") else os.R_OK
+        return
+    yield path, os.R_OK | os.W_OK | os.X_OK
+    with suppress(OSError):
+        for entry in os.listdir(path):  # noqa: PTH208
+            if not entry.startswith(_UNREAD) and not entry.endswith(".new"):
+                yield from _needs(f"{path}/{entry}")
+
+
+def _check(path: str | Path, needs: int, home: Path) -> None:
+    if os.access(path, needs, effective_ids=True):
+        return
+    try:
+        _try(Path(path), needs)
+    except OSError as error:
+        # Whoever opens a file that is missing or damaged knows what that means.
+        if (obstacle := obstacle_of(error, home=home)) is not None:
+            verb = "write to" if os.access(path, needs & ~os.W_OK, effective_ids=True) else "read"
+            raise StoreRefused(f"cannot {verb} {obstacle}") from error
+
+
+def _try(path: Path, needs: int) -> None:
+    """Raise the OSError behind a failed access(2), which Python does not pass on."""
+    if not path.is_dir():
+        os.close(os.open(path, (os.O_RDWR if needs & os.W_OK else os.O_RDONLY) | os.O_CLOEXEC | os.O_NONBLOCK))
+        return
+    os.close(os.open(f"{path}/.", os.O_RDONLY | os.O_CLOEXEC if needs & os.R_OK else os.O_PATH))
+    if needs & os.W_OK:
+        number = errno.EROFS if os.statvfs(path).f_flag & os.ST_RDONLY else _refusal_to_create(path)
+        if number:
+            raise OSError(number, os.strerror(number), str(path))
+
+
+def _refusal_to_create(directory: Path) -> int:
+    """Return why no file can be created in a directory, 0 if one can. The file has no name, so nothing is changed."""
+    try:
+        os.close(os.open(directory, os.O_TMPFILE | os.O_WRONLY | os.O_CLOEXEC, 0o600))
+    except OSError as error:
+        # The kernel checks the permissions before it asks the file system.
+        return error.errno or 0
+    return 0
+
+
+def ownership_warning(home: Path) -> str:
+    """Return a warning if this process is about to create files that the owner of a directory cannot open."""
+    owners = set()
+    for path in (home, home / IDENTITY_FILE):
+        with suppress(OSError):
+            owners.add(path.stat().st_uid)
+    # Files of root would have stopped a node of any other user already.
+    if not (others := owners - {os.geteuid(), 0}):
+        return ""
+    owner, me = user_name(min(others)), user_name(os.geteuid())
+    return (
+        f"{home} belongs to user {owner}, who cannot open the files that {me} creates in it; run dynafs as {owner}, "
+        f"or afterwards: chown -R {owner} {shlex.quote(str(home.absolute()))}/"
+    )
