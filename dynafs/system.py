@@ -29,6 +29,10 @@ class SystemClock:
     #: Seconds that only move forward. Not wrapped in a method: a small request reads it eight times.
     monotonic_s = staticmethod(time.monotonic)
 
+    def uptime_s(self) -> float:
+        """Seconds since the machine started, including those in which it was suspended."""
+        return time.clock_gettime(time.CLOCK_BOOTTIME)
+
     def random_bytes(self, size_bytes: int) -> bytes:
         """Unpredictable bytes, read from the system in larger blocks."""
         found = self._random.read(size_bytes)

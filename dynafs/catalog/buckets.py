@@ -41,6 +41,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock
 from dynafs.quorum import ANY_COPY, QuorumPolicy
+from dynafs.timing.ages import Ages
 
 log = get_logger()
 
@@ -131,6 +132,7 @@ class Buckets:
     ) -> None:
         """n, default: as the cluster was founded."""
         self._cluster, self._records, self._committer, self._clock = cluster, records, committer, clock
+        self._ages = Ages(clock)
         self._founding = _chosen_for(default, n)
         #: quorum of the cluster's own records
         self.own_quorum = QuorumPolicy(n, default.r, default.w)
@@ -226,7 +228,7 @@ class Buckets:
     async def check_open(self, bucket: str, state: BucketState) -> None:
         """Raise BucketClosing while a bucket is being deleted; reopen it if that was given up. Raises QuorumError."""
         if state.is_closing:
-            if self._clock.wall_ms() - state.version.stamp.wall_ms < CLOSING_MS_MAX:
+            if self._ages.age_ms(state.version.stamp.wall_ms) < CLOSING_MS_MAX:
                 raise BucketClosing(bucket)
             await self.reopen(bucket, state)
 

@@ -60,12 +60,16 @@ class CommitModes:
                 await self._gate.drain(bucket)
         except TimeoutError:
             raise BucketInUse(bucket) from None
-        time, unknown_before, state = self._stamps.peek(), self._disk.lost_before, self._cluster.view.state
+        await self._stamps.rewind()
+        time, state = self._stamps.peek(), self._cluster.view.state
+        unknown_before = max(self._disk.lost_before, self._stamps.wrong_time_max)
         if state.out:
             # Those cannot name their last stamps, but what they have written is here.
             out_ms = max(state.away[node].since_ms for node in state.out)
             time = max(time, self._stamps.above_stored())
             unknown_before = max(unknown_before, self._stamps.stored_before_start(out_ms))
+            if self._stamps.stored_max >= self._stamps.highest_time():
+                unknown_before = max(unknown_before, self._stamps.stored_max + 1)
         return Answer(Drained(time, unknown_before, state.version))
 
     async def _for_commit(self, bucket: str) -> Versioning:

@@ -32,6 +32,7 @@ from dynafs.files.path_filter import has_wildcard
 from dynafs.files.write_condition import WriteCondition
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Clock
+from dynafs.timing.ages import Ages
 from dynafs.wire import features
 
 MARK_SIZE_BYTES = 8
@@ -59,6 +60,7 @@ class BucketNotifications:
     ) -> None:
         self._cluster, self._buckets, self._settings = cluster, buckets, settings
         self.targets, self._lister, self._clock = targets, lister, clock
+        self._ages = Ages(clock)
         self._upgrade = upgrade
         #: returns what `find` does, or None if that takes a read
         self.cached = buckets.cached_rules
@@ -73,8 +75,8 @@ class BucketNotifications:
             state = await self._buckets.read(bucket)
         except NotFound:
             return ()
-        settings, age_ms = state.version.metadata, self._clock.wall_ms() - state.version.stamp.wall_ms
-        if CHANGING in settings and state.lost is None and age_ms > MARK_MS_MAX:
+        settings = state.version.metadata
+        if CHANGING in settings and state.lost is None and self._ages.age_ms(state.version.stamp.wall_ms) > MARK_MS_MAX:
             await self._unmark(bucket, settings[CHANGING])
         return rules_of(settings)
 

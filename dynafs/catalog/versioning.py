@@ -182,18 +182,22 @@ class VersioningSwitch:
     def _floor(self, bucket: str, replies: Mapping[str, Drained]) -> int:
         """Return a time above all stamps so far, which every member can exceed. Raises NotSafe if there is none."""
         by_time = sorted(replies, key=lambda node: replies[node].time)
-        floor = replies[by_time[-1]].time
+        floor, skew_ms = replies[by_time[-1]].time, self._max_clock_skew_ms
+        # What a wrong clock has left cannot be waited for.
+        wrong = [one.lost_before for one in replies.values() if _wall_ms(one.lost_before - floor) > 2 * skew_ms]
+        can_exceed = self._cluster.all_support(features.STAMPS_AHEAD, unknown="new")
+        above_all = max(wrong) if wrong and can_exceed else floor
         restarted = " or restarted" if self._cluster.view.out else ""
         reasons = [
             f"{node} has just lost its disk{restarted}; retry in {_wall_ms(reply.lost_before - floor) // 1000 + 1} s"
             for node, reply in replies.items()
-            if reply.lost_before > floor
+            if reply.lost_before > above_all
         ]
-        if (apart_ms := _wall_ms(floor - replies[by_time[0]].time)) > self._max_clock_skew_ms:
+        if (apart_ms := _wall_ms(floor - replies[by_time[0]].time)) > skew_ms:
             reasons.append(f"the clock of {by_time[-1]} is {apart_ms // 1000} s ahead of that of {by_time[0]}")
         if reasons:
             raise NotSafe(_doing(bucket), reasons)
-        return floor
+        return above_all
 
 
 def _doing(bucket: str) -> str:

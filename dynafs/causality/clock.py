@@ -1,4 +1,4 @@
-"""The hybrid logical clock (Kulkarni et al. 2014), one per node.
+"""The hybrid logical clock (Kulkarni et al. 2014), one per actor.
 
 Rule 1: times only grow, also across restarts. The clock issues only times below `ceiling`, which the caller makes
 durable first; after a restart it continues from the stored ceiling.
@@ -11,6 +11,8 @@ from dynafs.errors import ClockSkewed
 #: How far the durable ceiling lies ahead of the wall clock. A longer lead saves disk writes, but after a restart the
 #: clock starts further in the future.
 CEILING_LEAD_MS = 3_000
+#: The start of 2025. A clock that shows an earlier time was never set.
+EARLIEST_MS = 1_735_689_600_000
 
 
 class HybridClock:

@@ -88,7 +88,8 @@ class BlindWriter:
         held = stored_record(self._store.latest_record(key))
         if held.context and self._is_busy(held):
             return None
-        version = as_blind(commit.draft, await self._stamps.next(above=held.time_max))
+        stamp = await self._stamps.next(above=held.time_max)
+        version = as_blind(self._stamps.dated(key, commit.draft, stamp) if held.context else commit.draft, stamp)
         if not all(map(self._cluster.is_up, view.owners(file_hash(key)))):
             return None  # one has stopped while the stamp waited for the disk
         data = encode_record(Record.of(held.context, [version]))
@@ -116,10 +117,12 @@ class BlindWriter:
     async def write(self, commit: CommitRequest, known: Context) -> Receipt:
         """Store the version at W owners, stamped above everything that R owners have. known: their context. Raises
         WriteQuorumLost, ClockSkewed."""
-        return await self.store(commit, await self.stamped(commit.draft, known))
+        stamp = await self._stamps.next(above=max(known.values(), default=0))
+        version = as_blind(self._stamps.dated(commit.key, commit.draft, stamp), stamp)
+        return await self.store(commit, Record.of(known, [version]))
 
     async def stamped(self, draft: Version, known: Context) -> Record:
-        """Return the record in which a draft replaces everything in a context. Raises ClockSkewed."""
+        """Return the record in which a tombstone replaces everything in a context. Raises ClockSkewed."""
         return Record.of(known, [as_blind(draft, await self._stamps.next(above=max(known.values(), default=0)))])
 
     async def store(self, commit: CommitRequest, record: Record) -> Receipt:

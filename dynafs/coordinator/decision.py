@@ -217,6 +217,8 @@ class Decider:
 
     async def _decide_by(self, goal: Goal, deadline_s: float, view: RingView) -> CommitDecision:
         took_s = 0.0
+        if goal.is_fresh:
+            self._exceed_future_promise(goal)
         for attempt in range(ATTEMPTS_MAX):
             await pause_before(attempt, took_s, self._clock)
             if goal.gives_way and attempt < GIVING_WAY_ATTEMPTS:
@@ -238,6 +240,12 @@ class Decider:
             if started_s + took_s > deadline_s or (goal.gives_up and not goal.offered):
                 break
         raise _lost(goal, view, [], dict.fromkeys(view.readers(file_hash(goal.key)), Promised.code))
+
+    def _exceed_future_promise(self, goal: Goal) -> None:
+        """A fresh stamp is to lift this node's promise. The other owners may not have one that a wrong clock has asked
+        for, and waiting does not pass it."""
+        if (promised := self._promises.of(goal.key).time) >= self._stamps.highest_time():
+            goal.exceed(promised)
 
     async def _give_way(self, key: bytes, deadline_s: float) -> None:
         """Wait a moment for an attempt that another node has begun.
@@ -294,7 +302,7 @@ class Decider:
         if wanted is not None:
             if not self._cluster.may_commit:
                 raise _lost(goal, view, [], {self._cluster.me: RingChanged.code})
-            version = standing.followed_by(wanted, stamp)
+            version = standing.followed_by(self._stamps.dated(goal.key, wanted, stamp), stamp)
             goal.offer(version)
             acked = await self._accept(goal, standing.record(version), view)
             return None if acked is None else CommitDecision(standing.record(version), is_written=True, stored_on=acked)
@@ -304,7 +312,7 @@ class Decider:
         is_last = is_written or not goal.offered or newest.stamp > max(goal.offered)
         if standing.is_held and is_last and not goal.is_fresh:
             return CommitDecision(standing.record(taken or newest), is_written, standing.holders)
-        newest = standing.followed_by(newest, stamp)
+        newest = standing.followed_by(self._stamps.dated(goal.key, newest, stamp), stamp)
         stored_on = await self._accept(goal, standing.record(newest), view)
         return None if stored_on is None else CommitDecision(standing.record(taken or newest), is_written, stored_on)
 

@@ -13,3 +13,8 @@ GUARD = "policy_guard"
 def created_ms(version: Version) -> int:
     """Return when a bucket was created. version: of its record."""
     return int(version.metadata.get(CREATED, version.stamp.wall_ms))
+
+
+def predates(file: Version, bucket: Version, now_ms: int, skew_ms: int) -> bool:
+    """Return whether a file was written before its bucket was created. A creation in the future proves nothing."""
+    return file.stamp.wall_ms + skew_ms < created_ms(bucket) <= now_ms + skew_ms

@@ -10,7 +10,6 @@ from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.point_in_time import Moment, PastReader, no_history
 from dynafs.catalog.versions import START, ListedVersion, Position, VersionLister, VersionListing
-from dynafs.coordinator.history.clocks import OwnerClocks
 from dynafs.errors import BucketStateInvalid, Forbidden, NotFound, RequestInvalid, Unauthorized
 from dynafs.events.event import Actor, FindActor
 from dynafs.files import FileName
@@ -20,6 +19,7 @@ from dynafs.gateway.files import FileGateway
 from dynafs.gateway.requests import NO_OVERRIDE
 from dynafs.gateway.restore import Authorize, ChooseAcl, Restored, RestoreOutcome, Restorer
 from dynafs.jobs.tasks import gather_bounded
+from dynafs.membership.peer_clocks import PeerClocks
 from dynafs.ports import Clock
 from dynafs.quorum import QuorumPolicy
 
@@ -81,7 +81,7 @@ class HistoryGateway:
         past: PastReader,
         files: FileGateway,
         clock: Clock,
-        clocks: OwnerClocks,
+        clocks: PeerClocks,
     ) -> None:
         self._buckets, self._settings, self._versions = buckets, settings, versions
         self._past, self._files, self._clock = past, files, clock

@@ -14,7 +14,7 @@ from dynafs.config import Settings
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import RingOutdated
 from dynafs.files import FileName, Record, Version
-from dynafs.files.bucket_fields import created_ms
+from dynafs.files.bucket_fields import predates
 from dynafs.files.history.upkeep import may_be_deleted
 from dynafs.files.name import SYSTEM_BUCKETS
 from dynafs.membership import DiskHistory
@@ -65,8 +65,8 @@ class FormerRecords:
         then, so it has no tombstone."""
         if version is None or not name.bucket or name.bucket in SYSTEM_BUCKETS:
             return False
-        written_by_ms = version.stamp.wall_ms + self._skew_ms
-        if written_by_ms >= self._clock.wall_ms():
+        now_ms = self._clock.wall_ms()
+        if version.stamp.wall_ms + self._skew_ms >= now_ms:
             return False
         bucket = (await self._records.read(FileName.of_bucket(name.bucket).key, self._policy)).newest
-        return bucket is not None and (not bucket.is_file or written_by_ms < created_ms(bucket))
+        return bucket is not None and (not bucket.is_file or predates(version, bucket, now_ms, self._skew_ms))

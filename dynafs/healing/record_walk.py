@@ -28,6 +28,7 @@ from dynafs.errors import DynafsError
 from dynafs.files import Version
 from dynafs.files.name import file_key
 from dynafs.healing.cold_rows import load_rows
+from dynafs.healing.future_files import FutureFiles
 from dynafs.healing.handoff import Handoff
 from dynafs.healing.histories import HistoryRepair
 from dynafs.healing.tombstones import TombstoneReaper
@@ -59,6 +60,19 @@ class _Progress(msgspec.Struct, frozen=True):
     finished_ms: int = 0
 
 
+def _progress(store: Store) -> _Progress:
+    try:
+        return msgspec.msgpack.decode(store.fact(PROGRESS_FACT) or b"", type=_Progress)
+    except msgspec.DecodeError:
+        # Never stored, or damaged. A walk from the start is always right.
+        return _Progress()
+
+
+def last_walk_ms(store: Store) -> int:
+    """Return the wall-clock time at which the last walk ended, 0 if there was none or it has not."""
+    return _progress(store).finished_ms
+
+
 class RecordWalk:
     """Walks one node's records in the background."""
 
@@ -75,9 +89,10 @@ class RecordWalk:
         interval_s: float,
         histories: HistoryRepair,
         check_window: Window,
+        future: FutureFiles,
     ) -> None:
         """check_window: for confirmations, which restore no copy and must not hold up the moves that do."""
-        self._cluster, self._store = cluster, store
+        self._cluster, self._store, self._future = cluster, store, future
         self._handoff, self._reaper, self._histories = handoff, reaper, histories
         self._files, self._transfers, self._window = files, transfers, transfers.window
         self._clock, self._interval_s, self._check_window = clock, interval_s, check_window
@@ -85,8 +100,9 @@ class RecordWalk:
 
     def resume(self, delay_s: float) -> None:
         """Schedule the first walk after a restart. delay_s: time for peers to connect, if a walk is due already."""
-        passed_s = (self._clock.wall_ms() - self._progress().finished_ms) / 1000
-        self.job.run_soon(max(self._interval_s - passed_s, delay_s))
+        passed_s = (self._clock.wall_ms() - last_walk_ms(self._store)) / 1000
+        is_due = self._future.is_expected or passed_s < -self._interval_s
+        self.job.run_soon(delay_s if is_due else max(self._interval_s - passed_s, delay_s))
 
     def align_while_idle(self, stored_max: Callable[[], int]) -> None:
         """Walk together with the other nodes while no records are written. Each walk makes all disks write, so in a
@@ -94,20 +110,15 @@ class RecordWalk:
         idle_ms = round(1000 * self._interval_s / 2)
         self.job.align_while(lambda: stored_max() < hybrid_time(self._clock.wall_ms() - idle_ms))
 
-    def _progress(self) -> _Progress:
-        try:
-            return msgspec.msgpack.decode(self._store.fact(PROGRESS_FACT) or b"", type=_Progress)
-        except msgspec.DecodeError:
-            # Never stored, or damaged. A walk from the start is always right.
-            return _Progress()
-
     async def _walk(self, job: Job) -> None:
         """Finish an interrupted walk, or go through all records. Failures are noted and retried in the next walk."""
-        progress, ring_version = self._progress(), self._cluster.view.version
+        progress, ring_version = _progress(self._store), self._cluster.view.version
         # An operator expects a whole walk, and under another ring the visited records may have other owners.
         after: bytes | None = b"" if job.is_requested or progress.ring_version != ring_version else progress.after
+        await self._try(self._future.begin())
         while after is not None:
             page = await self._store.scan_records(after, PAGE_RECORDS)
+            self._future.count(page.rows)
             keys, strays = list[bytes](), list[bytes]()
             for key, _ in page.rows:
                 (keys if self._cluster.me in self._cluster.owners(file_hash(key)) else strays).append(key)
@@ -121,6 +132,7 @@ class RecordWalk:
             after = page.after
             progress = _Progress(finished_ms=self._clock.wall_ms()) if after is None else _Progress(after, ring_version)
             await self._try(self._store.put_fact(PROGRESS_FACT, msgspec.msgpack.encode(progress)))
+        await self._try(self._future.finish())
 
     async def _try(self, work: Awaitable[object]) -> None:
         try:

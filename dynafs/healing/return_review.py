@@ -48,7 +48,7 @@ from dynafs.errors import (
     failure_code,
 )
 from dynafs.files import FileName, Record, Version
-from dynafs.files.bucket_fields import created_ms
+from dynafs.files.bucket_fields import predates
 from dynafs.files.history.upkeep import is_reapable
 from dynafs.files.name import SYSTEM_BUCKETS, file_key
 from dynafs.files.version import EMPTY
@@ -60,7 +60,7 @@ from dynafs.jobs.tasks import gather_bounded, note_failure
 from dynafs.membership import DiskHistory, RingConsensus
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
-from dynafs.ports import Store
+from dynafs.ports import Clock, Store
 from dynafs.replica.forked_heads import kept_row
 from dynafs.replica.remade_buckets import merge_records
 from dynafs.ring import file_hash
@@ -89,6 +89,7 @@ class ReviewServices(NamedTuple):
     files: FileReader
     claims: Claims
     max_clock_skew_ms: int
+    clock: Clock
     disk: DiskHistory
     set_aside: Callable[[], Awaitable[None]]
     expect_forks: Callable[[], Awaitable[None]]
@@ -278,7 +279,7 @@ class ReturnReview:
         if name.file.bucket and name.file.bucket not in SYSTEM_BUCKETS:
             if (bucket := await self._bucket(name.file.bucket)) is None:
                 return None  # like a recovery, keep the files of a bucket whose record is lost
-            if not bucket.is_file or version.stamp.wall_ms + skew_ms < created_ms(bucket):
+            if not bucket.is_file or predates(version, bucket, self._services.clock.wall_ms(), skew_ms):
                 return None if is_reapable(version) else _Objection("its bucket was deleted", is_void=True)
             state = buckets.state_of(bucket)
             if buckets.quorum(state.policy).may_hide(buckets.own_quorum, self._cluster.view.n):

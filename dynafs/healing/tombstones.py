@@ -4,9 +4,10 @@ Problem: a tombstone removed too early lets the deleted file return, from a node
 Tombstones that are never removed make a bucket slower for ever.
 
 Rule: the first owner of a file proposes to remove its tombstone. Every owner must hold exactly this record and find it
-older than `tombstone_grace_s` by its own clock, and no other node may hold any record of the file, so no hint for it
-can be under way. If one of them does not answer, the tombstone stays. An owner that missed the removal brings the
-tombstone back to the others, which is harmless: a missing record never counts as newer than an existing one.
+older than `tombstone_grace_s` by its own clock (without a jump that it doubts), and no other node may hold any record
+of the file, so no hint for it can be under way. If one of them does not answer, the tombstone stays. An owner that
+missed the removal brings the tombstone back to the others, which is harmless: a missing record never counts as newer
+than an existing one.
 
 Members that hold nothing of the file's partition are not asked about each file (`stray_survey`).
 
@@ -28,11 +29,12 @@ from dynafs.healing.record_comparison import differing_keys
 from dynafs.healing.stray_survey import NODES_AT_ONCE, StraySurvey
 from dynafs.jobs.tasks import gather_bounded
 from dynafs.membership import DiskHistory
+from dynafs.membership.clock_jumps import ClockJumps
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Clock, Store
+from dynafs.ports import Answer, Store
 from dynafs.replica.promises import PromiseBook
 from dynafs.ring import file_hash
 from dynafs.ring.transition import Step
@@ -49,7 +51,13 @@ class TombstoneReaper:
     """Proposes tombstones for removal, and removes those that its peers propose."""
 
     def __init__(
-        self, cluster: Cluster, store: Store, disk: DiskHistory, promises: PromiseBook, clock: Clock, grace_s: float
+        self,
+        cluster: Cluster,
+        store: Store,
+        disk: DiskHistory,
+        promises: PromiseBook,
+        clock: ClockJumps,
+        grace_s: float,
     ) -> None:
         self._cluster, self._store, self._disk, self._promises = cluster, store, disk, promises
         self._clock, self._grace_ms = clock, 1000 * grace_s
@@ -109,7 +117,7 @@ class TombstoneReaper:
             return False
         # The promise goes with the record, so it has to be as old.
         newest_ms = max(promised_ms, *(written_by_ms(one.stamp) for one in versions))
-        return self._clock.wall_ms() - newest_ms > self._grace_ms
+        return self._clock.steady_ms() - newest_ms > self._grace_ms
 
     async def _objections(self, node: str, digests: dict[bytes, bytes]) -> list[bytes]:
         """Return the keys whose removal a node rejects, since it holds another record than it should; all if it is

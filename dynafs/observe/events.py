@@ -132,6 +132,8 @@ CATALOGUE = {
     "syscall.failed": "the node does without a system call, and may be slower; allow it in the sandbox. Logged once",
     "disk.filled": "disk usage reached a mark; see storage.soft_mark, hard_mark and reserve_mark",
     "disk.freed": "disk usage is below a mark again",
+    "clock.jumped": "the wall clock has jumped ahead; for a day at most, things expire by the earlier time",
+    "clock.rewound": "the wall clock was ahead and has been set back; new writes follow it again",
     "checkpoint.taken": "a verified copy of the index was written",
     "checkpoint.failed": "the index could not be copied; the previous checkpoint stays",
     "store.opened": "the data directory is open",

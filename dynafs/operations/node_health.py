@@ -14,6 +14,7 @@ import msgspec
 from dynafs.api.operating.jobs import Census, JobStatus
 from dynafs.api.operating.status import Problem
 from dynafs.errors import DynafsError, PeerOutdated, PeerUnreachable, failure_code
+from dynafs.healing.future_files import FutureCount
 from dynafs.jobs.job import JobRegistry
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.failures import Failing, Failures, sendable
@@ -48,6 +49,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
     refused: the peers that try to connect with a key that it does not accept. behind: see `AntiEntropy`.
     blocked_rebuild: see `Rebuilds.blocked`; None from wire version 7. failing, missed_ago_s: see `Failures`.
     compared_ago_s: see `AntiEntropy`; 0 from wire version 7, which does not tell.
+    clock_jump_ms: see `ClockJumps.doubted_ms`. future: see `FutureFiles`.
     error: why the node has not sent its health, if it can."""
 
     directories: dict[str, Directory] = {}
@@ -64,6 +66,8 @@ class NodeHealth(msgspec.Struct, frozen=True):
     missed_ago_s: float | None = None
     compared_ago_s: float | None = 0
     error: str = ""
+    clock_jump_ms: int = 0
+    future: FutureCount = FutureCount()
 
 
 class Survey(NamedTuple):
@@ -150,6 +154,8 @@ class OwnHealth(NamedTuple):
     blocked_rebuild: Callable[[], list[str]]
     failures: Failures
     compared_ago_s: Callable[[], float | None]
+    clock_jump_ms: Callable[[], int]
+    future: Callable[[], FutureCount]
 
 
 class HealthSurvey:
@@ -183,6 +189,8 @@ class HealthSurvey:
             own.failures.found(),
             own.failures.missed_ago_s(),
             own.compared_ago_s(),
+            clock_jump_ms=own.clock_jump_ms(),
+            future=own.future(),
         )
         return Answer(Report(), msgspec.msgpack.encode(health))
 

@@ -17,6 +17,7 @@ from dynafs.ring.absence import can_vacate, healing_to, is_healing_change, is_ov
 from dynafs.ring.change import Change
 from dynafs.ring.plan import Plan
 from dynafs.ring.transition import RingState, Step
+from dynafs.timing.ages import Ages
 
 log = get_logger()
 
@@ -41,6 +42,7 @@ class Rebuilds:
         self._run_apart = run_apart
         self._cluster, self._consensus, self._surveyor, self._maintenance = cluster, consensus, surveyor, maintenance
         self._clock, self._after_s = clock, settings.rebuild_after_s
+        self._ages = Ages(clock)
         self._not_before_s, self._retry_s = -math.inf, min(RETRY_S_MAX, settings.rebuild_after_s / 10)
         #: since when the current rebuild has been waiting for room
         self._stalled_s: float | None = None
@@ -124,7 +126,7 @@ class Rebuilds:
         nodes = [node for node in state.out if node not in state.ring.vacated]
         if not set(nodes).isdisjoint(self._cluster.unmet):
             return []
-        is_due = any(self._clock.wall_ms() - state.away[node].since_ms >= 1000 * self._after_s for node in nodes)
+        is_due = any(self._ages.age_ms(state.away[node].since_ms) >= 1000 * self._after_s for node in nodes)
         return nodes if is_due and can_vacate(state.ring, [*state.ring.vacated, *nodes]) else []
 
 

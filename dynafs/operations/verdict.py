@@ -10,6 +10,7 @@ from dynafs.causality.stamp import Stamp, hybrid_time
 from dynafs.jobs.job import work_of
 from dynafs.operations.absence_problems import TURN_ON, HealingRules, absence_problems
 from dynafs.operations.capacity import capacity_of
+from dynafs.operations.clock_problems import clock_problems
 from dynafs.operations.code_plan import tolerance_of
 from dynafs.operations.code_status import code_status
 from dynafs.operations.data_sizes import by_file_system
@@ -112,8 +113,9 @@ def _problems(survey: Survey, standards: Standards, census: Census | None) -> li
         *_space_problems(survey, standards.quorum, is_serving=is_serving),
         *absence_problems(survey, HealingRules(standards.is_healing, standards.quorum, standards.unmet)),
         *_returns(survey),
-        *_replaced_disks(survey, standards.quorum),
+        *_replaced_disks(survey, standards),
         *_job_problems(survey),
+        *clock_problems(survey),
     ]
     found += failure_problems(survey, found)
     found += _missed_writes(survey)
@@ -165,10 +167,12 @@ def _missed_writes(survey: Survey) -> Iterator[Problem]:
             yield Problem("degraded", text, f"wait, or run {commands}")
 
 
-def _replaced_disks(survey: Survey, quorum: QuorumPolicy) -> Iterator[Problem]:
+def _replaced_disks(survey: Survey, standards: Standards) -> Iterator[Problem]:
     """Yield what fails while nodes assume the promises that they may have lost with a disk (`replica.promises`)."""
     statuses = {node: one.status for node, one in sorted(survey.reports.items())}
-    nodes = [node for node, one in statuses.items() if one.lost_before > hybrid_time(one.wall_ms)]
+    quorum, waits = standards.quorum, hybrid_time(standards.clock_skew_ms_max + 1)
+    # A later time is that of a wrong clock: writes are stamped above it, and do not wait.
+    nodes = [node for node, one in statuses.items() if 0 < one.lost_before - hybrid_time(one.wall_ms) <= waits]
     if not nodes or not has_quorum(survey, quorum) or has_quorum(survey, quorum, without=nodes):
         return
     left_ms = max(Stamp(statuses[node].lost_before, node).wall_ms - statuses[node].wall_ms for node in nodes)

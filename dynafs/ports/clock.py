@@ -14,6 +14,10 @@ class Clock(Protocol):
         """Monotonic time in seconds."""
         ...
 
+    def uptime_s(self) -> float:
+        """Like `monotonic_s`, but it goes on while the machine is suspended."""
+        ...
+
     def random_bytes(self, size_bytes: int) -> bytes:
         """Return unpredictable bytes."""
         ...

@@ -31,6 +31,9 @@ class PromiseBook:
     def __init__(self, store: Store, disk: DiskHistory) -> None:
         self._store, self._disk = store, disk
         self._settled_version = 0
+        #: an attribute, since every write reads it
+        self.has_lost_disk = disk.is_lost
+        disk.observe(lambda: setattr(self, "has_lost_disk", disk.is_lost))
 
     def of(self, key: bytes) -> Stamp:
         """Return the highest promise about a file. Raises StoreCorrupt."""
@@ -74,6 +77,12 @@ class PromiseBook:
             raise Promised(max(promised.time, self._disk.lost_before), is_assumed=stamp >= promised)
         if newest is not None and stamp < newest.stamp and (is_accept or newest.lineage is not None):
             raise Promised(newest.stamp.time)
+
+    def check_nothing_lost(self) -> None:
+        """Raise Promised while this node cannot say that it had nothing newer than a version: its lost disk may have
+        held one from a wrong clock, which no time that passes exceeds."""
+        if self._disk.must_refill:
+            raise Promised(self._disk.lost_before, is_assumed=True)
 
     def check_copy(self, key: bytes, incoming: Record, held: Record) -> None:
         """Check a version that is copied from another node. Raises Promised if it would become the newest one here

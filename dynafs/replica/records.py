@@ -1,6 +1,9 @@
 """Records on one node: handlers for reads and writes, used by peers and by the node's own coordinator.
 
 An incoming record is verified, merged into the local one, and acknowledged when the result is durable.
+
+A stamp from the future is accepted from a node whose clock is right: it is that of a clock that was wrong once, or lies
+above one (`stamps`).
 """
 
 import asyncio
@@ -11,11 +14,12 @@ import msgspec
 
 from dynafs.causality.stamp import hybrid_time
 from dynafs.causality.version_set import covers
-from dynafs.errors import DynafsError, NewerStored, Promised, Replaced
+from dynafs.errors import ClockSkewed, DynafsError, NewerStored, Promised, Replaced
 from dynafs.files.history.upkeep import needs_room, survives
 from dynafs.files.validity import check_record
 from dynafs.files.version import Record, Version
 from dynafs.jobs.tasks import note_failure
+from dynafs.membership.peer_clocks import PeerClocks
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Hint, Store, Storing
 from dynafs.replica.digests import RecordDigests
@@ -78,7 +82,9 @@ class RecordService:
         on_blocked: OnBlocked,
         check_former: CheckFormer,
         forked_heads: ForkedHeads,
+        clocks: PeerClocks,
     ) -> None:
+        self._clocks = clocks
         self._check_former = check_former
         self._forked = forked_heads
         self._store = store
@@ -95,7 +101,7 @@ class RecordService:
         dispatcher.register(ReplaceRecord, self.replace)
         dispatcher.register(ConfirmRecords, lambda _, request, body: self.confirm(request, bytes(body)))
         dispatcher.register(StoreWrites, self.store_writes)
-        dispatcher.register(PrepareRecord, lambda _, request, _body: self.prepare(request))
+        dispatcher.register(PrepareRecord, lambda peer, request, _body: self.prepare(peer, request))
         dispatcher.register(CompareRecords, lambda _, _request, body: self._compare(_digests_in(bytes(body))))
         dispatcher.register(ScanRecords, lambda _, request, _body: self._scan(request))
 
@@ -123,13 +129,17 @@ class RecordService:
         self._fence.check(request.ring_version)
         return self._compare(rows)
 
-    async def prepare(self, request: PrepareRecord) -> Answer[RecordReply]:
+    async def prepare(self, peer: str, request: PrepareRecord) -> Answer[RecordReply]:
         """Promise to store nothing below the stamp, and return the record. Raises Promised, ClockSkewed,
         ReplicaIncomplete, RingOutdated, RingBehind, StoreError."""
         key, stamp = request.key, request.stamp
+        try:
+            self._stamps.check(stamp.time)
+        except ClockSkewed:
+            await self._clocks.check(peer)
+            self._stamps.check_not_forgotten()
         self._fence.check_held(key)
         self._fence.check(request.ring_version)
-        self._stamps.check(stamp.time)
         await self._promises.make(key, stamp, stored_record(self._store.latest_record(key)))
         # Only now: a write that this node had accepted before the promise is durable by now, or has failed.
         data = self._store.read_record(key)
@@ -143,18 +153,42 @@ class RecordService:
         self._fence.check(request.ring_version)
         if not request.ring_version and not self._fence.is_member(peer):
             return Storing(asyncio.ensure_future(self._store_checked(request, bytes(body))))
-        return Storing(self._fence.track(self._store_record(request, bytes(body))))
+        try:
+            return Storing(self._fence.track(self._store_record(request, bytes(body))))
+        except ClockSkewed:
+            if peer == self._clocks.me:
+                return Storing(self._store_ahead(request, bytes(body)))
+            return Storing(asyncio.ensure_future(self._store_if_clock_is_right(peer, request, bytes(body))))
+
+    async def _store_if_clock_is_right(self, peer: str, request: StoreRecord, data: bytes) -> None:
+        """Store a record from the future, unless the clock of its sender is still there."""
+        await self._clocks.check(peer)
+        self._fence.check(request.ring_version)
+        if isinstance(request, ReplaceRecord):
+            self._check_replaces(request, data)
+        await self._store_ahead(request, data)
+
+    def _store_ahead(self, request: StoreRecord, data: bytes) -> "asyncio.Future[None]":
+        if request.ring_version and not request.hint_for:
+            self._stamps.check_not_forgotten()
+        return self._fence.track(self._store_record(request, data, is_old=True))
 
     def replace(self, peer: str, request: ReplaceRecord, body: bytes | bytearray) -> Storing:
         """Store a record if a read would return the version that it replaces. Raises NewerStored, Replaced, and like
         `read` and `store`."""
+        self._check_replaces(request, body)
+        return self.store(peer, request, body)
+
+    def _check_replaces(self, request: ReplaceRecord, body: bytes | bytearray) -> None:
         self._fence.check_held(request.key)
         sent, held = decode_record(body).newest, stored_record(self._store.latest_record(request.key))
         durable = stored_record(self._store.read_record(request.key))
         if sent is None or sent.stamp in held.stamps or held.stamps == durable.stamps == (request.replaces,):
-            return self.store(peer, request, body)
+            return
+        if covers(held.context, sent.stamp):
+            raise Replaced
         self._stamps.check(sent.stamp.time)
-        raise Replaced if covers(held.context, sent.stamp) else NewerStored
+        raise NewerStored
 
     def store_writes(self, peer: str, request: StoreWrites, body: bytes | bytearray) -> Storing:
         """Store each record in the body. The future ends when all have, with the first error if there is one."""
@@ -181,12 +215,12 @@ class RecordService:
         await self._check_former(request.key, incoming)
         await self._fence.track(self._store_record(request, data))
 
-    def _store_record(self, request: StoreRecord, data: bytes) -> "asyncio.Future[None]":
+    def _store_record(self, request: StoreRecord, data: bytes, *, is_old: bool = False) -> "asyncio.Future[None]":
         if not request.hint_for:
-            return self.merge_record(request.key, data, _origin(request), is_forced=request.is_forced)
+            return self.merge_record(request.key, data, _origin(request), is_old=is_old, is_forced=request.is_forced)
         requested = Hint(request.hint_for, request.key, size_bytes=len(data), is_counted=request.is_counted)
         hint = self._hints.admit(requested)
-        return self._hints.track(hint, self.merge_record(request.key, data, hint=hint))
+        return self._hints.track(hint, self.merge_record(request.key, data, is_old=is_old, hint=hint))
 
     def merge_record(
         self,
@@ -200,9 +234,10 @@ class RecordService:
     ) -> "asyncio.Future[None]":
         """Merge a record into the local one; the future resolves when the result is durable.
 
-        is_old: another owner stores it already, so its stamps are not checked again. is_forced: as in StoreRecord.
-        hint: stored with the record. Raises RemoteProtocolError for a damaged record, RequestInvalid for one that no
-        file can have, ClockSkewed, Promised, NewerStored, ReplicaIncomplete, StoreError.
+        is_old: another owner stores it already, or the clock of its sender is right, so its stamps are not checked.
+        is_forced: as in StoreRecord. hint: stored with the record. Raises RemoteProtocolError for a damaged record,
+        RequestInvalid for one that no file can have,
+        ClockSkewed, Promised, NewerStored, ReplicaIncomplete, StoreError.
         """
         incoming = decode_record(data)
         check_record(key, incoming)
@@ -249,6 +284,8 @@ class RecordService:
     def _check_promises(self, key: bytes, incoming: Record, held: Record, origin: Origin) -> None:
         if origin not in (Origin.COPY, Origin.REFILL):
             self._promises.check_store(key, incoming, held, is_accept=origin is Origin.ACCEPT)
+            if origin is Origin.NEWEST and self._promises.has_lost_disk:
+                self._promises.check_nothing_lost()
             return
         try:
             self._promises.check_copy(key, incoming, held)

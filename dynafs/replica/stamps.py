@@ -1,26 +1,102 @@
-"""The source of stamps: a hybrid clock with a durable ceiling, raised before any stamp reaches it."""
+"""The source of stamps: a hybrid clock with a durable ceiling, raised before any stamp reaches it.
+
+Problem: a wall clock that was far ahead leaves its time in the hybrid clock, and in the stamps of the files that were
+written meanwhile. A stamp cannot be lowered: any copy of the old record would win over the new one.
+
+Rule: only those files keep the wrong time. A hybrid clock that is far ahead of the wall clock starts again from there,
+as a new actor. A write above a stamp from the future gets its own from another hybrid clock, one for each span of
+time, so that files do not inherit each other's error. Neither happens if this node's clock is the wrong one, as far as
+it can tell (`membership.peer_clocks`).
+
+Alternatives: to go on counting from the wrong time would give every new file a wrong date, and keep every tombstone.
+
+Tested in the simulator (`sim.scenarios.wrong_clocks`), with planted bugs.
+"""
 
 import asyncio
 import math
+from collections.abc import Awaitable, Callable
+from functools import partial
+
+import msgspec
 
 from dynafs.causality import HybridClock, Stamp
-from dynafs.causality.clock import check_skew
-from dynafs.causality.stamp import hybrid_time
+from dynafs.causality.clock import CEILING_LEAD_MS, check_skew
+from dynafs.causality.stamp import COUNTER_BITS, hybrid_time
+from dynafs.errors import Promised
+from dynafs.files.name import SYSTEM_BUCKETS, FileName
+from dynafs.files.version import MODIFIED_FIELD, Version
 from dynafs.jobs.tasks import note_failure
-from dynafs.membership.disk_history import REAPED_FACT
+from dynafs.membership.clock_jumps import ClockJumps
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.disk_history import REAPED_FACT, DiskHistory
+from dynafs.membership.peer_clocks import PeerClocks
+from dynafs.observe.events import get_logger
 from dynafs.ports import Clock, Store
+from dynafs.storage.index.stored import decode_stored
+from dynafs.wire import features
+
+log = get_logger()
 
 #: How far ahead the wall clock may move, beside the time that passes, before other nodes have to check it again.
 JUMP_MS = 1000.0
+#: Hybrid times that differ only in these bits are in one span: 17 minutes.
+SPAN_BITS = COUNTER_BITS + 20
+AHEAD_SUFFIX = "~ahead"
+REWINDS_FACT, SPAN_FACT = "clock_rewinds", "clock_ceiling:"
+
+
+class _Rewinds(msgspec.Struct, frozen=True):
+    """count: how often the hybrid clock has started again. time_max: above all stamps of the earlier ones."""
+
+    count: int = 0
+    time_max: int = 0
+
+
+class _DurableClock:
+    """A hybrid clock, and the writes of its ceiling."""
+
+    def __init__(self, floor: int, put_ceiling: Callable[[int], Awaitable[None]]) -> None:
+        self.hybrid, self._put_ceiling = HybridClock("", floor), put_ceiling
+        self.raising: asyncio.Task[None] | None = None
+
+    def raise_ceiling(self, now_ms: int, above: int) -> "asyncio.Task[None]":
+        """Start raising the ceiling, unless that is under way."""
+        if self.raising is None or self.raising.done():
+            self.raising = asyncio.create_task(self._make_durable(self.hybrid.next_ceiling(now_ms, above)))
+            self.raising.add_done_callback(note_failure)
+        return self.raising
+
+    async def _make_durable(self, ceiling: int) -> None:
+        await self._put_ceiling(ceiling)
+        self.hybrid.raise_ceiling(ceiling)
 
 
 class StampSource:
     """Issues this node's stamps. No stamp is issued twice, even after a crash or when the clock jumps back."""
 
-    def __init__(self, hybrid: HybridClock, clock: Clock, store: Store, max_clock_skew_ms: int) -> None:
-        self._hybrid, self._clock, self._store = hybrid, clock, store
-        self._max_clock_skew_ms = max_clock_skew_ms
-        self._raising: asyncio.Task[None] | None = None
+    def __init__(
+        self,
+        cluster: Cluster,
+        disk: DiskHistory,
+        clock: Clock,
+        store: Store,
+        peers: PeerClocks,
+        jumps: ClockJumps,
+        max_clock_skew_ms: int,
+    ) -> None:
+        self._cluster, self._disk, self._clock, self._store = cluster, disk, clock, store
+        self._peers, self._jumps, self._max_clock_skew_ms = peers, jumps, max_clock_skew_ms
+        # Each restart may add a lead.
+        self._ceiling_ahead_ms_max = max_clock_skew_ms + 2 * CEILING_LEAD_MS
+        self._rewinds = decode_stored("rewinds of the clock", _decode_rewinds, store.fact(REWINDS_FACT) or b"{}")
+        self._rewinding: asyncio.Task[None] | None = None
+        #: called when the hybrid clock has started again
+        self.on_rewound: Callable[[], None] = lambda: None
+        self._present = _DurableClock(store.clock_ceiling(), self._put_ceiling)
+        self._spans: dict[int, _DurableClock] = {}
+        self._name_actor()
+        disk.observe(self._name_actor)
         #: `offset_ms` when another node last checked the wall clock
         self._checked_ms = -math.inf
         #: the greatest hybrid time in the records that this node has stored since its start
@@ -31,28 +107,121 @@ class StampSource:
     @property
     def actor(self) -> str:
         """The name in this node's stamps."""
-        return self._hybrid.actor
+        return self._present.hybrid.actor
+
+    def _name_actor(self) -> None:
+        name, count = f"{self._cluster.me}-{self._disk.generation}", self._rewinds.count
+        self._present.hybrid.actor = f"{name}~r{count}" if count else name
 
     def wall_ms(self) -> int:
         """Return this node's clock in milliseconds since 1970."""
         return self._clock.wall_ms()
 
+    async def steady_ms(self) -> int:
+        """Return the time by which things expire."""
+        return await self._peers.steady_ms()
+
     async def next(self, above: int) -> Stamp:
-        """Return a stamp greater than `above`. Raises ClockSkewed when `above` is too far ahead of this node's
-        clock."""
+        """Return a stamp greater than `above`. Raises ClockSkewed when `above` is too far ahead of this node's clock,
+        and that clock is slow or some member would reject the stamp."""
         now_ms = self._clock.wall_ms()
-        check_skew(above, now_ms, self._max_clock_skew_ms)
-        while (stamp := self._hybrid.tick(now_ms, above)) is None:
-            await asyncio.shield(self._raise_ceiling(above))
+        if (above >> COUNTER_BITS) - now_ms > self._max_clock_skew_ms:
+            return await self._next_ahead(above)
+        if self._present.hybrid.ceiling >> COUNTER_BITS > now_ms + self._ceiling_ahead_ms_max:  # saves a call
+            await self.rewind()
             now_ms = self._clock.wall_ms()
-        if self._hybrid.needs_ceiling(now_ms):
-            self._raise_ceiling(above)
+        while (stamp := self._present.hybrid.tick(now_ms, above)) is None:
+            await asyncio.shield(self._rewinding or self._present.raise_ceiling(now_ms, above))
+            now_ms = self._clock.wall_ms()
+        if self._present.hybrid.needs_ceiling(now_ms) and self._rewinding is None:
+            self._present.raise_ceiling(now_ms, above)
         return stamp
 
+    async def _next_ahead(self, above: int) -> Stamp:
+        if not self.can_exceed_future or await self._peers.is_behind():
+            self.check(above)
+        await self.rewind()
+        while True:
+            span = (above + 1) >> SPAN_BITS
+            clock = self._span_clock(span)
+            if (stamp := clock.hybrid.tick(0, above)) is None:
+                await asyncio.shield(clock.raise_ceiling(0, above))
+            elif stamp.time >> SPAN_BITS == span:
+                return Stamp(stamp.time, self.actor + AHEAD_SUFFIX)
+            else:
+                above = stamp.time
+
+    def _span_clock(self, span: int) -> _DurableClock:
+        if span not in self._spans:
+            fact = f"{SPAN_FACT}{span:x}"
+            floor = decode_stored("ceiling of the clock", int, self._store.fact(fact) or b"0")
+            self._spans[span] = _DurableClock(floor, partial(self._put_span_ceiling, fact))
+        return self._spans[span]
+
+    async def _put_span_ceiling(self, fact: str, ceiling: int) -> None:
+        if ceiling > self._rewinds.time_max:
+            await self._keep(msgspec.structs.replace(self._rewinds, time_max=ceiling))
+        await self._store.put_fact(fact, b"%d" % ceiling)
+
+    async def _put_ceiling(self, ceiling: int) -> None:
+        self._jumps.doubted_ms()  # after a restart, the ceiling would hide a jump
+        await self._store.put_clock_ceiling(ceiling)
+
+    @property
+    def can_exceed_future(self) -> bool:
+        """Whether all members accept a stamp from the future that a node with a right clock has made."""
+        return self._cluster.all_support(features.STAMPS_AHEAD, unknown="new")
+
+    @property
+    def is_ahead(self) -> bool:
+        """Whether the hybrid clock is so far ahead of the wall clock that other nodes would reject its stamps."""
+        return self._present.hybrid.ceiling >> COUNTER_BITS > self._clock.wall_ms() + self._ceiling_ahead_ms_max
+
+    async def rewind(self) -> None:
+        """Start the hybrid clock again from the wall clock, if it has followed a wrong one. Raises StoreError."""
+        if self.is_ahead and not await self._peers.is_behind() and self.is_ahead:
+            if self._rewinding is None:
+                self._rewinding = asyncio.create_task(self._rewind())
+                self._rewinding.add_done_callback(note_failure)
+            await asyncio.shield(self._rewinding)
+
+    async def _rewind(self) -> None:
+        try:
+            if self._present.raising is not None:
+                await asyncio.wait([self._present.raising])
+            ceiling, before = self._present.hybrid.ceiling, self._rewinds
+            # The new name first: under the old one, a lower ceiling would let times be issued again.
+            await self._keep(_Rewinds(before.count + 1, max(before.time_max, ceiling)))
+            self._present = _DurableClock(0, self._put_ceiling)
+            self._name_actor()
+        finally:
+            self._rewinding = None
+        self._checked_ms = min(self._checked_ms, self.offset_ms)
+        log.warning("clock.rewound", ahead_ms=(ceiling >> COUNTER_BITS) - self._clock.wall_ms())
+        self.on_rewound()
+        await self._present.raise_ceiling(self._clock.wall_ms(), 0)
+
+    async def _keep(self, rewinds: _Rewinds) -> None:
+        self._rewinds = rewinds
+        await self._store.put_fact(REWINDS_FACT, msgspec.json.encode(rewinds))
+
+    @property
+    def wrong_time_max(self) -> int:
+        """A hybrid time above the stamps that this node has issued under a wrong clock, or above those of one."""
+        return self._rewinds.time_max
+
     def peek(self) -> int:
-        """Return a hybrid time above all stamps issued so far. Unlike `next`, this is safe with an unchecked wall
-        clock: the hybrid clock never comes back from a wrong one that it has followed."""
-        return self._hybrid.peek(self._clock.wall_ms())
+        """Return a hybrid time above all other stamps issued so far. Unlike `next`, this does not make the hybrid clock
+        follow a wall clock that nobody has checked."""
+        return self._present.hybrid.peek(self._clock.wall_ms())
+
+    def dated(self, key: bytes, draft: Version, stamp: Stamp) -> Version:
+        """Return the draft of a client's file with the present as its date, if its stamp lies in the future."""
+        if AHEAD_SUFFIX not in stamp.actor or not draft.is_file or draft.history is not None:
+            return draft
+        if FileName.from_key(key).bucket in ("", *SYSTEM_BUCKETS):
+            return draft
+        return msgspec.structs.replace(draft, metadata={MODIFIED_FIELD: str(self.wall_ms()), **draft.metadata})
 
     def check(self, time: int) -> None:
         """Raise ClockSkewed when a peer's stamp is too far ahead of this node's clock."""
@@ -80,6 +249,12 @@ class StampSource:
         """Return a hybrid time above all stamps that this node can have accepted until now."""
         return hybrid_time(self._clock.wall_ms() + self._max_clock_skew_ms + 1)
 
+    def check_not_forgotten(self) -> None:
+        """Raise Promised while this node waits out the promises of a lost disk. Their times do not bound those above a
+        stamp from the future, so it counts for none of these."""
+        if hybrid_time(self._clock.wall_ms()) < (lost_before := self._disk.lost_before) <= self.highest_time():
+            raise Promised(lost_before, is_assumed=True)
+
     def above_stored(self) -> int:
         """Return a hybrid time above the stamps of all writes that this node has accepted since its start."""
         return min(self.stored_max + 1, self.highest_time())
@@ -88,13 +263,6 @@ class StampSource:
         """Return a hybrid time above the stamps that earlier runs can have accepted until a wall-clock time."""
         return hybrid_time(min(self._started_ms, until_ms) + self._max_clock_skew_ms + 1)
 
-    def _raise_ceiling(self, above: int) -> "asyncio.Task[None]":
-        if self._raising is None or self._raising.done():
-            ceiling = self._hybrid.next_ceiling(self._clock.wall_ms(), above)
-            self._raising = asyncio.create_task(self._make_durable(ceiling))
-            self._raising.add_done_callback(note_failure)
-        return self._raising
 
-    async def _make_durable(self, ceiling: int) -> None:
-        await self._store.put_clock_ceiling(ceiling)
-        self._hybrid.raise_ceiling(ceiling)
+def _decode_rewinds(data: bytes) -> _Rewinds:
+    return msgspec.json.decode(data, type=_Rewinds)

@@ -24,7 +24,7 @@ class GatewayServices(RequestServices):
         self.deletion = DeletionGateway(self.buckets, self.gateway, self.committer.batch_deleter, self.announcer)
         past = PastReader(self.lister, self.versions)
         self.history = HistoryGateway(
-            self.buckets, self.bucket_settings, self.versions, past, self.gateway, self.clock, self._owner_clocks
+            self.buckets, self.bucket_settings, self.versions, past, self.gateway, self.clock, self.clocks
         )
         self.multipart = MultipartGateway(planner, self.uploads, self.open_uploads, self.clock)
         self.authorizer = Authorizer(self.bucket_access, self.bucket_policies, self.gateway, self.clock)

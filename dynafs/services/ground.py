@@ -4,16 +4,19 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
-from dynafs.causality import HybridClock
+from dynafs.causality import Stamp
 from dynafs.config import Settings
 from dynafs.config.time_limits import TimeLimits
+from dynafs.healing.record_walk import last_walk_ms
 from dynafs.healing.rescue import RescueGuard
 from dynafs.jobs.cluster_throttle import ClusterThrottle
 from dynafs.jobs.job import JobRegistry
 from dynafs.jobs.throttle import Throttle
 from dynafs.jobs.window import Window
 from dynafs.membership import Calls, DiskHistory, Gossip, Liveness, RingConsensus, RingRegister, SelfStatus
+from dynafs.membership.clock_jumps import ClockJumps
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.peer_clocks import PeerClocks
 from dynafs.membership.peer_keys import PeerKeys
 from dynafs.membership.rollback_watch import RollbackWatch
 from dynafs.observe.failures import Failures
@@ -92,9 +95,7 @@ class GroundServices:
             self._cluster_throttle.share, timeout_s, calls_max, self.cluster.longest_round_trip_s
         )
         self.fence = Fence(name, self.register, self.disk)
-        hybrid = HybridClock(f"{name}-{self.disk.generation}", store.clock_ceiling())
-        self.stamps = StampSource(hybrid, clock, store, settings.cluster.max_clock_skew_ms)
-        self.disk.observe(lambda: setattr(hybrid, "actor", f"{name}-{self.disk.generation}"))
+        self._compose_clocks()
         self._rescue = RescueGuard(self.cluster, self.register, self.consensus, store)
         self.rollbacks: RollbackWatch = RollbackWatch(
             self.cluster, store, self.disk, clock, self.stamps.highest_time, self._rescue.keep_old_disk
@@ -103,6 +104,13 @@ class GroundServices:
         self._hints = HintBook(self.cluster, store, clock, hints_size_bytes_max, status)
         self.chunk_service = ChunkService(store, self.fence, self._hints)
         self._serve(self.register, self.chunk_service, self._hints, self.rollbacks.positions, self._cluster_throttle)
+
+    def _compose_clocks(self) -> None:
+        store, clock, skew_ms = self._store, self.clock, self.settings.cluster.max_clock_skew_ms
+        self.jumps = ClockJumps(clock, store, max(Stamp(store.clock_ceiling(), "").wall_ms, last_walk_ms(store)))
+        self.clocks = PeerClocks(self.cluster, clock, self.jumps, skew_ms)
+        self.stamps = StampSource(self.cluster, self.disk, clock, store, self.clocks, self.jumps, skew_ms)
+        self._serve(self.clocks)
 
     def _serve(self, *services: _PeerService) -> None:
         for service in services:

@@ -12,6 +12,7 @@ from dynafs.healing.conversion.job import Conversion
 from dynafs.healing.conversion.piece import PieceConverter
 from dynafs.healing.former_records import FormerRecords
 from dynafs.healing.fragment_refill import FragmentRefill
+from dynafs.healing.future_files import FutureFiles
 from dynafs.healing.garbage_collection import GarbageCollector
 from dynafs.healing.handoff import Handoff
 from dynafs.healing.hidden_versions import HiddenVersions
@@ -45,7 +46,9 @@ class HealingServices(GatewayServices):
     def __init__(self, settings: Settings, ground: Ground) -> None:
         super().__init__(settings, ground)
         self._compose_replica()
+        self._compose_refill()
         self._compose_healing()
+        self._compose_cleaning()
         self._compose_fragments()
         self._serve(
             self.record_service,
@@ -75,6 +78,7 @@ class HealingServices(GatewayServices):
             self._promised.free_later,
             former.check,
             self.forked_heads,
+            self.clocks,
         )
         self._rows = RowService(store, fence, self.settings.limits.listing_rows_max)
         self._manifests = ManifestService(store, fence, self._hints)
@@ -87,6 +91,10 @@ class HealingServices(GatewayServices):
         )
         #: merges a record that other owners already have into the local one
         self._merge = partial(self.record_service.merge_record, is_old=True)
+
+    def _compose_refill(self) -> None:
+        """Create what brings a lost or outdated disk up to date."""
+        store, clock, healing, fence = self._store, self.clock, self.settings.healing, self.fence
         founding = Founding(self.cluster, self.register, self.settings)
         merge = partial(self._merge, origin=Origin.REFILL)
         review = self._review_services = ReviewServices(
@@ -100,6 +108,7 @@ class HealingServices(GatewayServices):
             self.files,
             self._claims,
             self.settings.cluster.max_clock_skew_ms,
+            clock,
             self.disk,
             self._rescue.keep_old_disk,
             self._expect_forks,
@@ -130,7 +139,7 @@ class HealingServices(GatewayServices):
         await self.histories.request()
 
     def _compose_healing(self) -> None:
-        """Create the background repair and cleaning jobs."""
+        """Create the jobs that repair and expire records."""
         healing, clock, store, jobs = self.settings.healing, self.clock, self._store, self.jobs
         self.handoff = Handoff(self.cluster, store, self._hints, self._rescue, self._transfers, clock, jobs, healing)
         self.expiry = LeftoverKeeper(self.cluster, store, self.files, self.committer, jobs, self.own_quorum)
@@ -149,7 +158,9 @@ class HealingServices(GatewayServices):
             self.upgrade,
             self.announcer,
         )
-        self.reaper = TombstoneReaper(self.cluster, store, self.disk, self._promises, clock, healing.tombstone_grace_s)
+        self.reaper = TombstoneReaper(
+            self.cluster, store, self.disk, self._promises, self.jumps, healing.tombstone_grace_s
+        )
         transfers, is_refilling = self._transfers, self._bulk_refill.is_fetching
         self.anti_entropy = AntiEntropy(
             self.cluster, store, self._merge, transfers, self._rescue, is_refilling, clock, jobs, healing
@@ -158,6 +169,7 @@ class HealingServices(GatewayServices):
         self.histories = HistoryRepair(
             self.cluster, self.disk, forked, self.buckets, self.lister, self.records, self.committer, store, jobs
         )
+        self.future_files = FutureFiles(store, clock, self.clocks, self.stamps)
         self.walker = RecordWalk(
             self.cluster,
             store,
@@ -170,8 +182,14 @@ class HealingServices(GatewayServices):
             healing.walk_interval_s,
             self.histories,
             self._check_window,
+            self.future_files,
         )
+        self.stamps.on_rewound = self.walker.job.run_soon
         self.walker.align_while_idle(lambda: self.stamps.stored_max)
+
+    def _compose_cleaning(self) -> None:
+        """Create the jobs that verify chunks and free their space."""
+        healing, clock, store, jobs = self.settings.healing, self.clock, self._store, self.jobs
         self.scrubber = Scrubber(store, self.chunks, jobs, healing.scrub_period_s)
         reader = UseReader(self.cluster, store, self.chunks)
         schedule = self._scan_schedule = ScanSchedule(self.cluster, store, clock, partial(jobs.run_soon, "collection"))

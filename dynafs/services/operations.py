@@ -192,6 +192,8 @@ class OperationServices(HealingServices):
             lambda: self.rebuilds.blocked,
             self.failures,
             self.anti_entropy.compared_ago_s,
+            clock_jump_ms=self.jumps.doubted_ms,
+            future=self.future_files.found,
         )
         self.health = HealthSurvey(self.cluster, self.clock, self.surveyor, self.inspector, own)
         self.changes = Changes(self.health, self.newcomers, self.node_jobs, self.activity.log, self.usage)

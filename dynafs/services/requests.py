@@ -219,8 +219,7 @@ class RequestServices(GroundServices):
     def _make_committer(self) -> Committer:
         settings, cluster, store, decider = self.settings, self.cluster, self._store, self._decider
         blind = BlindWriter(cluster, store, self.stamps, decider, may_skip_read=settings.node.one_round_writes)
-        clocks = self._owner_clocks = OwnerClocks(cluster, self.clock, settings.cluster.max_clock_skew_ms)
-        clocks.register(self.dispatcher)
+        clocks = OwnerClocks(cluster, self.clocks, settings.cluster.max_clock_skew_ms)
         rows = Rows(self.records, decider, self.lister.next_row)
         history = HistoryWriter(self.records, store, decider, HeadServices(rows, clocks, cluster.timeout_s))
         return Committer(cluster, self.records, store, self.stamps, self.clock, self.throttle, decider, blind, history)

@@ -13,6 +13,7 @@ from dynafs.client import DynafsClient
 from dynafs.files import FileName
 from dynafs.wire.messages.records import PrepareRecord
 from dynafs.wire.records import record_digest
+from tests.support.clocks import let_time_pass
 
 
 async def test_promise_that_is_made_meanwhile_stays(make_cluster, session: ClientSession) -> None:
@@ -28,7 +29,7 @@ async def test_promise_that_is_made_meanwhile_stays(make_cluster, session: Clien
         reaping = asyncio.create_task(services.reaper.serve(msgspec.msgpack.encode([(key, record_digest(data))])))
         await asyncio.sleep(0)
         stamp = Stamp(hybrid_time(services.clock.wall_ms()) + attempt, "n1")
-        await services.record_service.prepare(PrepareRecord(key, stamp, services.cluster.view.version))
+        await services.record_service.prepare("n1", PrepareRecord(key, stamp, services.cluster.view.version))
         await reaping
         if not store.read_record(key):
             break
@@ -40,16 +41,11 @@ async def test_backdated_tombstone_of_a_move_gets_its_whole_grace(make_cluster, 
     cluster = make_cluster(count=1, n=1, r=1, w=1, healing={"tombstone_grace_s": 1800, "walk_interval_s": 3600})
     await cluster.start()
     services, key = cluster.nodes["n1"].services, FileName("loose", "old").key
-    wall_ms = services.clock.wall_ms
-
-    def skip_to(minutes: int) -> None:
-        monkeypatch.setattr(services.clock, "wall_ms", lambda: wall_ms() + minutes * 60_000)
-
     async with DynafsClient(cluster.url()) as client:
         await client.make_bucket("loose", NewBucket(consistency="available"))
         await client.put("loose", "old", b"x")
-        skip_to(120)
+        let_time_pass(monkeypatch, cluster, 120 * 60_000)
         await client.move("loose", "old", "loose", "new")
-    for minutes, reaped in ((120, 0), (149, 0), (151, 1)):
-        skip_to(minutes)
+    for minutes, reaped in ((0, 0), (29, 0), (2, 1)):
+        let_time_pass(monkeypatch, cluster, minutes * 60_000)
         assert await services.reaper.reap([key]) == reaped, minutes

@@ -1,7 +1,6 @@
 """Writes with an Idempotency-Key: repeated through any node, they take effect once and get the same result."""
 
 import asyncio
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -14,6 +13,7 @@ from dynafs.coordinator.commit import Committer
 from dynafs.errors import WriteQuorumLost
 from dynafs.jobs.job import Job
 from tests.cli.in_process import dynafs
+from tests.support.clocks import let_time_pass
 from tests.support.waiting import until
 
 NAME = "8e03978e-40d5-43e8-bc93-6894a57f9324"
@@ -139,9 +139,7 @@ class Interrupted:
 
 def let_pass(cluster, monkeypatch: pytest.MonkeyPatch, passed_s: float) -> None:
     """Move the clocks of all nodes on."""
-    for node in cluster.nodes.values():
-        read: Callable[[], int] = node.clock.wall_ms
-        monkeypatch.setattr(node.clock, "wall_ms", lambda read=read: read() + int(passed_s * 1000))
+    let_time_pass(monkeypatch, cluster, int(passed_s * 1000))
 
 
 async def test_write_without_a_result_is_found_in_the_file(cluster, session, monkeypatch) -> None:

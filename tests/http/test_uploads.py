@@ -16,6 +16,7 @@ from dynafs.multipart import joining
 from dynafs.multipart.upload_sessions import LIFETIME_S
 from dynafs.storage.index.stored import stored_record
 from dynafs.wire.segments import chunk_id_of
+from tests.support.clocks import let_time_pass
 from tests.support.waiting import until
 
 KIB = 1 << 10
@@ -220,9 +221,7 @@ async def test_forgotten_uploads_expire(cluster, session, bucket, monkeypatch) -
     """A week after their last part, on whichever node owns them."""
     upload = await begin(session, cluster.url(), "a")
     await put(session, cluster.url(), upload["id"], 1, contents(2 * CHUNK))
-    clocks = [node.services.clock for node in cluster.nodes.values()]
-    later_ms = clocks[0].wall_ms() + (LIFETIME_S + 60) * 1000
-    monkeypatch.setattr(type(clocks[0]), "wall_ms", lambda _: later_ms)
+    let_time_pass(monkeypatch, cluster, (LIFETIME_S + 60) * 1000)
     # Its parts may be deleted one by one from now on: those that are left must not become a file.
     async with session.post(f"{cluster.url()}/v1/uploads/{upload['id']}/complete") as response:
         assert response.status == 404

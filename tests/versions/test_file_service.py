@@ -16,6 +16,7 @@ from dynafs.files.version import TAGS_FIELD
 from dynafs.files.versioning import DefaultRetention, VersioningMode
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
 from dynafs.gateway import UNCHANGED, BodyInfo, CopySource, QuorumOverride, Write
+from tests.support.clocks import let_time_pass
 
 BUCKET = "b" * 63
 NAME = FileName(BUCKET, "é" * (PATH_SIZE_BYTES_MAX // 2))
@@ -224,6 +225,5 @@ async def test_one_wrong_clock_neither_ends_a_lock_nor_stops_writes(files, monke
                 shift(patch, node, by_ms)
                 await files.refuses(errors.VersionLocked, Purge(first.version_id))
                 assert 0 <= (await files.put(b"x")).lock.retention.until_ms - first.lock.retention.until_ms < DAY_MS
-    for node in files.cluster.nodes.values():
-        shift(monkeypatch, node, 2 * DAY_MS)
+    let_time_pass(monkeypatch, files.cluster, 2 * DAY_MS)
     await files.change(Purge(first.version_id))

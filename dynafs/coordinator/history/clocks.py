@@ -2,51 +2,31 @@
 
 import asyncio
 from collections.abc import Mapping
-from statistics import median_high
 
 from dynafs.errors import ClocksDisagree
 from dynafs.files.history.times import AgreedTime, agreed_time
 from dynafs.jobs.tasks import note_failure
+from dynafs.membership.clock_jumps import JUMP_MS_MAX
 from dynafs.membership.cluster import Cluster
-from dynafs.membership.stragglers import has_replied, wait_for_enough
-from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Clock
+from dynafs.membership.peer_clocks import PeerClocks
 from dynafs.ring import file_hash
-from dynafs.wire.messages.records import ClockReply, ReadClock
-
-#: How long `median_ms` waits for the other members if the clocks of a majority are further apart than AGREED_MS.
-MEDIAN_WAIT_S, AGREED_MS = 1.0, 10
+from dynafs.wire.messages.records import ReadClock
 
 
 class OwnerClocks:
-    """Compares the clocks of owners, and tells peers this node's."""
+    """Compares the clocks of owners."""
 
-    def __init__(self, cluster: Cluster, clock: Clock, max_clock_skew_ms: int) -> None:
-        self._cluster, self._clock, self._skew_ms = cluster, clock, max_clock_skew_ms
-
-    def register(self, dispatcher: Dispatcher) -> None:
-        """Register the handler that returns this node's clock."""
-        dispatcher.register(ReadClock, lambda _peer, _request, _body: Answer(ClockReply(self._clock.wall_ms())))
-
-    async def median_ms(self) -> int:
-        """Return the median clock of the members that answer. Unlike this node's own, it is comparable with the numbers
-        of versions even if one clock is wrong."""
-        cluster, own_ms = self._cluster, self._clock.wall_ms()
-        calls = [cluster.call(node, ReadClock()) for node in cluster.others if cluster.is_up(node)]
-        majority, began_s = (len(calls) + 1) // 2 + 1, cluster.loop.time()
-
-        def clocks_ms() -> list[int]:
-            return [own_ms, *(call.result().message.wall_ms for call in calls if has_replied(call))]
-
-        await wait_for_enough(calls, lambda: len(clocks_ms()) >= majority)
-        # The median of all lies among the clocks of any majority. These cannot be told apart within a round trip.
-        if max(clocks_ms()) - min(clocks_ms()) > AGREED_MS + 1000 * (cluster.loop.time() - began_s):
-            await wait_for_enough(calls, lambda: True, MEDIAN_WAIT_S)
-        return median_high(clocks_ms())
+    def __init__(self, cluster: Cluster, peers: PeerClocks, max_clock_skew_ms: int) -> None:
+        self._cluster, self._peers, self._skew_ms = cluster, peers, max_clock_skew_ms
 
     async def agree(self, key: bytes, known: Mapping[str, int]) -> AgreedTime:
-        """Return the time of a majority. known: {owner: its clock}; the others are asked only if these are too few or
-        disagree. Raises ClocksDisagree."""
+        """Return the time of a majority. Locks do not end by a jump that this node doubts, or has not made itself.
+        known: {owner: its clock}. Raises ClocksDisagree."""
+        now, steady_ms = await self._of_majority(key, known), await self._peers.steady_ms()
+        return now._replace(earliest_ms=steady_ms) if now.earliest_ms - steady_ms > JUMP_MS_MAX else now
+
+    async def _of_majority(self, key: bytes, known: Mapping[str, int]) -> AgreedTime:
+        """Return the time of a majority, asking more owners only if the known clocks are too few or disagree."""
         sets = self._cluster.view.writers(file_hash(key))
         count, clocks = max(map(len, sets)), dict(known)
         if (now := agreed_time(clocks.values(), count, self._skew_ms)) is not None:

@@ -27,6 +27,10 @@ class SimClock:
         """Seconds that only move forward."""
         return self._now_s()
 
+    def uptime_s(self) -> float:
+        """Monotonic seconds, and those that the machine slept."""
+        return self._now_s() + self.slept_ms / 1000
+
     def random_bytes(self, size_bytes: int) -> bytes:
         """Bytes drawn from the seed."""
         return self._rng.randbytes(size_bytes)

@@ -55,6 +55,7 @@ from dynafs.sim.scenarios import (
     unwritable_disks,
     version_upkeep,
     versions,
+    wrong_clocks,
     zones,
 )
 from dynafs.sim.scenarios.stage import SCENARIOS, run_scenario
@@ -111,5 +112,6 @@ __all__ = [
     "unwritable_disks",
     "version_upkeep",
     "versions",
+    "wrong_clocks",
     "zones",
 ]

@@ -112,6 +112,7 @@ async def clock_ahead_deletes_nothing(stage: Stage) -> None:
         found = await stage.get("n3", f"f{number}") and stage.last(f"f{number}") == f"v{number}"
         expect(found, "a young file was deleted")
         expect(await stage.put("n2", f"f{number}", f"w{number}"), "a write fails after the clock was set right")
+    expect(not stage.world.nodes["n2"].services.stamps.wrong_time_max, "the node has made stamps by its wrong clock")
 
 
 @scenario(SMALL_WORLD)

@@ -201,7 +201,7 @@ async def only_copy_is_below_promises(stage: Stage) -> None:
     await asyncio.sleep(1.0)
     for node in others:
         request = PrepareRecord(FileName("demo", "f").key, await node.services.stamps.next(above=0), 0)
-        await node.services.record_service.prepare(request)
+        await node.services.record_service.prepare(node.name, request)
         node.platter.used_share = 0.0
     resume_jobs(stage)
 
@@ -215,7 +215,7 @@ async def only_copy_is_at_a_fallback_below_promises(stage: Stage) -> None:
     nodes, key = stage.world.nodes, FileName("demo", "f").key
     for name in stage.owners("f"):
         request = PrepareRecord(key, await nodes[name].services.stamps.next(above=0), 0)
-        await nodes[name].services.record_service.prepare(request)
+        await nodes[name].services.record_service.prepare(name, request)
     fallback = nodes[stage.gateway("f")]
     older = nodes[stage.owners("other")[0]].store.read_record(FileName("demo", "other").key)
     await fallback.store.put_record(key, older)

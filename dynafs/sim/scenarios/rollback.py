@@ -239,7 +239,7 @@ async def rolled_back_owners_hold_promises(stage: Stage) -> None:
     key = FileName("demo", "f").key
     prepare = PrepareRecord(key, Stamp(hybrid_time(world.nodes["n2"].clock.wall_ms()), "n2"), world.ring_state.version)
     for name in ("n2", "n3"):
-        await world.nodes[name].services.record_service.prepare(prepare)
+        await world.nodes[name].services.record_service.prepare("n2", prepare)
     await _move_uncleanly(stage, "n2", "n3")
     world.start()
     await world.wait_connected()

@@ -127,7 +127,8 @@ class CloseBucket(Question[Stored], frozen=True):
 
 
 class Drained(Message, frozen=True):
-    """time: above all stamps that the node has issued, except on a lost disk; those are below lost_before."""
+    """time: above all stamps that the node has issued, except on a lost disk or by a wrong clock; those are below
+    lost_before."""
 
     since: ClassVar[int] = 5
 

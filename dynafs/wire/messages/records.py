@@ -158,9 +158,10 @@ class CommitChange(Question[CommitReply], frozen=True):
 
 
 class ClockReply(Message, frozen=True):
-    """A node's wall clock, in Unix milliseconds."""
+    """A node's wall clock, in Unix milliseconds. is_steady: it doubts no jump of it; since wire version 8."""
 
     wall_ms: Count
+    is_steady: bool = False
 
 
 class ReadClock(Question[ClockReply], frozen=True):

@@ -48,6 +48,7 @@ from tests.sim.mutants.assembling_plants import ASSEMBLING_PLANTS
 from tests.sim.mutants.batch_plants import BATCH_PLANTS
 from tests.sim.mutants.blind_plants import BLIND_PLANTS
 from tests.sim.mutants.bucket_plants import BUCKET_PLANTS
+from tests.sim.mutants.clock_plants import CLOCK_PLANTS
 from tests.sim.mutants.coding_plants import CODING_PLANTS
 from tests.sim.mutants.collection_plants import COLLECTION_PLANTS
 from tests.sim.mutants.compression_plants import COMPRESSION_PLANTS
@@ -315,6 +316,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **EVENT_PLANTS,
     **BUCKET_PLANTS,
     **BLIND_PLANTS,
+    **CLOCK_PLANTS,
     **CODING_PLANTS,
     **COLLECTION_PLANTS,
     **COMPRESSION_PLANTS,

@@ -87,7 +87,7 @@ def _accept_any_date(self, other):
 
 async def _use_own_clock(self, *_):
     """Judge locks by the clock of the deciding node."""
-    return AgreedTime(self._clock.wall_ms(), self._clock.wall_ms())
+    return AgreedTime(self._peers._clock.wall_ms(), self._peers._clock.wall_ms())
 
 
 async def _skip_drain(self, bucket):

@@ -1,0 +1,78 @@
+"""Files that a wrong clock has dated in the future. The walk counts them for the status."""
+
+from collections.abc import Iterable
+from contextlib import suppress
+
+import msgspec
+
+from dynafs.causality.stamp import hybrid_time
+from dynafs.errors import StoreCorrupt
+from dynafs.files.name import SYSTEM_BUCKETS, FileName
+from dynafs.membership.clock_jumps import JUMP_MS_MAX
+from dynafs.membership.peer_clocks import PeerClocks
+from dynafs.observe.failures import sendable
+from dynafs.ports import Clock, Store
+from dynafs.replica.stamps import StampSource
+from dynafs.storage.index.stored import stored_record
+
+FUTURE_FACT = "future_files"
+
+
+class FutureCount(msgspec.Struct, frozen=True):
+    """count: of the files on one node. name, modified_ms: of the one with the latest date."""
+
+    count: int = 0
+    name: str = ""
+    modified_ms: int = 0
+
+
+class FutureFiles:
+    """The count of one node's last walk."""
+
+    def __init__(self, store: Store, clock: Clock, peers: PeerClocks, stamps: StampSource) -> None:
+        self._store, self._clock, self._peers, self._stamps = store, clock, peers, stamps
+        self._counted = self._counting = FutureCount()
+        with suppress(msgspec.DecodeError):  # never stored, or damaged: the next walk counts again
+            self._counted = msgspec.json.decode(store.fact(FUTURE_FACT) or b"", type=FutureCount)
+
+    @property
+    def is_expected(self) -> bool:
+        """Whether this node has written by a clock that was set back since, and has not counted yet."""
+        return self._stamps.is_ahead
+
+    def found(self) -> FutureCount:
+        """Return the last count, until the dates have passed."""
+        return self._counted if self._counted.modified_ms > self._clock.wall_ms() else FutureCount()
+
+    async def begin(self) -> None:
+        """Begin a count. Raises StoreError."""
+        self._counting = FutureCount()
+        await self._stamps.rewind()
+        await self._peers.steady_ms()  # before the end of this walk hides a jump
+
+    def count(self, rows: Iterable[tuple[bytes, bytes]]) -> None:
+        """Add the current files among some records."""
+        future_ms = self._clock.wall_ms() + JUMP_MS_MAX
+        latest = max(self._stamps.wrong_time_max, self._stamps.stored_max)
+        if latest < hybrid_time(future_ms) and not self.found().count:
+            return  # nothing suggests a wrong clock, so the records need not be decoded
+        for key, data in rows:
+            with suppress(StoreCorrupt):
+                newest = stored_record(data).newest
+                if newest is not None and newest.is_file and newest.modified_ms > future_ms:
+                    self._add(FileName.from_key(key), newest.modified_ms)
+
+    def _add(self, name: FileName, modified_ms: int) -> None:
+        if name.bucket and name.bucket not in SYSTEM_BUCKETS and not name.is_row:
+            before = self._counting
+            latest = max((before.modified_ms, before.name), (modified_ms, sendable(str(name))))
+            self._counting = FutureCount(before.count + 1, name=latest[1], modified_ms=latest[0])
+
+    async def finish(self) -> None:
+        """Keep the count, unless this node's clock is the wrong one. Raises StoreError."""
+        counted = self._counting
+        if counted.count and await self._peers.is_behind():
+            counted = FutureCount()
+        if counted != self._counted:
+            self._counted = counted
+            await self._store.put_fact(FUTURE_FACT, msgspec.json.encode(counted))

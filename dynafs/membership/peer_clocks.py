@@ -1,0 +1,87 @@
+"""What the clocks of the other members say about this node's, and about one another."""
+
+import math
+from statistics import median_high
+
+from dynafs.causality.clock import EARLIEST_MS, check_skew
+from dynafs.causality.stamp import hybrid_time
+from dynafs.membership.clock_jumps import ClockJumps
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.stragglers import has_replied, wait_for_enough
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer, Clock
+from dynafs.wire.messages.records import ClockReply, ReadClock
+
+#: How long `median_ms` waits for the other members if the clocks of a majority are further apart than AGREED_MS.
+MEDIAN_WAIT_S, AGREED_MS = 1.0, 10
+#: How long the answers of the members are reused.
+REUSED_S = 1.0
+
+
+class PeerClocks:
+    """Reads the clocks of members, and tells them this node's."""
+
+    def __init__(self, cluster: Cluster, clock: Clock, jumps: ClockJumps, max_clock_skew_ms: int) -> None:
+        self._cluster, self._clock, self._jumps, self._skew_ms = cluster, clock, jumps, max_clock_skew_ms
+        self.me = cluster.me
+        #: monotonic seconds at which the members were asked by `is_behind` and by `steady_ms`
+        self._compared_s = self._asked_s = -math.inf
+        self._is_behind = False
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Register the handler that returns this node's clock."""
+        dispatcher.register(ReadClock, lambda _peer, _request, _body: self._serve())
+
+    def _serve(self) -> Answer[ClockReply]:
+        return Answer(ClockReply(self._clock.wall_ms(), is_steady=not self._jumps.doubted_ms()))
+
+    async def median_ms(self) -> int:
+        """Return the median clock of the members that answer. Unlike this node's own, it is comparable with the numbers
+        of versions even if one clock is wrong."""
+        cluster, own_ms = self._cluster, self._clock.wall_ms()
+        calls = [cluster.call(node, ReadClock()) for node in cluster.others if cluster.is_up(node)]
+        majority, began_s = (len(calls) + 1) // 2 + 1, cluster.loop.time()
+
+        def clocks_ms() -> list[int]:
+            return [own_ms, *(call.result().message.wall_ms for call in calls if has_replied(call))]
+
+        await wait_for_enough(calls, lambda: len(clocks_ms()) >= majority)
+        # The median of all lies among the clocks of any majority. These cannot be told apart within a round trip.
+        if max(clocks_ms()) - min(clocks_ms()) > AGREED_MS + 1000 * (cluster.loop.time() - began_s):
+            await wait_for_enough(calls, lambda: True, MEDIAN_WAIT_S)
+        return median_high(clocks_ms())
+
+    async def is_behind(self) -> bool:
+        """Return whether this node's clock is known to be slow. If not, a time far ahead of it is from a wrong one."""
+        if self._clock.wall_ms() < EARLIEST_MS:
+            return True
+        if self._clock.monotonic_s() - self._compared_s > REUSED_S:
+            self._is_behind = await self.median_ms() - self._clock.wall_ms() > self._skew_ms
+            self._compared_s = self._clock.monotonic_s()
+        return self._is_behind
+
+    async def check(self, peer: str) -> None:
+        """Raise ClockSkewed if the clock of a peer is too far ahead of this node's. Raises PeerError."""
+        reply = (await self._cluster.call(peer, ReadClock())).message
+        check_skew(hybrid_time(reply.wall_ms), self._clock.wall_ms(), self._skew_ms)
+
+    async def steady_ms(self) -> int:
+        """Return the time by which things expire: this node's clock without a jump that is in doubt. The doubt ends if
+        most other members have none and show the same time."""
+        if self._jumps.doubted_ms() and self._clock.monotonic_s() - self._asked_s > REUSED_S:
+            self._asked_s = self._clock.monotonic_s()
+            if await self._is_confirmed():
+                self._jumps.accept()
+        return self._jumps.steady_ms()
+
+    async def _is_confirmed(self) -> bool:
+        cluster = self._cluster
+        calls = [cluster.call(node, ReadClock()) for node in cluster.required if cluster.is_up(node)]
+
+        def is_confirmed() -> bool:
+            replies, now_ms = (call.result().message for call in calls if has_replied(call)), self._clock.wall_ms()
+            agreeing = [one for one in replies if one.is_steady and abs(one.wall_ms - now_ms) <= self._skew_ms]
+            return 2 * len(agreeing) > len(cluster.required)
+
+        await wait_for_enough(calls, is_confirmed)
+        return is_confirmed()

@@ -1,0 +1,43 @@
+"""What the status says about clocks that have jumped, and about the dates that a wrong one has left."""
+
+from collections.abc import Iterator
+from datetime import UTC
+
+from dynafs.api.operating.status import Problem
+from dynafs.api.times import iso_time
+from dynafs.membership.clock_jumps import DOUBT_MS_MAX, HOUR_MS
+from dynafs.operations.node_health import Survey
+
+
+def clock_problems(survey: Survey) -> Iterator[Problem]:
+    """Not for `ring check`: neither is a reason to hold up a restart."""
+    yield from _jumps(survey)
+    yield from _future_files(survey)
+
+
+def _jumps(survey: Survey) -> Iterator[Problem]:
+    jumps_ms = {node: one.clock_jump_ms for node, one in survey.healths.items() if one.clock_jump_ms}
+    steady = [node for node, one in survey.reports.items() if not one.problem and node not in jumps_ms]
+    # Otherwise the others confirm the time, or `ring_problems` names the clock that differs.
+    if jumps_ms and 2 * len(steady) < len(survey.reports):
+        nodes, hours = ", ".join(jumps_ms), round(max(jumps_ms.values()) / HOUR_MS)
+        size = f"{hours} h" if hours < 48 else f"{round(hours / 24)} days"
+        text = (
+            f"the clock of {nodes} has jumped ahead by {size}; for up to {DOUBT_MS_MAX // HOUR_MS} h, "
+            "lifecycle rules and locks go by the earlier time"
+        )
+        yield Problem("warning", text, f"check the date on {nodes}, and correct it if it is wrong; otherwise wait")
+
+
+def _future_files(survey: Survey) -> Iterator[Problem]:
+    counts = {node: one.future for node, one in survey.healths.items() if one.future.count}
+    if not counts:
+        return
+    count, last = max(one.count for one in counts.values()), max(counts.values(), key=lambda one: one.modified_ms)
+    text = (
+        f"a wrong clock has dated {'an object' if count == 1 else f'at least {count} objects'} in the future, "
+        f"up to {iso_time(last.modified_ms, UTC)} ({last.name}); lifecycle rules count from that date"
+    )
+    walks = ", ".join(f"`dynafs jobs --node {node} --start walk`" for node in counts)
+    cure = "upload such objects again or delete them (in a versioned bucket, move them to another name)"
+    yield Problem("warning", text, f"{cure}, then count again with {walks}")

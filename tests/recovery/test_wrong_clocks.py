@@ -1,0 +1,178 @@
+"""Clocks that were far ahead, and are corrected."""
+
+import time
+from contextlib import suppress
+
+import pytest
+
+from dynafs.api.buckets import NewBucket
+from dynafs.client import DynafsClient
+from dynafs.errors import BucketClosing, DynafsError
+from dynafs.files import FileName
+from dynafs.files.lifecycle import Lifecycle, LifecycleRule
+from dynafs.files.versioning import DefaultRetention, RetentionMode
+from tests.support.clocks import let_time_pass, set_wall_clocks
+from tests.support.waiting import until
+
+DAY_MS = 86_400_000
+YEAR_MS = 365 * DAY_MS
+
+
+async def texts(client):
+    return [one.text for one in (await client.status()).problems]
+
+
+async def is_named(client, words):
+    return any(words in text for text in await texts(client))
+
+
+async def run_job(cluster, name):
+    """Run a job on all nodes, from its start to its end."""
+    for node in cluster.nodes.values():
+        job = node.services.jobs[name]
+        await until(lambda job=job: job.status.state == "idle")
+        runs = job.status.runs
+        job.run_now()
+        await until(lambda job=job, runs=runs: job.status.runs > runs and job.status.state == "idle")
+
+
+async def modified_s(cluster, bucket, path):
+    services = cluster.nodes["n1"].services
+    return (await services.records.read(FileName(bucket, path).key, services.own_quorum)).newest.modified_ms / 1000
+
+
+async def test_single_node_writes_again_and_status_names_what_remains(make_cluster, monkeypatch):
+    cluster = make_cluster(count=1, n=1, r=1, w=1, healing={"anti_entropy_after_return_s": 0.01})
+    set_wall_clocks(monkeypatch, DAY_MS)
+    await cluster.start()
+    async with DynafsClient(cluster.url()) as client:
+        for path in ("kept", "deleted"):
+            await client.put("demo", path, b"ahead")
+    await cluster.stop()
+    set_wall_clocks(monkeypatch, 0)
+    await cluster.start()
+    async with DynafsClient(cluster.url()) as client:
+        began_s = time.time()
+        await client.put("demo", "new", b"new")
+        assert began_s - 1 < await modified_s(cluster, "demo", "new") < began_s + 3600
+        await until(lambda: is_named(client, "dated at least 2 objects in the future"))
+        assert "`dynafs jobs --node n1 --start walk`" in (await client.status()).next_step
+
+        assert await client.get("demo", "kept") == b"ahead"
+        await client.put("demo", "kept", b"again")
+        await client.delete("demo", "deleted")
+        assert [one.path async for one in client.list("demo")] == ["kept", "new"]
+        assert await client.get("demo", "kept") == b"again"
+        await run_job(cluster, "walk")
+        assert await texts(client) == []
+
+
+async def test_all_that_was_made_under_wrong_clocks_can_be_changed(make_cluster, session, monkeypatch):
+    """Without a restart: buckets and their settings, versions, and a multipart upload that was begun."""
+    cluster = make_cluster()
+    await cluster.start()
+    services = cluster.nodes["n1"].services
+    async with DynafsClient(cluster.url()) as client:
+        set_wall_clocks(monkeypatch, 10 * YEAR_MS)
+        for bucket in ("plain", "kept", "empty"):
+            await client.make_bucket(bucket, NewBucket())
+        await client.set_versioning("kept", "enabled")
+        written = [await client.put("kept", "f", b"ahead")]
+        await client.put("plain", "f", b"ahead")
+        uploads = f"{cluster.url()}/v1/uploads"
+        async with session.post(uploads, json={"bucket": "plain", "path": "parts"}) as response:
+            upload_id = (await response.json())["id"]
+        async with session.put(f"{uploads}/{upload_id}/parts/1", data=b"ahead") as response:
+            assert response.ok
+        set_wall_clocks(monkeypatch, 0)
+
+        async with session.put(f"{uploads}/{upload_id}/parts/1", data=b"later") as response:
+            assert response.ok
+        async with session.post(f"{uploads}/{upload_id}/complete") as response:
+            assert response.ok
+        assert await client.get("plain", "parts") == b"later"
+        written.append(await client.put("kept", "f", b"later"))
+        assert [one.version_id async for one in client.versions("kept", "f")] == [
+            one.version_id for one in written[::-1]
+        ]
+        await client.purge("kept", "f", written[1].version_id)
+        assert await client.get("kept", "f") == b"ahead"
+        await services.lifecycle.set("plain", Lifecycle((LifecycleRule(id="all", expire_days=1),)))
+        await client.set_versioning("plain", "enabled")
+        await client.put("plain", "f", b"later")
+        assert await client.get("plain", "f") == b"later"
+        await client.delete_bucket("empty")
+        await client.make_bucket("empty", NewBucket())
+
+
+async def test_clock_that_was_never_set_dates_no_object(make_cluster, monkeypatch):
+    """A lifecycle rule would delete the object as soon as the clock is right."""
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    async with DynafsClient(cluster.url()) as client:
+        began_s = time.time()
+        await client.put("demo", "f", b"first")
+        set_wall_clocks(monkeypatch, DAY_MS - int(1000 * began_s))
+        with suppress(DynafsError):
+            await client.put("demo", "f", b"second")
+        await client.put("demo", "new", b"new")
+    for path in ("f", "new"):
+        assert await modified_s(cluster, "demo", path) > began_s - 1
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+async def test_jump_expires_nothing_for_a_day(make_cluster, monkeypatch, restarts):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    async with DynafsClient(cluster.url()) as client:
+        await client.put("demo", "f", b"young")
+    await cluster.nodes["n1"].services.lifecycle.set("demo", Lifecycle((LifecycleRule(id="all", expire_days=30),)))
+    if restarts:
+        await cluster.stop()
+    set_wall_clocks(monkeypatch, YEAR_MS)
+    if restarts:
+        await cluster.start()
+    async with DynafsClient(cluster.url()) as client:
+        await run_job(cluster, "lifecycle")
+        assert await client.get("demo", "f") == b"young"
+        assert await is_named(client, "the clock of n1 has jumped ahead by 365 days")
+        let_time_pass(monkeypatch, cluster, DAY_MS)
+        await run_job(cluster, "lifecycle")
+        assert [one async for one in client.list("demo")] == []
+        assert await texts(client) == []
+
+
+async def test_other_members_confirm_the_time_of_a_node_that_was_off_for_long(make_cluster, monkeypatch):
+    cluster = make_cluster()
+    await cluster.start()
+    async with DynafsClient(cluster.url()) as client:
+        await client.put("demo", "f", b"old")
+        await client.set_versioning("demo", "enabled")
+        await client.set_object_lock("demo", DefaultRetention(RetentionMode.COMPLIANCE, days=30))
+        locked = await client.put("demo", "locked", b"old")
+    await cluster.stop("n1")
+    for node in cluster.nodes.values():
+        monkeypatch.setattr(node.clock, "uptime_s", lambda read=node.clock.uptime_s: read() + YEAR_MS / 1000)
+    set_wall_clocks(monkeypatch, YEAR_MS)
+    await cluster.start("n1")
+    async with DynafsClient(cluster.url()) as client:
+        assert not await is_named(client, "jumped")
+        await client.purge("demo", "locked", locked.version_id)
+
+
+async def test_abandoned_deletion_of_a_bucket_ends_although_it_is_dated_in_the_future(make_cluster, monkeypatch):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    services = cluster.nodes["n1"].services
+    buckets = services.buckets
+    async with DynafsClient(cluster.url()) as client:
+        set_wall_clocks(monkeypatch, YEAR_MS)
+        await client.make_bucket("demo", NewBucket())
+        closing = (await buckets.read("demo")).draft("mark")
+        await services.committer.commit(FileName.of_bucket("demo").key, closing, services.own_quorum)
+        buckets.drop("demo")
+        set_wall_clocks(monkeypatch, 0)
+        with pytest.raises(BucketClosing):
+            await buckets.find_open("demo")
+        monkeypatch.setattr("dynafs.catalog.buckets.CLOSING_MS_MAX", 0)
+        await client.put("demo", "f", b"later")
