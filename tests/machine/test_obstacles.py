@@ -101,9 +101,26 @@ async def test_each_unreadable_file_is_named_with_its_cure_and_nothing_changes(b
     for path in unread:
         path.chmod(0)
     await start(box, data)
-    assert await read(box) == BODY
-    await store(box, "audited")
+    await store(box, "audited", b"")
     await status_with(box, f"chmod u+rw {data / 'audit.log'}")
+    assert await read(box) == BODY
+
+
+async def test_a_segment_that_a_running_node_may_not_open_is_not_given_up(box, tmp_path):
+    data = tmp_path / "data"
+    box.variables |= UNPRIVILEGED
+    await start(box, data)
+    await store(box)
+    (segment,) = (data / "segments").iterdir()
+    segment.chmod(0)
+    for name in ("same", "again"):
+        with pytest.raises(DynafsError):
+            await store(box, name)
+    _, text = await box.run("status")
+    segment.chmod(0o600)
+    assert not box.events("chunk.quarantined")
+    assert_harmless(text.partition("Next:")[2], segment, "chmod u+rw", tmp_path)
+    assert await read(box) == BODY
 
 
 @as_root
@@ -206,14 +223,19 @@ async def test_a_disk_without_inodes_is_a_problem_that_names_them(box, tmp_path)
         await box.stop()
 
 
-async def test_the_first_start_refuses_a_file_system_whose_modes_the_second_would_refuse(box, tmp_path):
+async def test_the_first_start_refuses_a_file_system_whose_modes_the_second_would_refuse(box, machines, tmp_path):
+    await start(member := machines("member"), tmp_path / "member")
+    token = re.search(r"\S{60,}", await member.ok("join-token"))[0]
     point = tmp_path / "point"
     with mounted("truncate -s 200M image && mkntfs -qFf image && ntfs-3g image point", point) as (variables, seen):
         box.variables |= variables
         text = await refusal(box, point / "data")
         await box.stop()
-        assert "umask=077" in text
-        assert "chmod" not in text
+        assert text
+        _, joining = await box.run("serve", f"--data={point / 'data'}", f"--join={token}")
+        for one in (text, joining):
+            assert "umask=077" in one
+            assert "chmod" not in one
         assert not contents(seen)
 
 
