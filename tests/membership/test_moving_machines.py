@@ -138,6 +138,13 @@ async def test_a_chosen_address_follows_the_machine_and_a_given_one_stays(add_ma
     assert await a.reach(b) == "https://10.8.0.20:8080"
     await addresses_at(a, ["10.8.0.1", "10.8.0.20"])
 
+    # The machine still has the address that it chose, but that no longer leads to the others.
+    await b.kill()
+    b.move_to("10.8.0.25")
+    b.shell("ip address add 10.8.0.20/32 dev lo")
+    await b.start()
+    assert await a.reach(b) == "https://10.8.0.25:8080"
+
     await b.kill()
     await b.start("--advertise", "10.8.0.20")
     await b.kill()

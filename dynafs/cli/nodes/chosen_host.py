@@ -4,7 +4,7 @@ Releases up to 0.4.0 did not record which of the two it was. Their host counts a
 again. Until then it stays, because it may be one that only the operator knows, such as that of a NAT gateway.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 
 import msgspec
@@ -43,7 +43,7 @@ def own_host(managed: ManagedDirectory, last: str, option: str, given: Settings)
     if option or host_in(given) == last:
         return OwnHost(option or last, is_chosen=False)
     known = managed.read_json(HOST_FILE, OwnHost)
-    routes = _own_ips(managed, given.cluster.seeds)
+    routes = _own_ips(managed, given.cluster.seeds, last)
     if known is None or known.host != last:
         return OwnHost(last, is_chosen=True) if last in routes else None
     if not known.is_chosen:
@@ -51,13 +51,18 @@ def own_host(managed: ManagedDirectory, last: str, option: str, given: Settings)
     return OwnHost(host_in(given) or _choose(last, routes), is_chosen=True)
 
 
-def _own_ips(managed: ManagedDirectory, seeds: Sequence[str]) -> Iterator[str]:
-    """Yield this machine's addresses on the routes to the seeds, then to the members."""
+def _own_ips(managed: ManagedDirectory, seeds: Sequence[str], last: str) -> Iterator[str]:
+    """Yield this machine's addresses on the routes to the seeds, then to the members on other machines."""
     seeds = seeds or managed.kept().get("cluster", {}).get("seeds", ())
-    yield from own_ips_towards(*(split_address(seed)[0] for seed in seeds if is_address(seed)))
+    yield from _routes_to(seeds, last)
     if (state := read_ring_file(managed.data)) is not None:
-        addresses = RingView(state).addresses.values()
-        yield from own_ips_towards(*(split_address(address)[0] for address in addresses if is_address(address)))
+        yield from _routes_to(RingView(state).addresses.values(), last)
+
+
+def _routes_to(addresses: Iterable[str], own: str) -> Iterator[str]:
+    hosts = (split_address(address)[0] for address in addresses if is_address(address))
+    # The route to one's own address starts there, so it would confirm any address that the machine has.
+    yield from own_ips_towards(*(host for host in hosts if host != own))
 
 
 def _choose(last: str, routes: Iterator[str]) -> str:
