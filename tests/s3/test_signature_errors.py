@@ -68,6 +68,9 @@ async def test_error_has_no_secret_and_is_xml_whatever_was_sent(own):
         exact = [bytes.fromhex(value).decode() for name, value in found.items() if name.endswith("Bytes")]
         text = "".join([*found.values(), *exact])
         assert "HIDDEN" in text
+        if "CanonicalRequest" in found:
+            # The hash of the real request would let anyone test guesses of a hidden value.
+            assert found["StringToSign"].endswith(sha256(found["CanonicalRequest"].encode()).hexdigest())
         assert [one for one in (secrets | foreign).values() if one.rstrip("=") in text] == []
 
     found = await error_of(signed("v2", "GET", "/own/k").with_fields("versionId=%01%3C"), server)

@@ -27,13 +27,14 @@ _NO_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 def mismatch_of(claim: SignatureV4, request: S3Request, payload: str) -> dict[str, str]:
     """Return the elements of the error for a signature of version 4. payload: as for `is_signed`."""
     pairs, fields = signed_pairs(request), signed_headers(claim, request)
-    exact = canonical_request(request.method, request.path, canonical_query(pairs), fields, payload)
     query = canonical_query([(name, _shown_field(name, value, claim.key_id)) for name, value in pairs])
     shown = {name: _shown_header(name, value) for name, value in fields.items()}
+    canonical = canonical_request(request.method, request.path, query, shown, payload)
     return {
         "AWSAccessKeyId": _shown_id(claim.key_id),
-        **_elements("StringToSign", string_to_sign(claim.scope, exact)),
-        **_elements("CanonicalRequest", canonical_request(request.method, request.path, query, shown, payload)),
+        # Of what is shown: the hash of the real request would let anyone test guesses of a hidden value.
+        **_elements("StringToSign", string_to_sign(claim.scope, canonical)),
+        **_elements("CanonicalRequest", canonical),
     }
 
 
