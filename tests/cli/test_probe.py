@@ -185,6 +185,13 @@ async def test_every_node_is_probed_and_no_bucket_is_made_while_one_is_down(make
     assert await site.stored() == sorted([*before, "dynafs-probe"])
 
 
+async def test_a_probe_that_has_written_nothing_does_not_claim_every_step(make_cluster):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    _, output, _ = await dynafs("status", "--probe", url=cluster.url())
+    assert "Not every step of a client could be tried." in output
+
+
 async def test_wrong_addresses_certificates_and_clocks_are_named(make_cluster, tmp_path):
     closed = f"127.0.0.1:{free_port()}"
     site = await Site(make_cluster(count=1, n=1, r=1, w=1, http={"token": TOKEN, "advertise": closed})).start()

@@ -62,9 +62,10 @@ def report_of(addresses: list[Address], general: Sequence[Problem], cluster: Clu
     """Return the report. general: the problems of the probe that concern no single address."""
     found = [*(problem for one in addresses for problem in one.problems), *general]
     verdict = max(["healthy", *(one.level for one in found)], key=_rank)
+    s3_addresses = [one for one in addresses if one.api == "s3"]
     if failed := [one for one in addresses if one.failed]:
         summary = f"Clients on this machine fail at {len(failed)} of {len(addresses)} addresses."
-    elif addresses and all("multipart" in one.passed for one in addresses if one.api == "s3"):
+    elif s3_addresses and all("multipart" in one.passed for one in s3_addresses):
         summary = "Every step of a client has worked from this machine."
     else:
         summary = "Not every step of a client could be tried."
