@@ -216,8 +216,11 @@ class Box(Site):
     def __init__(self, stage: Stage, rebuild_after_s: float, disks: int = 4) -> None:
         super().__init__(stage, [f"box-{number}" for number in range(1, disks + 1)])
         self._machine: Any = Machine(stage.path, "box")
-        urls = {name: f"http://127.0.0.1:{self._machine.port + number}" for number, name in enumerate(self.names, 1)}
-        self._watch = StatusWatch(lambda: urls, lambda: self.token)
+        #: {node: its own address, beside the shared one}
+        self.node_urls = {
+            name: f"http://127.0.0.1:{self._machine.port + number}" for number, name in enumerate(self.names, 1)
+        }
+        self._watch = StatusWatch(lambda: self.node_urls, lambda: self.token)
         self.token = self._machine.token
         for name in ("CLUSTER_PARTITIONS", "TIMEOUTS_PING_TIMEOUT_S"):
             del self._machine.variables[f"DYNAFS_{name}"]

@@ -1,5 +1,6 @@
 """A machine with two disks needs both for every request, also in the minute after one of them is replaced."""
 
+from dynafs.client import DynafsClient
 from tools.faults.dead_disk.outage import REBUILD_AFTER_S
 from tools.faults.dead_disk.sites import Box
 from tools.faults.stage import Stage
@@ -10,7 +11,9 @@ FILES = {f"file-{number}": b"%d" % number * (1 if number % 2 else 100_000) for n
 async def two_disks(stage: Stage) -> None:
     """Read until that works again. The site compares the status with the failures meanwhile."""
     site = Box(stage, REBUILD_AFTER_S, disks=2)
-    async with site.running(is_coded=False), site.client() as client:
+    # A read through the replaced node itself can give a file a new stamp, which ends its failures early.
+    survivor = DynafsClient(site.node_urls["box-2"], site.token, is_ring_aware=False)
+    async with site.running(is_coded=False), survivor as client:
         for path, contents in FILES.items():
             await client.put("files", path, contents)
         await site.lose("box-1")
