@@ -28,6 +28,7 @@ class SystemClock:
 
     #: Seconds that only move forward. Not wrapped in a method: a small request reads it eight times.
     monotonic_s = staticmethod(time.monotonic)
+    processor_s = staticmethod(time.process_time)
 
     def uptime_s(self) -> float:
         """Seconds since the machine started, including those in which it was suspended."""

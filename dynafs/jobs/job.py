@@ -11,6 +11,7 @@ from dynafs.errors import DynafsError
 from dynafs.errors.blame import blame_of
 from dynafs.jobs.progress import Progress
 from dynafs.jobs.throttle import Throttle
+from dynafs.jobs.turn import Turn
 from dynafs.observe import metrics
 from dynafs.observe.assertions import note_bug
 from dynafs.observe.failures import LASTING, NODE, REPEATED, count_failure, end_failures, public_text
@@ -86,6 +87,7 @@ class Job:
         self._admitted_s = -math.inf
         self.progress = Progress(status, clock.monotonic_s)
         self._is_held = False
+        self._turn = Turn(clock)
 
     def start(self) -> None:
         """Start the job's schedule."""
@@ -208,12 +210,17 @@ class Job:
 
     async def step(self, pause_s: float = 0.0) -> None:
         """End a step: wait for `pause_s`, longer while client requests are slow, and for as long as the job is
-        paused."""
+        paused. Without a wait, it yields to the event loop when its turn is over."""
         if self._throttle is not None:
             share = self.use_share(self._throttle.share())
             worked_s = max(self._clock.monotonic_s() - self._stepped_s, 0.0)
             pause_s = min((pause_s + worked_s) / share - worked_s, max(pause_s, STEP_PAUSE_S_MAX))
         await self._pause(pause_s)
+
+    async def give_way(self) -> None:
+        """End a step if the job's turn on the event loop is over. Cheap enough to call for each record."""
+        if self._turn.is_over:
+            await self.step()
 
     async def _pause(self, pause_s: float) -> None:
         if pause_s > 0:
@@ -221,6 +228,9 @@ class Job:
             with suppress(TimeoutError):
                 async with asyncio.timeout(pause_s):
                     await self._relimited.wait()
+            self._turn.begin()
+        else:
+            await self._turn.give_way()
         await self._wait_while_paused()
         self._stepped_s = self._clock.monotonic_s()
 

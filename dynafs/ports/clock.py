@@ -18,6 +18,10 @@ class Clock(Protocol):
         """Like `monotonic_s`, but it goes on while the machine is suspended."""
         ...
 
+    def processor_s(self) -> float:
+        """Processor time that all threads of the process have used."""
+        ...
+
     def random_bytes(self, size_bytes: int) -> bytes:
         """Return unpredictable bytes."""
         ...

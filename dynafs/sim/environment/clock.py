@@ -31,6 +31,10 @@ class SimClock:
         """Monotonic seconds, and those that the machine slept."""
         return self._now_s() + self.slept_ms / 1000
 
+    def processor_s(self) -> float:
+        """Always 0: simulated work takes no time."""
+        return 0.0
+
     def random_bytes(self, size_bytes: int) -> bytes:
         """Bytes drawn from the seed."""
         return self._rng.randbytes(size_bytes)
