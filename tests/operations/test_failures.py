@@ -159,13 +159,14 @@ async def test_failures_because_of_others_blame_nobody_and_leave_the_cause_first
     assert await put(cluster, "n1") == {201}
     await cluster.wait_settled()
     with monkeypatch.context() as planted:
-        skewed = raising(lambda: errors.ClockSkewed(86_400_000, 60_000))
+        refuse = raising(lambda: errors.ReplicaIncomplete(["n1"]))
         for name in ("n2", "n3"):
-            planted.setattr(cluster.nodes[name].services.stamps, "check", skewed)
+            for method in ("load_record", "load_records", "put_record"):
+                planted.setattr(cluster.nodes[name].store, method, refuse)
         assert await put(cluster, "n1", 3) == {503}
     verdict, (text,), _ = await status(cluster, "n2")
     assert verdict == "unavailable"
-    assert re.fullmatch(rf"requests fail; 3 failures {SINCE} through n1 \(.*clock.*\)", text)
+    assert re.fullmatch(rf"requests fail; 3 failures {SINCE} through n1 \(.*incomplete.*\)", text)
 
     await cluster.stop("n3")
     assert await put(cluster, "n1", 3, query="?w=3") == {503}
