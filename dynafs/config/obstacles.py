@@ -78,8 +78,9 @@ def reason_of(error: OSError, path: Path | None = None) -> str:
 def lack_of_inodes(path: Path) -> Obstacle | None:
     """Return the obstacle of a file system that has space, but cannot create files. Raises OSError."""
     status = os.statvfs(path)
-    # A file system without a limit reports no inodes at all.
-    if not status.f_files or status.f_favail >= FREE_INODES_MIN or status.f_bavail * status.f_frsize < FREE_BYTES_MIN:
+    # A file system without a limit reports no inodes at all or, like CephFS, -1 free ones.
+    is_short = status.f_files > 0 and 0 <= status.f_favail < FREE_INODES_MIN
+    if not is_short or status.f_bavail * status.f_frsize < FREE_BYTES_MIN:
         return None
     point = mount_of(path).point
     return Obstacle(

@@ -6,6 +6,7 @@ import shutil
 
 import pytest
 
+from dynafs.config.obstacles import lack_of_inodes
 from dynafs.errors import DynafsError
 from tests.support.commands import start_command
 from tests.support.confinement import UNPRIVILEGED, mounted
@@ -221,6 +222,14 @@ async def test_a_disk_without_inodes_is_a_problem_that_names_them(box, tmp_path)
         assert await read(box) == BODY
         await box.ok("status")
         await box.stop()
+
+
+@pytest.mark.parametrize(("free", "is_lacking"), [(0, True), (-1, False)])
+def test_an_unknown_number_of_free_inodes_is_no_lack(tmp_path, monkeypatch, free, is_lacking):
+    """CephFS counts its files, and reports -1 free inodes."""
+    status = os.statvfs_result((4096, 4096, 10**9, 10**9, 10**9, 5000, free, free, 0, 255))
+    monkeypatch.setattr(os, "statvfs", lambda _: status)
+    assert (lack_of_inodes(tmp_path) is not None) == is_lacking
 
 
 async def test_the_first_start_refuses_a_file_system_whose_modes_the_second_would_refuse(box, machines, tmp_path):
