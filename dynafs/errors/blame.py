@@ -4,7 +4,7 @@ from typing import Literal
 
 from dynafs.errors import access, encryption, peers, quorum, requests, ring, store, versions
 
-#: nobody: a caller's mistake, or an ordinary answer. load: the node has too much to do.
+#: nobody: a caller's mistake, an ordinary answer, or a service outside the cluster. load: the node has too much to do.
 #: cluster: the effect of a cause that lies elsewhere, or that `dynafs status` reports by itself.
 Blame = Literal["nobody", "load", "cluster", "node"]
 
@@ -12,6 +12,7 @@ _NOBODY = (
     access.Forbidden,
     access.KeyExists,
     access.OriginRefused,
+    access.ProviderUnavailable,
     access.Unauthorized,
     encryption.CustomerKeyBlocked,
     encryption.CustomerKeyRequired,
@@ -56,7 +57,6 @@ _NOBODY = (
     versions.VersionLocked,
 )
 _CLUSTER = (
-    access.ProviderUnavailable,
     encryption.MasterKeyUnavailable,
     peers.PeerError,
     peers.ReplyTooLarge,
@@ -77,6 +77,6 @@ def blame_of(error: BaseException) -> Blame:
     if isinstance(error, _NOBODY):
         return "nobody"
     if isinstance(error, requests.Overloaded):
-        return "load"
+        return "nobody" if error.is_clients_fault else "load"
     is_at_watermark = isinstance(error, store.StoreFull) and "mark" in error.evidence
     return "cluster" if is_at_watermark or isinstance(error, _CLUSTER) else "node"

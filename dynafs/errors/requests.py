@@ -306,7 +306,10 @@ class Overloaded(DynafsError):
 
     code = "overloaded"
     retryable = True
+    #: The limit is one for each client, so it says nothing about the node's load.
+    is_clients_fault = False
 
-    def __init__(self, what: str, retry_after_s: int = 1) -> None:
+    def __init__(self, what: str, retry_after_s: int = 1, *, is_clients_fault: bool = False) -> None:
         super().__init__(f"{what}; try again in {retry_after_s} s", retry_after_s=retry_after_s)
+        self.is_clients_fault = is_clients_fault
         self.retry_after_s = retry_after_s

@@ -73,8 +73,9 @@ class AntiEntropy:
         self._due_s = -math.inf
         #: Peers that went away and were not compared since, and those of them that the current run compares.
         self.behind, self._catching_up = set[str](), set[str]()
-        #: when the latest run began that had no error
-        self._compared_s: float | None = None
+        #: when the latest run began that had no error. It is not stored, so a node assumes one that was an interval
+        #: before its start: else a restart would revive every write that a peer has ever missed.
+        self._compared_s = clock.monotonic_s() - self._interval_s
         self._rebuild_interval_s = settings.tree_rebuild_interval_s
         self._rebuild_due_s = clock.monotonic_s() + self._rebuild_interval_s
         self.job = jobs.add("anti-entropy", self._run, settings.anti_entropy_interval_s, UNLIMITED)
@@ -114,9 +115,9 @@ class AntiEntropy:
             self.behind.difference_update(self._catching_up)
             self._compared_s = began_s
 
-    def compared_ago_s(self) -> float | None:
-        """Return the time since the start of the latest run without an error, None without one."""
-        return None if self._compared_s is None else self._clock.monotonic_s() - self._compared_s
+    def compared_ago_s(self) -> float:
+        """Return the time since the start of the latest run without an error."""
+        return self._clock.monotonic_s() - self._compared_s
 
     async def _repair(self, kind: str, batch: Ranges) -> None:
         await self._exchange.repair(kind, batch, refilling=self._left_out.get(kind, ()))

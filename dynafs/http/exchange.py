@@ -15,7 +15,7 @@ from dynafs.errors import BodyIncomplete, DynafsError, ExpectationFailed, Header
 from dynafs.http.access.audit import AuditLog, Sent
 from dynafs.http.access.callers import CALLER, Caller
 from dynafs.http.access.rate_limits import ADMIT_AGAIN, RateLimits
-from dynafs.http.failures import count_failed_request
+from dynafs.http.failures import count_failed_request, note_failure
 from dynafs.http.heartbeat import Heartbeat
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.request import ClientRequest
@@ -52,7 +52,7 @@ class Exchange:
             response = await answer(request)
         except DynafsError as error:
             response, refusal = refuse(request, error), error
-            count_failed_request(request.method, response.status, error)
+            note_failure(request, response.status, error)
             await self._audit.slow_down(request, error)
             if isinstance(error, BodyIncomplete | HeadersTooLarge):
                 response.force_close()
@@ -60,7 +60,9 @@ class Exchange:
             self._audit.add(request, 0)
             raise
         except Exception as error:  # noqa: BLE001  it is logged
-            failure = self.requests.add_failure(error, request.method, request.raw_path, request.request_id)
+            failure = self.requests.add_failure(
+                error, request.method, request.raw_path, request.request_id, request.kind
+            )
             response = refuse(request, failure)
         finally:
             if heartbeat is not None:
@@ -77,6 +79,7 @@ class Exchange:
             began_s,
             request.content.total_bytes,
             sent_bytes,
+            "" if request.has_failed else request.kind,
         )
         if self.rates.is_on:
             self.rates.add_bytes(request.client.address, request.get(CALLER), request.content.total_bytes + sent_bytes)

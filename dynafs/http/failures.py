@@ -3,7 +3,10 @@
 from functools import partial
 from http import HTTPStatus
 
+from aiohttp import web
+
 from dynafs.errors.blame import Blame, blame_of
+from dynafs.http.request import OBJECTS, ClientRequest
 from dynafs.observe import metrics
 from dynafs.observe.failures import BRIEF, REPEATED, UNPROVEN, Rule, count_failure, public_text
 
@@ -15,18 +18,32 @@ _RULES: dict[Blame, Rule] = {"node": _OWN, "cluster": _EFFECT}
 _MISTAKES = (HTTPStatus.NOT_IMPLEMENTED, HTTPStatus.HTTP_VERSION_NOT_SUPPORTED)
 
 
-def count_failed_request(method: str, status: int, error: BaseException) -> None:
-    """Count an error, unless it is the client's fault. status: the one that the error gets."""
-    if status < HTTPStatus.INTERNAL_SERVER_ERROR or status in _MISTAKES:
-        return
+def note_failure(request: web.BaseRequest, status: int, error: BaseException) -> None:
+    """Note an error of a request, or of a part of it. The request counts as one failure at most, and as no success."""
+    assert isinstance(request, ClientRequest)
+    # The retry of a bulk delete finds that some files are gone already.
+    if status != HTTPStatus.NOT_FOUND:
+        request.has_failed = True
+    if not request.is_counted:
+        request.is_counted = count_failed_request(request.method, status, error, request.kind)
+
+
+def count_failed_request(method: str, status: int, error: BaseException, kind: str = OBJECTS) -> bool:
+    """Count an error, unless it is the client's fault; return whether it counts. status: the one that the error gets.
+    kind: see `ClientRequest`."""
     blame = blame_of(error)
+    if status < HTTPStatus.INTERNAL_SERVER_ERROR or status in _MISTAKES or blame == "nobody":
+        return False
     if blame == "load":
         count_overload()
-    elif blame in _RULES:
-        # By method, so that downloads which succeed do not vouch for uploads.
-        method = metrics.known_method(method)
-        rule = _RULES[blame]._replace(successes=partial(metrics.http.successes, method))
-        count_failure(f"answer {method} requests", public_text(error), rule)
+        return True
+    # Downloads that succeed must not vouch for uploads, nor health checks for downloads.
+    # What fails before it is routed, such as the lookup of a key, fails for objects too.
+    method, kind = metrics.known_method(method), kind or OBJECTS
+    rule = _RULES[blame]._replace(successes=partial(metrics.http.successes, method, kind))
+    work = f"answer {method} requests" if kind == OBJECTS else f"answer {method} requests for {kind}"
+    count_failure(work, public_text(error), rule)
+    return True
 
 
 def count_overload() -> None:

@@ -23,9 +23,19 @@ _COMMON: CIMultiDict[str] = CIMultiDict(COMMON_HEADERS)
 #: aiohttp's name for the method of a request that its parser refused.
 _UNPARSED_METHOD = "UNKNOWN"
 
+#: The kind of the requests that download, upload or delete one object, in any API.
+OBJECTS = "objects"
+
 
 class ClientRequest(web.BaseRequest):
     """A request of a `ClientConnection`."""
+
+    #: Only a success of the same method and kind shows that what has failed works again: OBJECTS, the path template
+    #: of a native route, or the name of an S3 operation. Empty until the request is routed.
+    kind = ""
+    #: whether a part of it has failed, whatever its status, and whether that has been counted (`http.failures`)
+    has_failed = False
+    is_counted = False
 
     def __init__(
         self,

@@ -8,6 +8,7 @@ from urllib.parse import unquote
 
 from dynafs.errors import DynafsError
 from dynafs.http.failures import count_failed_request
+from dynafs.http.request import OBJECTS
 from dynafs.observe import metrics
 from dynafs.observe.assertions import note_bug
 from dynafs.observe.events import get_logger
@@ -44,11 +45,12 @@ class RequestLog:
         began_s: float,
         received_bytes: int = 0,
         sent_bytes: int = 0,
+        kind: str = OBJECTS,
     ) -> None:
         """Record that a response is ready. path: as it was sent. began_s: monotonic time. received_bytes, sent_bytes:
-        in the bodies of request and response."""
+        in the bodies of request and response. kind: see `ClientRequest`."""
         seconds = time.monotonic() - began_s
-        metrics.http.add(method, status, seconds, received_bytes, sent_bytes)
+        metrics.http.add(method, status, seconds, received_bytes, sent_bytes, kind)
         if self._logs_responses:
             log.debug(
                 "http.answered",
@@ -59,9 +61,11 @@ class RequestLog:
                 request=request_id,
             )
 
-    def add_failure(self, error: Exception, method: str, path: str, request_id: str) -> DynafsError:
+    def add_failure(
+        self, error: Exception, method: str, path: str, request_id: str, kind: str = OBJECTS
+    ) -> DynafsError:
         """Record an unexpected exception; return the error to respond with."""
-        count_failed_request(method, 500, error)
+        count_failed_request(method, 500, error, kind)
         if note_bug(error):
             shown = redacted(path)[:PATH_SIZE_MAX]
             log.error("http.failed", method=method, path=shown, request=request_id, exc_info=error)

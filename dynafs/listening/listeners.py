@@ -64,7 +64,7 @@ class Listener:
                 async with asyncio.timeout(timeout_s):
                     await self._arrival.wait()
         if self._end_reason:
-            raise Overloaded(self._end_reason)
+            raise Overloaded(self._end_reason, is_clients_fault=self._end_reason == _TOO_SLOW)
         return [self._events.popleft() for _ in range(min(len(self._events), TAKEN_MAX))]
 
 
@@ -120,8 +120,10 @@ class Listeners:
         if self._is_closed:
             raise Overloaded(_STOPPING)
         keys = [listener.key_id for listener in self._all()]
-        if len(keys) >= LISTENERS_MAX or keys.count(key_id) >= LISTENERS_PER_KEY_MAX:
-            raise Overloaded(f"a node serves {LISTENERS_MAX} listeners, and {LISTENERS_PER_KEY_MAX} of one key", 10)
+        has_too_many = keys.count(key_id) >= LISTENERS_PER_KEY_MAX
+        if has_too_many or len(keys) >= LISTENERS_MAX:
+            limits = f"a node serves {LISTENERS_MAX} listeners, and {LISTENERS_PER_KEY_MAX} of one key"
+            raise Overloaded(limits, 10, is_clients_fault=has_too_many)
         if old := [node for node in self._cluster.lacking(PollEvents, unknown="old") if self._cluster.is_up(node)]:
             raise NotSafe("listening", [f"upgrade {', '.join(old)} first: older nodes report no events"])
 

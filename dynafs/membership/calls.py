@@ -42,7 +42,7 @@ class Calls:
         try:
             answer = self.serve(request, body if isinstance(body, bytes | bytearray) else bytes(body))
         except DynafsError as error:
-            count_replica_failure(error)
+            count_replica_failure(error, is_write=request.is_write)
             future = self._loop.create_future()
             future.set_exception(error)
             return future
@@ -68,6 +68,7 @@ def _report_failure(serving: "asyncio.Future[Any]") -> None:
     """A quorum takes an error in this node for one failed owner, and succeeds without it."""
     if serving.cancelled() or (error := serving.exception()) is None:
         return
-    count_replica_failure(error)
+    # A write is answered with `Storing`, and the store counts its failure.
+    count_replica_failure(error, is_write=False)
     if not isinstance(error, DynafsError):
         report_failure("request", error)

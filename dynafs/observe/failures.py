@@ -208,13 +208,13 @@ def count_failure(work: str, error: str, rule: Rule = REPEATED, cure: str = "") 
         failures.add(work, error, rule, cure)
 
 
-def count_replica_failure(error: BaseException) -> None:
+def count_replica_failure(error: BaseException, *, is_write: bool) -> None:
     """Count an error in this node's part of a request, if it is to blame. A quorum hides that from the client."""
     if blame_of(error) == "node":
-        count_failure("serve its replicas", public_text(error), REPLICA)
-    elif isinstance(error, StoreFull) and error.evidence["mark"] != "soft" and (failures := _current.get()):
+        count_failure("serve its replicas", public_text(error), REPLICA._replace(misses_writes=is_write))
+    elif is_write and isinstance(error, StoreFull) and error.evidence["mark"] != "soft" and (own := _current.get()):
         # Above the soft mark, it refuses only what it would keep for others.
-        failures.note_missed()
+        own.note_missed()
 
 
 def count_file_failure(work: str, error: OSError, path: Path, rule: Rule) -> None:

@@ -64,7 +64,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
     blocked_rebuild: list[str] | None = None
     failing: list[Failing] = []
     missed_ago_s: float | None = None
-    compared_ago_s: float | None = 0
+    compared_ago_s: float = 0
     error: str = ""
     clock_jump_ms: int = 0
     future: FutureCount = FutureCount()
@@ -103,8 +103,7 @@ class Survey(NamedTuple):
         missed = {node: one.missed_ago_s for node, one in self.healths.items() if one.missed_ago_s is not None}
         for node, missed_ago_s in missed.items():
             for peer, other in self.healths.items():
-                is_due = other.compared_ago_s is None or other.compared_ago_s > missed_ago_s
-                if is_due and peer != node and peer not in self.view.away:
+                if other.compared_ago_s > missed_ago_s and peer != node and peer not in self.view.away:
                     found.setdefault(node, []).append(peer)
         return found
 
@@ -153,7 +152,7 @@ class OwnHealth(NamedTuple):
     behind: Iterable[str]
     blocked_rebuild: Callable[[], list[str]]
     failures: Failures
-    compared_ago_s: Callable[[], float | None]
+    compared_ago_s: Callable[[], float]
     clock_jump_ms: Callable[[], int]
     future: Callable[[], FutureCount]
 

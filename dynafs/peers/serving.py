@@ -165,7 +165,7 @@ class RequestServer:
             elif not isinstance(answer, Answer):
                 self._follow(frame, asyncio.ensure_future(answer), partial(self._on_served, request))
         except Exception as error:  # noqa: BLE001  one request must not cost the connection its other requests
-            self._send_error(frame.request_id, error)
+            self._send_error(frame.request_id, error, is_write=request.is_write)
             return
         if isinstance(answer, Answer):
             if request.is_transfer:
@@ -188,23 +188,25 @@ class RequestServer:
     def _on_served(
         self, request: Request, request_id: int, size_bytes: int, future: "asyncio.Future[Answer[Any]]"
     ) -> None:
-        if self._has_succeeded(request_id, size_bytes, future):
+        if self._has_succeeded(request_id, size_bytes, future, is_write=request.is_write):
             self._send_answer(request_id, request, future.result())
         self.resume()
 
     def _on_stored(self, request_id: int, size_bytes: int, future: "asyncio.Future[None]") -> None:
-        if self._has_succeeded(request_id, size_bytes, future):
+        if self._has_succeeded(request_id, size_bytes, future, is_write=True):
             self._caller.send(FrameKind.REPLY, request_id, _STORED_HEAD)
         self.resume()
 
-    def _has_succeeded(self, request_id: int, size_bytes: int, future: "asyncio.Future[Any]") -> bool:
+    def _has_succeeded(
+        self, request_id: int, size_bytes: int, future: "asyncio.Future[Any]", *, is_write: bool
+    ) -> bool:
         """Return whether a request that has ended needs its reply; an error is sent here."""
         self._service.gate.remove(size_bytes)
         self._serving.pop(request_id, None)
         if future.cancelled():
             return False
         if (error := future.exception()) is not None:
-            self._send_error(request_id, error)
+            self._send_error(request_id, error, is_write=is_write)
         return error is None
 
     def _send_answer(self, request_id: int, request: Request, answer: Answer[Any]) -> None:
@@ -219,9 +221,9 @@ class RequestServer:
         except Exception as error:  # noqa: BLE001  this runs in callbacks: an exception would leave the call open
             self._send_error(request_id, error)
 
-    def _send_error(self, request_id: int, error: BaseException) -> None:
+    def _send_error(self, request_id: int, error: BaseException, *, is_write: bool = False) -> None:
         """Send an error of ours. A bug is logged; the peer learns only that there was one."""
-        count_replica_failure(error)
+        count_replica_failure(error, is_write=is_write)
         sent = error if isinstance(error, DynafsError) and not isinstance(error, LocalProtocolError) else None
         if sent is None:
             if note_bug(error):

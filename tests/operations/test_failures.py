@@ -16,6 +16,7 @@ from dynafs.errors.blame import blame_of
 from dynafs.http.errors import status_of
 from dynafs.notices.damper import DELAY_CHECKS
 from dynafs.storage.chunk_batch import ChunkBatch
+from dynafs.wire.messages.records import ScanRecords
 from tests.support.event_receiver import EventReceiver
 from tests.support.lost_nodes import request, run
 from tests.support.waiting import until, until_equal
@@ -98,6 +99,7 @@ async def test_every_api_counts_and_an_idle_node_forgets(tmp_path, monkeypatch, 
         bucket = await sites.publish()
         presigned = await sites.s3.generate_presigned_url("get_object", {"Bucket": bucket, "Key": "index.html"})
         token = {"Authorization": f"Bearer {sites.cluster.settings('n1').http.token}"}
+        timeout_s = sites.cluster.settings("n1").timeouts.request_s
 
         async def get(url, **headers):
             async with aiohttp.request("GET", url, headers=headers) as response:
@@ -118,10 +120,83 @@ async def test_every_api_counts_and_an_idle_node_forgets(tmp_path, monkeypatch, 
             with monkeypatch.context() as planted:
                 planted.setattr(sites.cluster.nodes["n1"].services.gateway, "stat", raising(lambda: Unheard(SECRET)))
                 assert [await send() for _ in range(3)] == [500] * 3, way
+            for path in ("/readyz", "/healthz", "/metrics", "/v1/status", f"/v1/files/{bucket}"):
+                assert (await request(sites.cluster, "n1", path, headers=token))[0] == 200, path
             (problem,) = (await sites.client.status()).problems
             assert problem.text.startswith("n1 fails to answer GET requests: unheard_of; 3 failures since"), way
-            let_pass(IDLE_S)
+            assert problem.level == "unavailable", "only a download shows that downloads work"
+            let_pass(16 * timeout_s)
+            assert (await sites.client.status()).verdict == "warning", way
+            let_pass(210 * timeout_s)
             assert (await sites.client.status()).verdict == "healthy", way
+
+
+async def test_a_bulk_delete_counts_once_and_its_retry_ends_the_problem(tmp_path, monkeypatch, let_pass):
+    async with serving_sites(tmp_path) as sites:
+        bucket, paths = await sites.publish(), "abcde"
+
+        async def native():
+            body = {"files": [{"path": one} for one in paths]}
+            token = {"Authorization": f"Bearer {sites.cluster.settings('n1').http.token}"}
+            await request(sites.cluster, "n1", f"/v1/deletes/{bucket}", "POST", json=body, headers=token)
+
+        async def s3():
+            await sites.s3.delete_objects(Bucket=bucket, Delete={"Objects": [{"Key": one} for one in paths]})
+
+        for send in (native, s3):
+            with monkeypatch.context() as planted:
+                planted.setattr(sites.cluster.nodes["n1"].services.deletion, "delete_many", fail_entries)
+                for expected in ("healthy", "healthy", "unavailable"):
+                    await send()
+                    assert (await sites.client.status()).verdict == expected
+            await send()
+            let_pass(16 * sites.cluster.settings("n1").timeouts.request_s)
+            assert (await sites.client.status()).verdict == "healthy"
+
+
+async def fail_entries(_bucket, entries, *_):
+    for entry in entries:
+        entry.end(Unheard(SECRET))
+
+
+@pytest.mark.parametrize(
+    ("path", "target", "value"),
+    [
+        ("/v1/watch/demo", "listening.listeners.LISTENERS_PER_KEY_MAX", 0),
+        ("/v1/files/demo/f?r=1", "http.connections.connection_limits.ConnectionLimits.admit", lambda *_: "address"),
+        (
+            "/v1/files/demo/f?r=1",
+            "http.native.router.Router.route",
+            raising(lambda: errors.ProviderUnavailable("down")),
+        ),
+    ],
+    ids=["listeners", "connections", "provider"],
+)
+async def test_limits_of_one_client_and_a_lost_provider_do_not_count(
+    make_cluster, monkeypatch, let_pass, path, target, value
+):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    assert await put(cluster, "n1") == {201}
+    with monkeypatch.context() as planted:
+        planted.setattr(f"dynafs.{target}", value)
+        for _ in range(3):
+            let_pass(13)
+            assert (await request(cluster, "n1", path))[0] == 503
+    assert (await status(cluster))[:2] == ("healthy", [])
+
+
+async def test_a_replica_that_fails_to_read_has_missed_no_write(cluster, monkeypatch, let_pass):
+    assert await put(cluster, "n1", query="?w=3") == {201}
+    await cluster.wait_settled()
+    with monkeypatch.context() as planted:
+        planted.setattr(cluster.nodes["n3"].store, "scan_records", raising(lambda: errors.StoreFailed("cannot read")))
+        for at in ("n1", "n3") * 3:
+            with pytest.raises(errors.DynafsError):
+                await cluster.nodes[at].services.cluster.call("n3", ScanRecords(b"", 10))
+    assert (await status(cluster))[1][0].startswith("n3 fails to serve its replicas: cannot read")
+    let_pass(QUIET_S)
+    assert not any("failed to store" in one for one in (await status(cluster))[1])
 
 
 async def test_a_failing_replica_is_reported_and_stays_behind_until_it_is_repaired(cluster, monkeypatch, let_pass):
@@ -153,6 +228,12 @@ async def test_a_failing_replica_is_reported_and_stays_behind_until_it_is_repair
     await until_equal("", texts)
     assert len(await n3.store.scan_chunks(b"", 100)) >= 2
     await run(cluster, "census")
+
+    let_pass(2 * cluster.settings("n2").healing.anti_entropy_interval_s)
+    await cluster.stop("n2")
+    await cluster.start("n2", healing={"anti_entropy_after_return_s": 3600})
+    await cluster.wait_settled()
+    assert "failed to store" not in await texts(), "n2 has only forgotten its comparison"
 
 
 async def test_failures_because_of_others_blame_nobody_and_leave_the_cause_first(cluster, monkeypatch):

@@ -90,6 +90,11 @@ async def test_disks_that_are_85_percent_full_convert_both_ways(disks, tmp_path,
             await job(cluster, "n3", "pause")
             await set_code(cluster, "4+2")
             await until_job(cluster, "n1", lambda status: "waits for space on n3" in status.last_error)
+            for _ in range(3):
+                begun = (await job(cluster, "n1", "start")).begun
+                await until_job(cluster, "n1", lambda status, begun=begun: status.runs + status.failures >= begun)
+            async with DynafsClient(cluster.url("n1"), is_ring_aware=False) as client:
+                assert not [one for one in (await client.status()).problems if "fails to run" in one.text]
             await job(cluster, "n3", "resume")
             await until(lambda: allocated_bytes(cluster) < 1.65 * size_of(files))
             await read_back(cluster, files, "n2")

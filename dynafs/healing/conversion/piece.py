@@ -90,7 +90,8 @@ class PieceConverter:
         await self._rescue.before_removal()
         found = await self._confirm(view, places, reference)
         if found.nearly_full:
-            raise StoreFull(f"the conversion waits for space on {min(found.nearly_full)}, which is near its hard mark")
+            node = min(found.nearly_full)
+            raise StoreFull(f"the conversion waits for space on {node}, which is near its hard mark", mark="hard")
         bodies = await self._bodies(view, chunk_id, found, reference) if view.is_coding or found.lacking else {}
         if bodies is None:
             return ()

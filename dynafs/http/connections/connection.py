@@ -148,7 +148,8 @@ class ClientConnection(web.RequestHandler):
 
     def _refuse(self, limit: str) -> None:
         self._events.refused(limit, self.address)
-        count_overload()
+        if limit != "address":
+            count_overload()
         self._end_with(Overloaded("too many connections"), 0 if limit == "descriptors" else LINGER_S)
         self._limits.add_refused(self)
 

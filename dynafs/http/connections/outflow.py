@@ -18,7 +18,7 @@ from dynafs.http.access.callers import share_of
 from dynafs.http.access.permit import recheck
 from dynafs.http.connections.pace import Pace
 from dynafs.http.errors import status_of
-from dynafs.http.failures import count_failed_request
+from dynafs.http.failures import note_failure
 from dynafs.observe.events import get_logger
 
 log = get_logger()
@@ -81,7 +81,7 @@ class Outflow(Pace):
                 await self._write(response, data)
             await self._end(response)
         except DynafsError as error:
-            count_failed_request(request.method, status_of(error), error)
+            note_failure(request, status_of(error), error)
             self._abort(error.code)
         except ConnectionError:
             # The client is gone or was cut off: there is no one to respond to, and nothing more to log.

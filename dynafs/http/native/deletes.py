@@ -21,7 +21,7 @@ from dynafs.http.access.conditions import precondition_facts
 from dynafs.http.access.rate_limits import ADMIT_AGAIN
 from dynafs.http.deletes import note_failed, note_purged
 from dynafs.http.errors import status_of
-from dynafs.http.failures import count_failed_request
+from dynafs.http.failures import note_failure
 from dynafs.http.fields import write_condition_of
 from dynafs.http.native.queries import QuorumQuery
 from dynafs.http.own_writes import sent_token
@@ -96,7 +96,7 @@ class _Entry:
         request, wanted = self._call.request, self._wanted
         if isinstance(outcome, DynafsError):
             note_failed(request, self.path, outcome.code)
-            count_failed_request("DELETE", status_of(outcome), outcome)
+            note_failure(request, status_of(outcome), outcome)
             error = ErrorDetail(outcome.code, outcome.message, outcome.retryable)
             self.result = DeleteResult(self.path, status_of(outcome), error=error, evidence=outcome.evidence)
             return

@@ -23,7 +23,7 @@ from dynafs.http.errors import error_response
 from dynafs.http.fields import check_fields
 from dynafs.http.native.permissions import access_of
 from dynafs.http.native.route_table import ALIASES, RESOURCES
-from dynafs.http.request import ClientRequest
+from dynafs.http.request import OBJECTS, ClientRequest
 from dynafs.http.routing.parameters import QueryParser, file_name, limits_of, query_pairs
 from dynafs.http.routing.path_tree import PathTree
 from dynafs.http.routing.route import AnyRoute, Call, JsonBody
@@ -33,6 +33,7 @@ from dynafs.services import Services
 OPTIONS = "OPTIONS"
 #: In the order of `Allow`.
 METHODS = ("GET", "HEAD", "PUT", "POST", "DELETE", OPTIONS)
+_OBJECT_PATH = "/v1/files/{bucket}/{path}"
 
 
 class _Operation(NamedTuple):
@@ -76,6 +77,7 @@ class Router:
         if place is None or operation is None:
             return await _without_route(access, place, request.method, path)
         route, rest = operation.route, path[place.fixed_size :]
+        request.kind = OBJECTS if route.path == _OBJECT_PATH else route.path
         if route.is_inquiry:
             subject_of(request).is_inquiry = True
         action, bucket, file = _asked(route, rest, query)

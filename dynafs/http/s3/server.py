@@ -20,7 +20,7 @@ from dynafs.http.exchange import Exchange
 from dynafs.http.fields import check_transfer_coding
 from dynafs.http.plain.direct_connection import DirectConnection
 from dynafs.http.plain.whole_files import WholeFiles
-from dynafs.http.request import ClientRequest
+from dynafs.http.request import OBJECTS, ClientRequest
 from dynafs.http.responses import SANDBOX_FIELDS
 from dynafs.http.s3 import sts
 from dynafs.http.s3.authentication import Authenticator
@@ -39,6 +39,8 @@ from dynafs.services import Services
 
 #: Header fields for the script of the web page that sent a request, set once its bucket is known.
 PAGE_FIELDS = web.RequestKey("page_fields", dict[str, str])
+
+_ON_OBJECTS = frozenset({"GetObject", "HeadObject", "PutObject", "DeleteObject"})
 
 
 class S3Surroundings(NamedTuple):
@@ -130,6 +132,7 @@ class S3Server:
         route, subject = route_of(parsed), subject_of(request)
         subject.bucket, subject.file = parsed.bucket, parsed.key
         subject.operation = "" if route.operation is None else route.operation.name
+        request.kind = OBJECTS if subject.operation in _ON_OBJECTS else subject.operation
         if request.method == "OPTIONS":
             self._exchange.admit(request, UNKNOWN)
             return await self._pages.preflight(parsed.headers, parsed.bucket)
@@ -137,9 +140,10 @@ class S3Server:
             request[PAGE_FIELDS] = await self._pages.fields_for(parsed.headers, request.method, parsed.bucket)
         await check_is_s3(self._services, parsed)
         if not parsed.bucket and parsed.method == "POST":
+            request.kind = "STS"
             return await self._sts.answer(request, parsed)
         if is_form(parsed):
-            subject.operation = "PostObject"
+            request.kind = subject.operation = "PostObject"
             return await self._forms.post(request, parsed)
         sender = await self._authenticator.find(parsed)
         self._exchange.admit(request, sender.caller)

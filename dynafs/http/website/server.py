@@ -20,9 +20,9 @@ from dynafs.http.access.permit import Permit
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.listener import Listener, connecting, request_factory
 from dynafs.http.download import Sender
-from dynafs.http.failures import count_failed_request
+from dynafs.http.failures import note_failure
 from dynafs.http.plain.ready import ReadyResponse
-from dynafs.http.request import ClientRequest
+from dynafs.http.request import OBJECTS, ClientRequest
 from dynafs.http.routing.parameters import decoded
 from dynafs.http.s3.errors import error_parts, refusal_of
 from dynafs.http.s3.server import PAGE_FIELDS, S3Surroundings
@@ -83,6 +83,7 @@ class WebsiteServer:
     async def _answer(self, request: ClientRequest) -> web.StreamResponse:
         services, headers, subject = self._services, request.headers, subject_of(request)
         subject.operation, subject.is_inquiry = "Website", True
+        request.kind = OBJECTS
         if request.has_odd_form:
             self._exchange.check_form(request)
         caller = await self._callers.everyone()
@@ -103,10 +104,10 @@ class WebsiteServer:
         path, _, query = target.partition("?")
         visit = Visit(host, path, decoded(path[1:], "path"), query)
         access = Access(services, Permit(services, caller), partial(client_values, self._http, request.client, headers))
-        return await _serve(site, visit, SiteReader(request, access, bucket, self._sender))
+        return await _serve(request, site, visit, SiteReader(request, access, bucket, self._sender))
 
 
-async def _serve(site: Website, visit: Visit, reader: SiteReader) -> web.StreamResponse:
+async def _serve(request: ClientRequest, site: Website, visit: Visit, reader: SiteReader) -> web.StreamResponse:
     if redirect := site.redirect(visit):
         return _redirected(redirect)
     try:
@@ -114,7 +115,7 @@ async def _serve(site: Website, visit: Visit, reader: SiteReader) -> web.StreamR
     except DynafsError as error:
         status = refusal_of(error).status
         if redirect := site.redirect(visit, status):
-            count_failed_request("GET", status, error)
+            note_failure(request, status, error)
             return _redirected(redirect)
         if site.error and isinstance(error, _ABSENT):
             with suppress(DynafsError):

@@ -21,6 +21,7 @@ class StoreChunk(Question[Stored], frozen=True):
     is_followed: the upload goes on without this reply, so a slow disk may wait a little for its next chunk.
     """
 
+    is_write: ClassVar[bool] = True
     is_transfer: ClassVar[bool] = True
 
     chunk_id: ChunkId

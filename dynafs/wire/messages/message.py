@@ -23,7 +23,9 @@ R_co = TypeVar("R_co", bound=Message, covariant=True)
 
 
 class Question(Message, Generic[R_co], frozen=True):
-    """Base class of requests. R_co: the type of the successful reply."""
+    """Base class of requests. R_co: the type of the successful reply. is_write: a node that fails it lacks data."""
+
+    is_write: ClassVar[bool] = False
 
 
 class Stored(Message, frozen=True):

@@ -47,6 +47,8 @@ class StoreRecord(Question[Stored], frozen=True):
     is_forced: a delete fails without this record, so a full disk takes it; nodes up to 0.2.0 ignore it.
     """
 
+    is_write: ClassVar[bool] = True
+
     key: bytes
     hint_for: str = ""
     is_counted: bool = False
@@ -79,6 +81,7 @@ class StoreWrites(Question[Stored], frozen=True):
     """Like a StoreRecord with these fields for each row of the body: [(key, record)], at most 1024. If any of them
     fails, so does the request; the others are stored nevertheless."""
 
+    is_write: ClassVar[bool] = True
     since: ClassVar[int] = 5
 
     ring_version: int

@@ -21,7 +21,7 @@ from dynafs.http.access.conditions import (
     present,
 )
 from dynafs.http.deletes import note_failed, note_purged
-from dynafs.http.failures import count_failed_request
+from dynafs.http.failures import note_failure
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, retry_key_of, write_condition_of, xml_response
 from dynafs.http.s3.documents import Content, Element
@@ -206,6 +206,6 @@ class _Entry:
     def _fail(self, error: DynafsError) -> None:
         refusal = refusal_of(error)
         note_failed(self._call.request, self.path, refusal.code)
-        count_failed_request("DELETE", refusal.status, error)
+        note_failure(self._call.request, refusal.status, error)
         self.kind = "Error"
         self.report |= {"Code": refusal.code, "Message": refusal.message}
