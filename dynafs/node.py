@@ -160,6 +160,7 @@ class Node:
             http=settings.http.listen,
             peers=settings.peer_listen,
             data_dir=settings.node.data_dir,
+            cache_size_bytes=settings.storage.cache_size_bytes,
             generation=generation,
             pid=os.getpid(),
             key=fingerprint(identity.key),

@@ -273,7 +273,8 @@ class StorageSettings(Section, frozen=True):
     reserve_mark: Share = 0.98
     """Disk usage above which the node only accepts writes that free space."""
     cache_size_bytes: Annotated[int, Meta(ge=64 * KIB, le=1 << 40)] = 32 * MIB
-    """Size of RocksDB's block cache."""
+    """Size of RocksDB's block cache. Unless it is set, `dynafs serve` adds a sixteenth of the node's spare memory, up
+    to 2 GiB in all."""
     write_buffer_size_bytes: Annotated[int, Meta(ge=64 * KIB, le=1 << 40)] = 32 * MIB
     """Total size of RocksDB's memory tables."""
     index_dir: str = ""

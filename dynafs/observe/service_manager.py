@@ -18,13 +18,19 @@ START_S_MAX = 7 * 86_400
 STATUS_EVERY_S, REST_EVERY_S = 0.25, 1.0
 OPENING, SEEKING, UNSTAGED = "opening the data directory", "waiting for a seed", "waiting to be staged"
 FOUNDING = "setting up the copies of a new machine"
-#: Set by a supervisor, whose socket is then the node's standard input.
+#: Set by a supervisor to the number of its nodes. Its socket is then the node's standard input.
 SUPERVISED_VARIABLE, SUPERVISOR_FD = "DYNAFS_SUPERVISED", 0
 
 
 def is_supervised() -> bool:
     """Return whether this process is a node of a machine."""
     return bool(os.environ.get(SUPERVISED_VARIABLE))
+
+
+def supervised_count() -> int:
+    """Return how many nodes were started together with this one, itself included."""
+    count = os.environ.get(SUPERVISED_VARIABLE, "")
+    return max(int(count), 1) if count.isdecimal() else 1
 
 
 class StatusReporter:

@@ -151,14 +151,14 @@ async def test_a_machine_whose_disks_turn_out_to_be_one_can_still_be_operated(bo
 
 
 @pytest.mark.parametrize(
-    ("file", "limit_mib", "names", "warnings"),
+    ("file", "limit_mib", "names", "warnings", "cache_mib"),
     [
-        ("memory.max", 1024, "abc", [("1.0 GiB", "1.5 GiB")]),
-        ("memory/memory.limit_in_bytes", 256, "a", [("256.0 MiB", "512.0 MiB")]),
-        ("memory.max", 512, "a", []),
+        ("memory.max", 1024, "abc", [("1.0 GiB", "1.5 GiB")], 32),
+        ("memory/memory.limit_in_bytes", 256, "a", [("256.0 MiB", "512.0 MiB")], 32),
+        ("memory.max", 1024, "a", [], 64),
     ],
 )
-async def test_start_warns_of_a_low_memory_limit(box, tmp_path, file, limit_mib, names, warnings):
+async def test_start_follows_the_memory_limit(box, tmp_path, file, limit_mib, names, warnings, cache_mib):
     if subprocess.run(["unshare", "--mount", "true"], capture_output=True, check=False).returncode:
         pytest.skip("needs the right to mount")
     groups, python = tmp_path / "groups", tmp_path / "python"
@@ -176,6 +176,7 @@ async def test_start_warns_of_a_low_memory_limit(box, tmp_path, file, limit_mib,
         )
     await box.logged("node.started")
     assert [(one["limit"], one["needed"]) for one in box.events("node.memory_limit_low")] == warnings
+    assert {one["cache_size_bytes"] for one in box.events("node.started")} == {cache_mib << 20}
 
 
 async def test_a_port_offset_can_reach_any_free_port(box, tmp_path):

@@ -17,6 +17,7 @@ import msgspec
 from dynafs.cli.nodes.chosen_host import OwnHost, host_in, own_host
 from dynafs.cli.nodes.enrollment import Enrollment, host_towards
 from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, HOST_FILE, KEPT_FILE, SECRET_FILE, TOKEN_FILE, ManagedDirectory
+from dynafs.cli.nodes.memory import with_fitting_cache
 from dynafs.cli.nodes.provisioning import Provisions, new_access_key
 from dynafs.cli.nodes.seat import Seat, seat_in
 from dynafs.config import Settings, joined, split_address
@@ -120,7 +121,7 @@ class Launch(msgspec.Struct, frozen=True):
         """Return the settings to start with. Once they are valid, store a managed node's new secrets and identity."""
         settings = self.settings()
         if self.data is None:
-            return settings
+            return self._fitted(settings, self.config)
         check_disks(settings)
         managed = ManagedDirectory(self.data)
         Enrollment(managed, self.join).complete(settings)
@@ -132,7 +133,18 @@ class Launch(msgspec.Struct, frozen=True):
                 with suppress(OSError):  # an upgraded node must start on a full disk
                     managed.write_json(HOST_FILE, plan.host)
             managed.write_json(ENDPOINT_FILE, endpoint_of(plan.settings))
-        return plan.settings
+        return self._fitted(plan.settings, self._file_in(managed))
+
+    def _fitted(self, settings: Settings, file: Path | None) -> Settings:
+        """Size the index's cache by the machine's memory, unless it is set."""
+        if "cache_size_bytes" in self._given(file, Problems()).get("storage", {}):
+            return settings
+        return with_fitting_cache(settings)
+
+    def _file_in(self, managed: ManagedDirectory) -> Path | None:
+        """Return the settings file of a managed node, None if it has none."""
+        own = managed.data / SETTINGS_FILE
+        return self.config or (own if os.path.lexists(own) else None)
 
     def _store_secrets(self, managed: ManagedDirectory, new: dict[str, str]) -> None:
         """Store new secrets, unless later starts would refuse them, as on a file system that ignores modes."""
@@ -152,7 +164,7 @@ class Launch(msgspec.Struct, frozen=True):
 
     def _plan(self, managed: ManagedDirectory) -> _Plan:
         problems, file = Problems(), self.config or managed.data / SETTINGS_FILE
-        given = self._given(file if self.config or os.path.lexists(file) else None, problems)
+        given = self._given(self._file_in(managed), problems)
         if seat := self.seat or seat_in(managed.data):
             given = merged(given, {"node": {"name": seat.node}})
         enrollment = Enrollment(managed, self.join)

@@ -1,20 +1,47 @@
-"""Whether the nodes fit the memory limit of their container or service. The kernel kills one that exceeds it."""
+"""The memory that nodes may use: whether they fit the limit of their container or service, and what is left for caches.
 
+The kernel kills a node that exceeds its limit.
+"""
+
+import os
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from dynafs.api.sizes import human_size
-from dynafs.config import Settings
+from dynafs.config import Settings, split_address
 from dynafs.observe.events import get_logger
+from dynafs.observe.service_manager import supervised_count
+from dynafs.ring.names import is_address
 
 CGROUPS, OWN_CGROUPS = Path("/sys/fs/cgroup"), Path("/proc/self/cgroup")
 #: What a node needs beyond the budgets that settings give it: for the interpreter, repair and connections.
 FIXED_BYTES = 248 << 20
+#: The part of a node's spare memory that the index's cache takes. It is small, because the page cache holds the same
+#: rows in less space, and because nodes that are started one by one do not know of each other.
+CACHE_SHARE = 1 / 16
+#: Enough for the filters of some 500 million objects.
+CACHE_SIZE_BYTES_MAX = 2 << 30
 
 
-def warn_of_memory_limit(settings: Settings, nodes: int = 1) -> None:
-    """Log a warning if so many nodes with these settings may need more memory than this process is allowed."""
+def with_fitting_cache(settings: Settings) -> Settings:
+    """Return settings whose index cache has grown with this node's spare memory."""
+    machine_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    own_bytes = min([machine_bytes, *_limits_bytes()]) // max(supervised_count(), _listed_here(settings))
+    spare_mib = max(own_bytes - _needed_bytes(settings), 0) >> 20
+    size_bytes = min(settings.storage.cache_size_bytes + (int(CACHE_SHARE * spare_mib) << 20), CACHE_SIZE_BYTES_MAX)
+    return replace(settings, storage=replace(settings.storage, cache_size_bytes=size_bytes))
+
+
+def _listed_here(settings: Settings) -> int:
+    """Return how many members the settings list at this node's host, as for `dynafs dev`."""
+    hosts = {one.node: split_address(one.address)[0] for one in settings.cluster.members if is_address(one.address)}
+    return list(hosts.values()).count(hosts.get(settings.node.name, ""))
+
+
+def _needed_bytes(settings: Settings) -> int:
     limits, storage = settings.limits, settings.storage
     budgets = (
         limits.upload_seat_bytes,
@@ -24,7 +51,12 @@ def warn_of_memory_limit(settings: Settings, nodes: int = 1) -> None:
         storage.cache_size_bytes,
         storage.write_buffer_size_bytes,
     )
-    needed_bytes = nodes * (FIXED_BYTES + sum(budgets))
+    return FIXED_BYTES + sum(budgets)
+
+
+def warn_of_memory_limit(settings: Settings, nodes: int = 1) -> None:
+    """Log a warning if so many nodes with these settings may need more memory than this process is allowed."""
+    needed_bytes = nodes * _needed_bytes(settings)
     if (limit_bytes := min(_limits_bytes(), default=needed_bytes)) < needed_bytes:
         get_logger().warning(
             "node.memory_limit_low",

@@ -20,8 +20,8 @@ REST_VALID_S = 5.0
 class NodeProcess:
     """A started node. It writes to the supervisor's log, and keeps its process through an ordered restart."""
 
-    def __init__(self, launch: Launch, node: LocalNode) -> None:
-        """Raises OSError."""
+    def __init__(self, launch: Launch, node: LocalNode, node_count: int) -> None:
+        """node_count: of the machine, whose memory they share. Raises OSError."""
         self.node, self.started_s = node, time.monotonic()
         #: its readiness, or what it does instead
         self.status = OPENING
@@ -36,7 +36,7 @@ class NodeProcess:
                 own_command("serve", *launch.options()),
                 stdin=theirs.fileno(),
                 stdout=subprocess.DEVNULL,
-                env=environment | {SUPERVISED_VARIABLE: "1"},
+                env=environment | {SUPERVISED_VARIABLE: str(node_count)},
                 start_new_session=True,
             )
 

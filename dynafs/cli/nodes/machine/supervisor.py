@@ -108,7 +108,8 @@ class Supervisor:
                 log.error("machine.disk_unusable", path=str(path), reason=str(problem))
         for data in self._startable():
             try:
-                self._running[data] = NodeProcess(self._directories.launch_in(data), self._stock.nodes[data])
+                launch = self._directories.launch_in(data)
+                self._running[data] = NodeProcess(launch, self._stock.nodes[data], self._directories.node_count)
             except OSError as error:
                 node, reason, pause_s = self._stock.nodes[data].node, message_of(error), self._pause(data)
                 log.error("machine.node_exited", node=node, reason=reason, retry_s=pause_s)  # noqa: TRY400
