@@ -20,12 +20,21 @@ async def is_confined_to(client: DynafsClient, bucket: str, path: str) -> bool:
 
 async def list_permitted(listing: Callable[[str], AsyncIterator[T]], prefix: str) -> list[T]:
     """Return the listing of a prefix; if that is refused, the listing of the folder of this name."""
+    return [one async for one in stream_permitted(listing, prefix)]
+
+
+async def stream_permitted(listing: Callable[[str], AsyncIterator[T]], prefix: str) -> AsyncIterator[T]:
+    """Yield what `list_permitted` returns, as it arrives."""
+    has_begun = False
     try:
-        return [one async for one in listing(prefix)]
+        async for one in listing(prefix):
+            has_begun = True
+            yield one
     except ServerRefused as error:
-        if error.status not in DENIED or not prefix or prefix.endswith("/"):
+        if has_begun or error.status not in DENIED or not prefix or prefix.endswith("/"):
             raise
-    return [one async for one in listing(f"{prefix}/")]
+        async for one in listing(f"{prefix}/"):
+            yield one
 
 
 async def _may_list(client: DynafsClient, bucket: str, prefix: str) -> bool:

@@ -1,5 +1,7 @@
 """`dynafs du` and `tree`: folders of a bucket."""
 
+from collections import Counter
+from collections.abc import AsyncIterator, Callable
 from functools import partial
 from typing import Annotated
 
@@ -12,12 +14,15 @@ from dynafs.cli.connection import Connection, connected
 from dynafs.cli.files.bulk import Outcome
 from dynafs.cli.output import human_size
 from dynafs.cli.targets import path_argument
-from dynafs.cli.terminal import out, print_json
+from dynafs.cli.terminal import err, out, print_json
 from dynafs.client import DynafsClient
-from dynafs.client.folders import list_permitted
+from dynafs.client.folders import stream_permitted
 from dynafs.errors import NotFound
 from dynafs.files import FileName
 from dynafs.files.name import check_bucket
+
+#: How often `du` shows how many files it has listed.
+SHOWN_EVERY_FILES = 10_000
 
 FolderArgument = Annotated[str, path_argument("A bucket, or a folder in it.", "BUCKET[/PREFIX]")]
 RecursiveOption = Annotated[
@@ -38,14 +43,20 @@ class Usage(msgspec.Struct, frozen=True):
 
 async def files_at(client: DynafsClient, target: str) -> dict[FileName, ListedFile]:
     """Return the file of this name, and all in the folder of this name. Raises NotFound when there are none."""
+    bucket = target.partition("/")[0]
+    return {FileName(bucket, one.path): one async for one in _listed_at(client, target)}
+
+
+async def _listed_at(client: DynafsClient, target: str) -> AsyncIterator[ListedFile]:
     bucket, _, path = target.partition("/")
     check_bucket(bucket)
-    inside = path if path.endswith("/") or not path else f"{path}/"
-    listed = [one for one in await list_permitted(partial(client.list, bucket), path) if isinstance(one, ListedFile)]
-    found = {FileName(bucket, one.path): one for one in listed if one.path == path or one.path.startswith(inside)}
-    if not found:
+    inside, is_empty = path if path.endswith("/") or not path else f"{path}/", True
+    async for one in stream_permitted(partial(client.list, bucket), path):
+        if isinstance(one, ListedFile) and (one.path == path or one.path.startswith(inside)):
+            is_empty = False
+            yield one
+    if is_empty:
         raise NotFound("file or folder", target)
-    return found
 
 
 def finish(outcome: Outcome, done: str, *, as_json: bool) -> None:
@@ -63,7 +74,8 @@ def du(
     connection: Connection,
     target: Annotated[str, path_argument("Default: all buckets.", "BUCKET[/PREFIX]")] = "",
     summary: Annotated[
-        bool, typer.Option("--summary", "-s", help="Show only the whole, which takes one request for a bucket.")
+        bool,
+        typer.Option("--summary", "-s", help="Show only the whole: one request for a bucket, a listing for a folder."),
     ] = False,
     _human_readable: HumanReadableOption = False,
 ) -> None:
@@ -78,15 +90,7 @@ def du(
             return [await _usage_of(client, one) async for one in client.described_buckets()]
         if summary and not target.partition("/")[2]:
             return [await _usage_of(client, await client.bucket(target.rstrip("/")))]
-        found = await files_at(client, target)
-        if summary:
-            return [_sum(target, [file.size_bytes for file in found.values()])]
-        cut = len(target.partition("/")[2].rstrip("/")) + 1 if "/" in target.rstrip("/") else 0
-        parts: dict[str, list[int]] = {}
-        for name, file in found.items():
-            first, slash, _ = name.path[cut:].partition("/")
-            parts.setdefault(f"{name.path[:cut]}{first}{slash}", []).append(file.size_bytes)
-        return [_sum(f"{target.partition('/')[0]}/{name}", sizes) for name, sizes in parts.items()]
+        return await _usage_in(client, target, is_summary=summary)
 
     connection.report(work, _print_usage)
 
@@ -97,11 +101,35 @@ async def _usage_of(client: DynafsClient, bucket: Bucket) -> Usage:
     name = f"{bucket.bucket}/"
     if bucket.files is not None and bucket.size_bytes is not None and bucket.versioning == "off":
         return Usage(name, bucket.files, bucket.size_bytes)
-    return _sum(name, [one.size_bytes async for one in client.list(bucket.bucket) if isinstance(one, ListedFile)])
+    files = (one async for one in client.list(bucket.bucket) if isinstance(one, ListedFile))
+    return next(iter(await _add_up(files, lambda _: name)), Usage(name, 0, 0))
 
 
-def _sum(name: str, sizes: list[int]) -> Usage:
-    return Usage(name, len(sizes), sum(sizes))
+async def _usage_in(client: DynafsClient, target: str, *, is_summary: bool) -> list[Usage]:
+    """Return the usage of a folder, or of each file and folder in it."""
+    bucket, _, folder = target.partition("/")
+    cut = len(folder.rstrip("/")) + 1 if folder.rstrip("/") else 0
+
+    def part_of(path: str) -> str:
+        first, slash, _ = path[cut:].partition("/")
+        return f"{bucket}/{path[:cut]}{first}{slash}"
+
+    return await _add_up(_listed_at(client, target), (lambda _: target) if is_summary else part_of)
+
+
+async def _add_up(files: AsyncIterator[ListedFile], name_of: Callable[[str], str]) -> list[Usage]:
+    """Return the usage under each name, without keeping the files. name_of: takes a path."""
+    counts, sizes_bytes = Counter[str](), Counter[str]()
+    with err.waiting("listing") as update:
+        listed = 0
+        async for one in files:
+            name = name_of(one.path)
+            counts[name] += 1
+            sizes_bytes[name] += one.size_bytes
+            listed += 1
+            if listed % SHOWN_EVERY_FILES == 0:
+                update(f"listing: {listed:,} files")
+    return [Usage(name, count, sizes_bytes[name]) for name, count in counts.items()]
 
 
 def _print_usage(found: list[Usage]) -> None:
