@@ -165,6 +165,14 @@ def item_bar() -> Progress:
     )
 
 
+@contextmanager
+def waiting_bar(text: str) -> Iterator[Callable[[str, float | None], None]]:
+    """Show a bar on a terminal while nodes work; yield a function that takes a text and the part done, if known."""
+    with Progress(BarColumn(20), _NameColumn(), console=err, disable=not sys.stderr.isatty(), transient=True) as bar:
+        task = bar.add_task(text, total=None)
+        yield lambda newer, done: bar.update(task, description=newer, total=None if done is None else 1, completed=done)
+
+
 def count_bars(*, is_disabled: bool) -> Progress:
     """Return progress bars for countable things."""
     columns = (_NameColumn(), BarColumn(), MofNCompleteColumn(), TimeRemainingColumn())

@@ -96,9 +96,13 @@ class Compactor:
             if usage.is_open:
                 # Before any chunk is moved into it.
                 await self._store.close_segment(usage.number)
-        removed = {
-            one.number for one in wasteful if await _noting(job, self._reclaim(job, one, is_owed=one.number in owed))
-        }
+        removed = set[int]()
+        job.progress.begin("segments", len(wasteful))
+        for usage in wasteful:
+            if await _noting(job, self._reclaim(job, usage, is_owed=usage.number in owed)):
+                removed.add(usage.number)
+            job.progress.advance(1)
+        job.progress.end()
         if self._store.reached_mark() in ("hard", "reserve"):
             start: bytes | None = b""
             while start is not None:
@@ -112,12 +116,14 @@ class Compactor:
         """Work through these segments for one turn, and request another run for the rest."""
         loop = asyncio.get_running_loop()
         until_s = loop.time() + COMPRESSION_TURN_S
+        job.progress.begin("segments", len(promising))
         for usage in promising:
             if self._store.reached_mark() == "reserve":
                 return
             if await _noting(job, self._compress(job, usage)) and loop.time() > until_s:
                 job.run_soon()
                 return
+            job.progress.advance(1)
 
     async def _choose(self, job: Job, usages: list[SegmentUsage]) -> tuple[list[SegmentUsage], list[SegmentUsage]]:
         """Return the segments with dead space to free, the emptiest first, and those that may compress well."""

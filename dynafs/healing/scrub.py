@@ -77,6 +77,7 @@ class Scrubber:
         with closing(DiskOrder(job, self._store)) as order:
             async for page in order.collect(cursor.is_due, self._store.fact(POSITION_FACT) or b""):
                 await self._check_page(job, page, total_bytes)
+            job.progress.begin("chunks", order.size_bytes)
             while page := await order.take(PAGE_CHUNKS):
                 await self._check_page(job, page, total_bytes)
                 unsaved_bytes += sum(one.size_bytes for one in page)
@@ -99,10 +100,12 @@ class Scrubber:
 
     async def _check_page(self, job: Job, page: Sequence[StoredChunk], total_bytes: int) -> None:
         for batch in _batches(job, page):
-            await job.step(job.pace_s(sum(one.size_bytes for one in batch), self._rate(job, total_bytes)))
+            size_bytes = sum(one.size_bytes for one in batch)
+            await job.step(job.pace_s(size_bytes, self._rate(job, total_bytes)))
             for chunk_id in await self._store.check_chunks(batch):
                 await self._check(job, chunk_id)
             job.status.items += len(batch)
+            job.progress.advance(size_bytes)
 
     async def retry_quarantined(self, job: Job) -> None:
         """Replace the chunks and fragments that are in quarantine, on behalf of a job."""

@@ -32,6 +32,8 @@ REQUESTED_SHARE_MIN = 0.5
 UNLIMITED = BYTES_PER_S_MAX
 #: Time by which transfers may catch up with their limit, because timers are coarser than one small move.
 BURST_S = 0.05
+#: The jobs that copy data between nodes, or bring a node back in.
+TRANSFER_JOBS = ("refill", "ring", "fragments", "conversion", "handoff", "anti-entropy", "return")
 #: The next run may be hours away, so only that can end a streak of failures.
 _FAILING = LASTING._replace(count_min=REPEATED.count_min)
 
@@ -270,6 +272,7 @@ class Job:
     async def _run_once(self) -> None:
         self.status.state, self._next_s = "busy", math.inf
         self.status.begun += 1
+        self.status.began_unix_ms = self._clock.wall_ms()
         self._stepped_s = self._moved_since_s = self._clock.monotonic_s()
         self._moved_bytes, self._has_error, self._is_to_blame = 0, False, False
         error = await outcome_of(partial(self._work, self))
@@ -362,11 +365,11 @@ class JobRegistry:
         return self._jobs
 
     def transfers(self) -> tuple[TransferStatus, ...]:
-        """Return the jobs that show their progress now."""
+        """Return the jobs that copy data between nodes now."""
         return tuple(
             TransferStatus(one.name, one.phase, one.progress, one.left_s, one.bytes_per_s, one.is_paused)
             for one in self._statuses.values()
-            if one.progress is not None
+            if one.progress is not None and one.name in TRANSFER_JOBS
         )
 
     def start(self) -> None:

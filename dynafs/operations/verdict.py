@@ -5,10 +5,11 @@ from typing import NamedTuple
 
 from dynafs.api.operating.coding import Tolerance
 from dynafs.api.operating.jobs import Census
-from dynafs.api.operating.status import BackgroundWork, ClusterStatus, Disk, LatestCensus, Problem
+from dynafs.api.operating.status import ClusterStatus, Disk, LatestCensus, Problem
 from dynafs.causality.stamp import Stamp, hybrid_time
 from dynafs.jobs.job import work_of
 from dynafs.operations.absence_problems import TURN_ON, HealingRules, absence_problems
+from dynafs.operations.background import LONG_JOBS, background_work
 from dynafs.operations.capacity import capacity_of
 from dynafs.operations.clock_problems import clock_problems
 from dynafs.operations.code_plan import tolerance_of
@@ -29,8 +30,6 @@ SUMMARIES = {
     "unavailable": "Some data cannot be read or written.",
     "degraded": "Some data is less protected than it should be.",
 }
-#: Jobs that may run for long without copying data. The others come and go within seconds.
-LONG_JOBS = ("scrub", "census", "compaction")
 RAISE_COPIES = "`dynafs ring stage copies {n}`, then `dynafs ring commit`"
 #: A commit is refused until then.
 WAIT_FOR_RING = "wait for the change of the ring with `dynafs ring transfers --wait`"
@@ -84,7 +83,7 @@ def verdict_of(
         survives,
         _disks(survey),
         capacity_of(view, reports),
-        list(_background(survey)),
+        list(background_work(survey)),
         not view.is_stable,
         code_status(view, reports),
         LatestCensus(census.seen_by, census.finished_unix_ms, census.is_whole) if census else None,
@@ -294,14 +293,3 @@ def _disk_state(survey: Survey, nodes: Sequence[str], directories: Mapping[str, 
         "filling": any(one.watermark for one in healths),
     }
     return next((state for state, is_so in states.items() if is_so), "ok")
-
-
-def _background(survey: Survey) -> Iterator[BackgroundWork]:
-    for node, health in survey.healths.items():
-        transfers = {one.job: one for one in survey.reports[node].transfers}
-        yield from (BackgroundWork(node, job, one) for job, one in transfers.items())
-        if survey.reports[node].is_refilling and not (transfers or health.is_failed):
-            yield BackgroundWork(node, "refill", None)
-        for job in health.jobs:
-            if job.name in LONG_JOBS and job.state == "busy" and job.name not in transfers:
-                yield BackgroundWork(node, job.name, None)

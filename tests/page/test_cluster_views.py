@@ -210,9 +210,9 @@ async def test_repair_shows_its_progress(
     page = await open_page("/ui/nodes/n1")
     await expect(page.get_by_role("button", name="Limit anti-entropy")).to_have_text("No limit")
 
-    async def order(action: str) -> None:
+    async def order(action: str, job: str = "anti-entropy") -> None:
         for name in ("n1", "n2"):
-            path, headers = f"/v1/jobs/anti-entropy/{action}", {"Authorization": f"Bearer {token}"}
+            path, headers = f"/v1/jobs/{job}/{action}", {"Authorization": f"Bearer {token}"}
             assert (await request(nodes, name, path, "POST", headers=headers))[0] < 300
 
     await order("limit?bytes_per_s_max=1")
@@ -226,3 +226,11 @@ async def test_repair_shows_its_progress(
     finally:
         await order("limit?bytes_per_s_max=0")
     await expect(page.get_by_text("Copying between nodes")).to_have_count(0)
+
+    await order("limit?bytes_per_s_max=1", "scrub")
+    try:
+        await order("start", "scrub")
+        await page.reload()
+        await expect(page.locator("section", has_text="Background work")).to_contain_text("% of the chunks")
+    finally:
+        await order("limit?bytes_per_s_max=0", "scrub")

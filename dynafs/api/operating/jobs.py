@@ -15,8 +15,9 @@ class JobStatus(Result, frozen=False):  # type: ignore[misc]
     last_error: of the current run, else of the last one; empty if that run had none.
     bytes_per_s: current rate. bytes_per_s_max: its limit, 2^40 for none, null for a job that moves no file contents.
     share: current share of its normal pace, above 0 up to 1; below 1 while clients have priority.
-    phase: what it transfers now: "records", "chunks" or "hints"; else empty. progress: of that phase, 0 to 1.
-    left_s: time that the phase still needs at its recent rate, null until that is known.
+    phase: what it works through now, such as "records", "chunks" or "hints"; else empty. progress: of that phase, 0
+    to 1. left_s: time that the phase still needs at its recent rate, null until that is known. began_unix_ms: when
+    the current or last run began, by the node's clock; null before the first.
     """
 
     name: str
@@ -35,10 +36,11 @@ class JobStatus(Result, frozen=False):  # type: ignore[misc]
     phase: str = ""
     progress: Number | None = None
     left_s: Count | None = None
+    began_unix_ms: UnixMs | None = None
 
 
 class RunningTransfer(Result, frozen=True):
-    """A job that copies data between nodes now. The fields are those of JobStatus."""
+    """How far a running job is. The fields are those of JobStatus."""
 
     job: str
     phase: str

@@ -43,7 +43,7 @@ class Disk(Result, frozen=True):
 
 
 class BackgroundWork(Result, frozen=True):
-    """A job that runs on a node now. transfer: how far it is, null unless it copies data."""
+    """A job that runs on a node now. transfer: how far it is, null if the job cannot tell."""
 
     node: str
     job: str

@@ -4,17 +4,19 @@ import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from copy import copy
+from functools import partial
 from typing import Annotated
 
 import typer
 from rich.table import Table
 
 from dynafs.api.operating.coding import Tolerance
-from dynafs.api.operating.jobs import Census
+from dynafs.api.operating.jobs import Census, JobStatus
 from dynafs.api.operating.placement import Survival
 from dynafs.cli.connection import Connection, connected
+from dynafs.cli.operating.progress import progress_in_words
 from dynafs.cli.output import EXIT_REFUSED
-from dynafs.cli.terminal import err, marked, out
+from dynafs.cli.terminal import marked, out, waiting_bar
 from dynafs.client import DynafsClient
 from dynafs.errors import DynafsError, NotFound, RequestInvalid, ServerRefused
 from dynafs.errors.counts import counted
@@ -41,14 +43,21 @@ def census(
 ) -> None:
     """Count the good copies of all data, and list what has too few. Exit code 1 if anything has."""
 
-    async def work(client: DynafsClient) -> Census:
-        with err.waiting("counting") as update:
-            return await take_census(client, lambda count: update(f"counting: {count} files and deletes"), deep=deep)
-
-    report = connection.talk(work)
+    report = connection.talk(partial(census_with_bar, deep=deep))
     connection.show(report, _print_report)
     if not report.is_whole:
         raise typer.Exit(EXIT_REFUSED)
+
+
+async def census_with_bar(client: DynafsClient, *, deep: bool = False) -> Census:
+    """Like `take_census`, with a progress bar on a terminal."""
+    with waiting_bar("counting") as update:
+
+        def show(job: JobStatus) -> None:
+            text = f"{job.items} files and deletes" if job.progress is None else progress_in_words(job)
+            update(f"counting: {text}", job.progress)
+
+        return await _count_at_one_node(client, show, deep=deep)
 
 
 async def take_census(client: DynafsClient, on_progress: Callable[[int], None], *, deep: bool = False) -> Census:
@@ -56,12 +65,16 @@ async def take_census(client: DynafsClient, on_progress: Callable[[int], None], 
 
     on_progress: called with the number of files and deletes counted so far. Raises CensusFailed, DynafsError.
     """
+    return await _count_at_one_node(client, lambda job: on_progress(job.items), deep=deep)
+
+
+async def _count_at_one_node(client: DynafsClient, on_progress: Callable[[JobStatus], None], *, deep: bool) -> Census:
     # Behind a shared port, pooled connections lead to different nodes. A new session reuses its only connection.
     async with copy(client) as pinned:
-        return await _count_at_one_node(pinned, on_progress, deep=deep)
+        return await _count(pinned, on_progress, deep=deep)
 
 
-async def _count_at_one_node(client: DynafsClient, on_progress: Callable[[int], None], *, deep: bool) -> Census:
+async def _count(client: DynafsClient, on_progress: Callable[[JobStatus], None], *, deep: bool) -> Census:
     # A load balancer may still send each request elsewhere. A deep census cannot be started through another node.
     node = await _answering_node(client)
     last = await client.act_on_job("census", "start", deep=deep, node=None if deep else node or None)
@@ -70,7 +83,7 @@ async def _count_at_one_node(client: DynafsClient, on_progress: Callable[[int], 
     while (status := await client.job("census", node)).runs + status.failures <= runs_before:
         if status.state in ("idle", "failed"):
             raise CensusFailed(status.last_error or "the node restarted during the census")
-        on_progress(status.items)
+        on_progress(status)
         await asyncio.sleep(POLL_S)
         last = status
     if status.failures > last.failures:

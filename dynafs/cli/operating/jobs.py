@@ -14,8 +14,9 @@ from dynafs.cli.arguments import parse_rate, parse_timeout_s
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.progress import progress_in_words
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, human_size
-from dynafs.cli.terminal import out
+from dynafs.cli.terminal import out, waiting_bar
 from dynafs.client import DynafsClient
+from dynafs.errors.counts import counted
 from dynafs.ring.names import BYTES_PER_S_MAX, excerpt, is_node_name
 
 #: Pause between two looks at the hints.
@@ -120,9 +121,14 @@ def hints(
     async def work(client: DynafsClient) -> Hints:
         found = await client.hints()
         deadline_s = time.monotonic() + (timeout_s if action is HintsAction.WAIT else 0.0)
-        while (found.hints or found.silent) and time.monotonic() < deadline_s:
-            await asyncio.sleep(POLL_S)
-            found = await client.hints()
+        most = 1
+        with waiting_bar("counting hints") as update:
+            while (found.hints or found.silent) and time.monotonic() < deadline_s:
+                left = sum(row.count for row in found.hints)
+                most = max(most, left)
+                update(f"{counted(left, 'hint')} left", 1 - left / most)
+                await asyncio.sleep(POLL_S)
+                found = await client.hints()
         return found
 
     found = connection.talk(work)

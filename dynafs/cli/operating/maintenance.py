@@ -12,7 +12,7 @@ from dynafs.api.operating.nodes import NodeAction
 from dynafs.api.operating.ring import MemberStatus, RingStatus
 from dynafs.cli.arguments import node_callback, parse_timeout_s
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.operating.census import missing_in, take_census
+from dynafs.cli.operating.census import census_with_bar, missing_in
 from dynafs.cli.operating.preflight import needed_members, preflight
 from dynafs.cli.operating.staging import COPIES_ADVISED
 from dynafs.cli.options import YesOption, shared_options
@@ -228,7 +228,7 @@ class _Wait:
             count, keepers = sum(row.count for row in kept), ", ".join(sorted({row.keeper for row in kept}))
             self._missing = f"is back, but {keepers} still store {counted(count, 'hint')} for it"
             return False
-        report = await take_census(self._client, lambda _: None)
+        report = await census_with_bar(self._client)
         self._missing = f"is back, but {missing_in(report)} (dynafs census)"
         return report.is_whole
 

@@ -6,6 +6,7 @@ from typing import Annotated
 import typer
 from rich.table import Table
 
+from dynafs.api.operating.jobs import RunningTransfer
 from dynafs.api.operating.status import ClusterStatus, Disk
 from dynafs.api.times import local_time
 from dynafs.cli.connection import Connection, connected
@@ -20,6 +21,8 @@ VERDICTS = {"healthy": ("green", 0), "warning": ("yellow", 1), "degraded": ("yel
 BROKEN = "red", 2
 #: Most disks, problems or jobs that are listed; --json has all.
 ROWS_MAX = 12
+#: A job that runs on more nodes gets one line for all of them.
+NODES_OF_JOB_MAX = 4
 
 
 @connected
@@ -136,9 +139,16 @@ def _background(found: ClusterStatus) -> list[str]:
     if found.coding is not None and not found.coding.is_converted:
         lines.append(conversion_in_words(found.coding))
     nodes_of: dict[str, list[str]] = {}
+    progress_of: dict[str, dict[str, RunningTransfer]] = {}
     for one in found.background:
         if one.transfer is None:
             nodes_of.setdefault(one.job, []).append(one.node)
         elif one.job != "conversion":
-            lines.append(f"{one.job} on {one.node}: {progress_in_words(one.transfer)}")
+            progress_of.setdefault(one.job, {})[one.node] = one.transfer
+    for job, by_node in progress_of.items():
+        if len(by_node) <= NODES_OF_JOB_MAX:
+            lines += [f"{job} on {node}: {progress_in_words(one)}" for node, one in by_node.items()]
+        else:
+            node, last = min(by_node.items(), key=lambda item: item[1].progress)
+            lines.append(f"{job} on {len(by_node)} nodes; last is {node}: {progress_in_words(last)}")
     return lines + [f"{job} on {', '.join(nodes)}" for job, nodes in nodes_of.items()]

@@ -1,6 +1,7 @@
 """`dynafs ring commit`, `transfers`, `throttle` and `cancel`: change the ring while it serves."""
 
 import asyncio
+import sys
 from typing import Annotated
 
 import typer
@@ -15,7 +16,7 @@ from dynafs.cli.operating.ring_errors import changing_ring
 from dynafs.cli.operating.staging import print_plan, print_summary
 from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_REFUSED, confirm
-from dynafs.cli.terminal import count_bars, err, out
+from dynafs.cli.terminal import count_bars, err, out, waiting_bar
 from dynafs.client import DynafsClient
 from dynafs.errors.counts import counted
 
@@ -130,12 +131,17 @@ async def _wait(client: DynafsClient, found: RingTransfers, *, is_quiet: bool) -
 
 
 async def _wait_converted(client: DynafsClient, found: RingTransfers, *, is_quiet: bool) -> RingTransfers:
-    polls = 0
-    while found.coding and not found.coding.is_converted:
-        if not is_quiet and polls % POLLS_PER_LINE == 0:
-            err.say(conversion_in_words(found.coding))
-        await asyncio.sleep(POLL_S)
-        found, polls = await client.transfers(), polls + 1
+    polls, most_bytes = 0, 1
+    with waiting_bar("converting") as update:
+        while found.coding and not found.coding.is_converted:
+            text, left_bytes = conversion_in_words(found.coding), found.coding.left_bytes
+            most_bytes = max(most_bytes, left_bytes or 0)
+            update(text, None if left_bytes is None else 1 - left_bytes / most_bytes)
+            # A log gets lines in place of the bar.
+            if not (is_quiet or sys.stderr.isatty()) and polls % POLLS_PER_LINE == 0:
+                err.say(text)
+            await asyncio.sleep(POLL_S)
+            found, polls = await client.transfers(), polls + 1
     if not (found.coding or is_quiet):
         out.say("all data is stored as whole copies")
     return found

@@ -13,12 +13,17 @@ const BREAK_MS = 4000;
 
 /**
  * Run an action now, and again whenever the node reports a change. While its events do not come, the view says so and asks
- * every few seconds. A page in the background has no stream: browsers open few connections to one host.
+ * every few seconds. A page in the background has no stream: browsers open few connections to one host. An action that
+ * shows progress returns true, and is then run again soon.
  *
- * @param {() => Promise<void>} action @param {Record<string, string>} watched query of /v1/events @param {AbortSignal} signal
+ * @param {() => Promise<boolean | void>} action @param {Record<string, string>} watched query of /v1/events @param {AbortSignal} signal
  */
 export function follow(action, watched, signal) {
-  const run = oneAtATime(action, signal);
+  let soon = 0;
+  const run = oneAtATime(async () => {
+    clearTimeout(soon);
+    if ((await action()) === true) soon = setTimeout(() => document.hidden || signal.aborted || run(), POLL_MS);
+  }, signal);
   const mark = h("span", { class: "soft", role: "status" }, "No live updates: asking every 5 s");
   /** @type {EventSource | null} */
   let source = null;

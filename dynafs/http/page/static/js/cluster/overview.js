@@ -33,7 +33,8 @@ export function showCluster({ view, signal }) {
       status.hints ? call("GET", "/v1/hints", { signal }).then((found) => found.hints) : [],
       history(status.version, () => call("GET", "/v1/ring/history", { signal })),
     ]);
-    redraw(body, health(verdict), nodesSection(status, transfers), disksSection(verdict), moving(status, transfers), status.coding && codeSection(status.coding), copying(status), capacitySection(status), hintsSection(hints), censusSection(census), historySection(rings));
+    redraw(body, health(verdict), nodesSection(status, transfers), disksSection(verdict), moving(status, transfers), status.coding && codeSection(status.coding), copying(status), upkeep(status, verdict), capacitySection(status), hintsSection(hints), censusSection(census), historySection(rings));
+    return verdict.background.length > 0;
   };
   follow(draw, { watch: "cluster" }, signal);
 }
@@ -102,18 +103,26 @@ function moving(status, incoming) {
 
 /** @param {{nodes: NodeStatus[]}} status */
 function copying(status) {
-  const rows = status.nodes.flatMap(({ node, transfers = [] }) =>
-    transfers.map((one) =>
-      h(
-        "li",
-        {},
-        h("span", {}, `${node}, ${one.job}`),
-        h("progress", { value: one.progress ?? 0, max: 1, "aria-label": `Progress of ${one.job} on ${node}` }),
-        h("span", { class: "number soft" }, progressInWords(one)),
-      ),
-    ),
-  );
+  const rows = status.nodes.flatMap(({ node, transfers = [] }) => transfers.map((one) => jobRow(node, one.job, one)));
   return rows.length ? h("section", {}, h("h2", {}, "Copying between nodes"), h("ul", { class: "moving" }, rows)) : null;
+}
+
+/** The long jobs that copy nothing. @param {{nodes: NodeStatus[]}} status @param {{background: import("./disks.js").Work[]}} verdict */
+function upkeep(status, { background }) {
+  const copied = new Set(status.nodes.flatMap(({ node, transfers = [] }) => transfers.map((one) => `${node} ${one.job}`)));
+  const rows = background.filter(({ node, job }) => !copied.has(`${node} ${job}`)).map(({ node, job, transfer }) => jobRow(node, job, transfer));
+  return rows.length ? h("section", {}, h("h2", {}, "Background work"), h("ul", { class: "moving" }, rows)) : null;
+}
+
+/** @param {string} node @param {string} job @param {import("./jobs.js").Transfer | null} one null if the job cannot tell how far it is */
+function jobRow(node, job, one) {
+  return h(
+    "li",
+    {},
+    h("span", {}, `${node}, ${job}`),
+    h("progress", { ...(one && { value: one.progress ?? 0 }), max: 1, "aria-label": `Progress of ${job} on ${node}` }),
+    h("span", { class: "number soft" }, one ? progressInWords(one) : "running"),
+  );
 }
 
 /** @param {{keeper: string, target: string, count: number, bytes: number, oldest_unix_ms: number}[]} hints */
