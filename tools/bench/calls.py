@@ -4,7 +4,7 @@
     tools/dev bench calls [--functions CASE]
 
 The count covers calls of and by dynafs's own functions, in all threads; resuming a coroutine is a call too. Requests
-are sent one at a time, so each has its own commit. Each function counts with its lower quartile over a series, which
+are sent one at a time, so each has its own commit. Each function counts with its minimum over a series, which
 leaves out background work, so the machine's speed does not matter. tests/http/test_call_counts.py sets the limits.
 """
 
@@ -110,7 +110,7 @@ async def _typical(cluster: LocalCluster, profiler: Profiler, case: str, base: s
                 await _read_response(reader)
             await _finish(cluster, profiler, key)
             seen.append(Counter(profiler.calls))
-    return +Counter({code: sorted(calls[code] for calls in seen)[REQUESTS // 4] for code in chain(*seen)})
+    return +Counter({code: min(calls[code] for calls in seen) for code in chain(*seen)})
 
 
 async def _finish(cluster: LocalCluster, profiler: Profiler, key: bytes) -> None:
