@@ -5,7 +5,11 @@ normal, and grows slowly otherwise (multiplicative decrease: Chiu, Jain 1989). I
 that come too late protect no data.
 
 The normal latency is measured while no job runs, and while jobs hardly run. A refill can take a day, in which the load
-of clients changes: latency that stays high at the smallest share is not due to jobs, and must not hold them there.
+of clients changes: latency that stays high at the smallest share is not due to jobs, and must not hold them there. If
+long work began before the first requests, its share falls to the smallest once, to measure the normal latency there.
+
+Latencies are taken inside a request's handler, so those of a light load lack the wait for the event loop, and it is
+added (`loop_wait`). Under a heavy load, that wait is due to the requests themselves.
 
 Work that restores missing copies has a share of its own. Beside a light load it falls only for a delay that clients can
 feel. A heavy load loses throughput with any delay, so repair gives way to it like other work.
@@ -15,11 +19,12 @@ import math
 from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 #: Size of the window of recent requests, in requests and in seconds.
 SAMPLES, RECENT_S = 256, 2.0
-#: With fewer recent requests, no percentile is computed.
-SAMPLES_MIN = 16
+#: Requests that a percentile needs. For rare requests, the window reaches back up to RARE_S to find them.
+SAMPLES_MIN, RARE_S = 16, 20.0
 #: Interval at which the share is adjusted.
 ADJUST_INTERVAL_S = 0.25
 #: Jobs slow down when the percentile exceeds TOLERANCE times the normal one plus TOLERANCE_S.
@@ -36,6 +41,8 @@ SHARE_HARMLESS = 1.5 * SHARE_MIN
 NEWEST_WEIGHT = 0.1
 #: After this time without jobs, latencies count as unaffected by them.
 QUIET_S = 2.0
+#: Work is long after this time. Shorter work is not slowed down to measure the normal latency.
+LONG_S = 5.0
 
 
 @dataclass
@@ -47,6 +54,14 @@ class _Kind:
     def has_samples(self, since_s: float) -> bool:
         """Return whether enough requests for a percentile have ended since a time."""
         return len(self.recent) >= SAMPLES_MIN and self.recent[-SAMPLES_MIN][0] >= since_s
+
+    def is_active(self, now_s: float) -> bool:
+        """Return whether requests still come, and often enough to judge their latency."""
+        return self.has_samples(now_s - RARE_S) and self.recent[-1][0] >= now_s - RECENT_S
+
+    def window_start_s(self, now_s: float) -> float:
+        """Return the time from which the requests of an active kind count as recent."""
+        return min(now_s - RECENT_S, self.recent[-SAMPLES_MIN][0])
 
     def percentile_s(self, since_s: float) -> float:
         """Return the 90th percentile of the requests since a time."""
@@ -60,6 +75,17 @@ class _Kind:
         return busy_s / (now_s - since_s) if busy_s else 0.0
 
 
+class _Moment(NamedTuple):
+    """The state of a node. is_light: its load. wait_s: what latencies lack. is_quiet: no job runs. is_long: jobs have
+    run for long."""
+
+    now_s: float
+    wait_s: float
+    is_light: bool
+    is_quiet: bool
+    is_long: bool
+
+
 class _Share:
     """The share of work that may add `tolerance_s` to the latency of a light load."""
 
@@ -67,25 +93,51 @@ class _Share:
         self.value, self._tolerance_s, self._fell_s = 1.0, tolerance_s, now_s
         #: {kind of request: its percentile without this work}
         self._normal_s: dict[str, float] = {}
+        #: kinds whose latency has been seen without this work
+        self._calibrated: set[str] = set()
+        #: the share to return to, while it is at its smallest only to calibrate
+        self._suspended: float | None = None
 
-    def adjust(self, kinds: Mapping[str, _Kind], now_s: float, *, is_quiet: bool) -> None:
-        """Follow the recent requests. is_quiet: no job runs."""
-        is_late = is_unclear = False
-        is_light = sum(kind.in_flight(now_s) for kind in kinds.values()) <= LIGHT_IN_FLIGHT
-        tolerance_s = self._tolerance_s if is_light else TOLERANCE_S
-        # Requests from before the last decrease have been answered by it. One spike must not count again and again.
-        since_s = max(now_s - RECENT_S, self._fell_s)
-        for name, kind in kinds.items():
+    def adjust(self, active: Mapping[str, _Kind], moment: _Moment) -> None:
+        """Follow the recent requests of the active kinds."""
+        now_s, percentiles_s = moment.now_s, dict[str, float]()
+        for name, kind in active.items():
+            # Requests from before the last decrease have been answered by it. One spike must not count again and again.
+            since_s = max(kind.window_start_s(now_s), self._fell_s)
             if kind.has_samples(since_s):
-                percentile_s = kind.percentile_s(since_s)
-                self._learn(name, percentile_s, is_unaffected=is_quiet or self.value <= SHARE_HARMLESS)
-                is_late |= percentile_s > TOLERANCE * self._normal_s[name] + tolerance_s
-            else:
-                is_unclear |= kind.has_samples(now_s - RECENT_S)
-        if is_late and not is_quiet:
+                percentiles_s[name] = kind.percentile_s(since_s) + moment.wait_s
+        is_clear = len(percentiles_s) == len(active)
+        if self._suspended is not None:
+            if is_clear:
+                self._calibrate(percentiles_s, moment, self._suspended)
+            return
+        is_unaffected = moment.is_quiet or self.value <= SHARE_HARMLESS
+        for name, percentile_s in percentiles_s.items():
+            self._learn(name, percentile_s, is_unaffected=is_unaffected)
+        if not moment.is_quiet and any(self._is_late(name, one, moment) for name, one in percentiles_s.items()):
             self.value, self._fell_s = max(self.value * FALL, SHARE_MIN), now_s
-        elif not is_unclear:
-            self.grow(1)
+        elif moment.is_long and not self._calibrated.issuperset(percentiles_s):
+            self._suspended, self.value, self._fell_s = self.value, SHARE_MIN, now_s
+        elif is_clear:
+            # Rare requests show the effect of a larger share later, so it grows more slowly.
+            window_s = min((now_s - kind.window_start_s(now_s) for kind in active.values()), default=RECENT_S)
+            self.grow(RECENT_S / window_s)
+
+    def _is_late(self, kind: str, percentile_s: float, moment: _Moment) -> bool:
+        tolerance_s = self._tolerance_s if moment.is_light else TOLERANCE_S
+        return percentile_s > TOLERANCE * self._normal_s[kind] + tolerance_s
+
+    def _calibrate(self, percentiles_s: Mapping[str, float], moment: _Moment, suspended: float) -> None:
+        """Take percentiles at the smallest share for normal. Return to the former share unless it delayed requests."""
+        was_late = False
+        for name, percentile_s in percentiles_s.items():
+            before_s = self._normal_s.get(name, percentile_s)
+            self._normal_s[name] = min(before_s, percentile_s)
+            was_late |= self._is_late(name, before_s, moment)
+        self._calibrated.update(percentiles_s)
+        self._suspended = None
+        if not was_late:
+            self.value = suspended
 
     def grow(self, intervals: float) -> None:
         """Grow as in so many intervals without late requests."""
@@ -96,6 +148,9 @@ class _Share:
         """Update the normal latency. A percentile that jobs may have raised can only lower it, and no outlier raises it
         by much."""
         known_s = self._normal_s.get(kind, percentile_s)
+        if is_unaffected and kind not in self._calibrated:
+            self._calibrated.add(kind)
+            known_s = min(known_s, percentile_s)
         highest_s = TOLERANCE * known_s + TOLERANCE_S if is_unaffected else known_s
         self._normal_s[kind] = known_s + NEWEST_WEIGHT * (min(percentile_s, highest_s) - known_s)
 
@@ -103,10 +158,13 @@ class _Share:
 class Throttle:
     """Computes the share of their normal pace that the jobs of one node may use."""
 
-    def __init__(self, monotonic_s: Callable[[], float]) -> None:
-        self._monotonic_s = monotonic_s
+    def __init__(self, monotonic_s: Callable[[], float], loop_wait_s: Callable[[], float] = lambda: 0.0) -> None:
+        """loop_wait_s: returns the recent wait for the event loop; called only while there are jobs and clients."""
+        self._monotonic_s, self._loop_wait_s = monotonic_s, loop_wait_s
         self._kinds: dict[str, _Kind] = {}
         self._worked_s = self._adjusted_s = now_s = monotonic_s()
+        #: start of the work that has gone on since without a quiet time
+        self._working_since_s = now_s
         self._upkeep, self._repair = _Share(TOLERANCE_S, now_s), _Share(REPAIR_TOLERANCE_S, now_s)
 
     def add(self, kind: str, latency_s: float) -> None:
@@ -126,8 +184,11 @@ class Throttle:
 
     def share(self) -> float:
         """Return the share of its normal pace, above 0 up to 1, that a job may use for its next step."""
-        self._worked_s = self._monotonic_s()
-        self._adjust(self._worked_s)
+        now_s = self._monotonic_s()
+        if now_s > self._worked_s + QUIET_S:
+            self._working_since_s = now_s
+        self._worked_s = now_s
+        self._adjust(now_s)
         return self._upkeep.value
 
     def repair_share(self) -> float:
@@ -141,6 +202,11 @@ class Throttle:
         # because stalled clients are as silent as those that have left.
         missed = (now_s - self._adjusted_s - RECENT_S) / ADJUST_INTERVAL_S
         self._adjusted_s = now_s
+        active = {name: kind for name, kind in self._kinds.items() if kind.is_active(now_s)}
+        is_quiet = now_s > self._worked_s + QUIET_S
+        is_light = sum(kind.in_flight(now_s) for kind in self._kinds.values()) <= LIGHT_IN_FLIGHT
+        wait_s = self._loop_wait_s() if active and is_light and not is_quiet else 0.0
+        moment = _Moment(now_s, wait_s, is_light, is_quiet, is_long=self._worked_s - self._working_since_s > LONG_S)
         for share in (self._upkeep, self._repair):
             share.grow(max(missed, 0.0))
-            share.adjust(self._kinds, now_s, is_quiet=now_s > self._worked_s + QUIET_S)
+            share.adjust(active, moment)

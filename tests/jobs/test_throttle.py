@@ -128,3 +128,22 @@ def test_jobs_give_way_to_stalled_clients_but_not_to_those_that_have_left(silenc
         throttle.add("read", 0.001 if now_s < 3 else 0.1)
     now_s += silence_s
     assert least <= throttle.share() <= throttle.repair_share() <= most
+
+
+@pytest.mark.parametrize("requests_per_s", [2, 7])
+def test_job_gives_way_to_rare_requests(requests_per_s):
+    """Twenty requests a second, spread over ten or three nodes."""
+    shares = shares_under(lambda share, _: 0.005 + 0.1 * share**2, 300, requests_per_s)
+    assert 0.005 + 0.1 * statistics.median(shares) ** 2 < 0.01
+
+
+@pytest.mark.parametrize("requests_per_s", [7, 200])
+@pytest.mark.parametrize(("delay_s", "least", "most"), [(0.1, SHARE_MIN, 0.22), (0, 1, 1)])
+def test_job_that_has_run_since_the_start_slows_down_only_if_it_delays_clients(requests_per_s, delay_s, least, most):
+    now_s, shares = 0.0, []
+    throttle = Throttle(lambda: now_s)
+    while now_s < 60:
+        now_s += 1 / requests_per_s
+        shares.append(throttle.share())
+        throttle.add("read", 0.005 + delay_s * shares[-1] ** 2)
+    assert least <= statistics.median(shares) <= most
