@@ -22,7 +22,7 @@ from dynafs.ring.machines import FirstCopies
 from dynafs.ring.names import NODE_RULE, excerpt, is_node_name
 from dynafs.services import Services
 from dynafs.storage.directory import name_in
-from dynafs.system import tame_garbage_collector
+from dynafs.system import switch_threads_sooner, tame_garbage_collector
 
 log = get_logger()
 
@@ -62,6 +62,7 @@ async def serve(
     node.status.first_copies = first_copies or FirstCopies()
     waits: list[asyncio.Future[Any]] = [asyncio.create_task(event.wait()) for event in (stopped, restarted)]
     reporting = asyncio.create_task(report_status(lambda: _status_of(node, starting)))
+    switch_threads_sooner()
     # Imports make most objects. With those frozen now, the second call does not stall the first requests.
     tame_garbage_collector()
     starting = asyncio.create_task(node.start())

@@ -4,6 +4,7 @@ import ctypes
 import gc
 import io
 import os
+import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -14,6 +15,8 @@ M_TRIM_THRESHOLD, M_MMAP_THRESHOLD = -1, -3
 KEPT_MEMORY_SIZE_BYTES = 32 << 20
 #: Random bytes read per system call. An upload takes 16; a call for each would cost 2 % of a small PUT.
 RANDOM_SIZE_BYTES = 512
+#: Time for which a busy thread keeps the GIL from one that waits for it. Python's default is 5 ms.
+SWITCH_INTERVAL_S = 0.001
 
 
 class SystemClock:
@@ -51,6 +54,11 @@ def keep_freed_memory() -> None:
         libc.mallopt(M_TRIM_THRESHOLD, 4 * KEPT_MEMORY_SIZE_BYTES)
     except (OSError, AttributeError):
         return  # Not glibc: slower, but correct.
+
+
+def switch_threads_sooner() -> None:
+    """Shorten the event loop's wait for a thread that reads in bulk. It recurs after each system call."""
+    sys.setswitchinterval(SWITCH_INTERVAL_S)
 
 
 @contextmanager

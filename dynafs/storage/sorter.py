@@ -8,7 +8,7 @@ import threading
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from io import SEEK_END, BytesIO, RawIOBase
-from itertools import islice
+from itertools import chain, islice
 
 from crc32c import crc32c
 
@@ -19,6 +19,8 @@ from dynafs.storage.watermarks import Watermarks
 
 #: Rows that are read together. They have a checksum, because a scrub keeps its file for weeks.
 BLOCK_ROWS = 64
+#: Rows that are sorted in one call, which holds the GIL throughout. A run is merged from such pieces.
+PIECE_ROWS = 2048
 _CRC_SIZE_BYTES = 4
 
 
@@ -28,6 +30,7 @@ class DiskSorter:
     def __init__(self, disk: Disk, marks: Watermarks, run_rows: int) -> None:
         self._disk, self._marks, self._run_rows = disk, marks, run_rows
         self._rows: list[bytes] = []
+        self._pieces: list[list[bytes]] = []
         self._runs: list[Iterator[bytes]] = []
         self._merged: Iterator[bytes] | None = None
         self._file: RawIOBase | BytesIO | None = None
@@ -38,18 +41,28 @@ class DiskSorter:
     async def add(self, rows: Iterable[bytes]) -> list[bytes]:
         """Add rows. If the disk refuses some of these or earlier ones, return them, ascending."""
         self._rows += rows
-        if len(self._rows) <= self._run_rows:
+        if len(self._rows) >= PIECE_ROWS:
+            self._pieces.append(sorted(self._rows))
+            self._rows = []
+        count = len(self._rows) + sum(map(len, self._pieces))
+        if count <= self._run_rows:
             return []
-        run, self._rows = sorted(self._rows), []
+        pieces = self._take_pieces()
         try:
             self._marks.check_reserve()
-            self._marks.add(len(run) * len(run[0]))
-            await self._disk.read(self._write, run)
+            self._marks.add(count * len(pieces[0][0]))
+            await self._disk.read(self._write, pieces)
         except StoreError:
-            return run
+            return sorted(chain.from_iterable(pieces))
         return []
 
-    def _write(self, run: list[bytes]) -> None:
+    def _take_pieces(self) -> list[list[bytes]]:
+        pieces = [*self._pieces, sorted(self._rows)]
+        self._pieces, self._rows = [], []
+        return pieces
+
+    def _write(self, pieces: list[list[bytes]]) -> None:
+        run = list(heapq.merge(*pieces))
         blocks = (b"".join(run[first : first + BLOCK_ROWS]) for first in range(0, len(run), BLOCK_ROWS))
         data = b"".join(_crc(block) + block for block in blocks)
         with self._using_file():
@@ -62,7 +75,7 @@ class DiskSorter:
     async def take(self, limit: int) -> list[bytes]:
         """Remove and return up to `limit` of the smallest rows, ascending. Raises StoreError."""
         if self._merged is None:
-            self._merged, self._rows = iter(heapq.merge(sorted(self._rows), *self._runs)), []
+            self._merged = iter(heapq.merge(*self._take_pieces(), *self._runs))
         if not self._runs:
             return list(islice(self._merged, limit))
         return await self._disk.read(self._take, self._merged, limit)

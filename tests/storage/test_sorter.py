@@ -14,10 +14,12 @@ def random_rows(count):
     return [os.urandom(56) for _ in range(count)]
 
 
-@pytest.mark.parametrize("count", [0, 100, 101, 128, 1000])
-async def test_rows_come_back_sorted(posix_box, count):
+@pytest.mark.parametrize(
+    ("count", "run_rows"), [(0, 100), (100, 100), (101, 100), (128, 100), (1000, 100), (8000, 5000)]
+)
+async def test_rows_come_back_sorted(posix_box, count, run_rows):
     rows, taken = random_rows(count), []
-    with closing(posix_box.open().sorter(100)) as sorter:
+    with closing(posix_box.open().sorter(run_rows)) as sorter:
         for first in range(0, count, 32):
             assert await sorter.add(rows[first : first + 32]) == []
         while page := await sorter.take(50):
