@@ -373,6 +373,9 @@ class HealingSettings(Section, frozen=True):
     """Time without contact after which a member is put out, so that nothing waits for it any more."""
     rebuild_after_s: Period = 3600.0
     """Time that a member is out before the others rebuild its replicas and fragments."""
+    routine_share: Share = 0.05
+    """Share of one core for all background work that restores no redundancy; 1 for no limit. A run gets more if it
+    would end too late. Repairs and runs that an operator starts are not limited."""
 
 
 class AuditSettings(Section, frozen=True):

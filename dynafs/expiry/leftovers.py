@@ -32,7 +32,7 @@ class LeftoverKeeper:
     ) -> None:
         """policy: quorum of these records."""
         self._files, self._committer, self._policy = files, committer, policy
-        self.job = jobs.add("expiry", self._expire, INTERVAL_S)
+        self.job = jobs.add("expiry", self._expire, INTERVAL_S, within_s=INTERVAL_S)
         self._own = OwnFiles(cluster, store, self.job)
 
     async def _expire(self, job: Job) -> None:

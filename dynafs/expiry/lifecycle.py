@@ -51,6 +51,8 @@ from dynafs.wire import features
 log = get_logger()
 
 INTERVAL_S = 3600.0
+#: Time in which a run should end. Rules count in days.
+WITHIN_S = 6 * 3600.0
 GRACE_MS = 3_600_000
 PAGE_BUCKETS = 256
 #: Pause after each deletion of a node.
@@ -83,7 +85,7 @@ class LifecycleKeeper:
         self._cluster, self._lister, self._policy, self._upgrade = cluster, lister, policy, upgrade
         self._buckets, self._settings, self._versions = buckets, settings, versions
         self._files, self._uploads, self._committer, self._events = files, uploads, committer, events
-        self.job = jobs.add("lifecycle", self._apply, INTERVAL_S)
+        self.job = jobs.add("lifecycle", self._apply, INTERVAL_S, within_s=WITHIN_S, frees_space=True)
         self._own = OwnFiles(cluster, store, self.job)
 
     async def find(self, bucket: str) -> Lifecycle:

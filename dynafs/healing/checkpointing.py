@@ -35,7 +35,9 @@ class Checkpointer:
             self._writer.remove_all()
             return
         self._interval_s = interval_s
-        self._job = jobs.add("checkpoint", self._run, interval_s or None, RATE_BYTES_PER_S_MAX)
+        self._job = jobs.add(
+            "checkpoint", self._run, interval_s or None, RATE_BYTES_PER_S_MAX, within_s=interval_s or None
+        )
         self._register.observe(self._on_ring)
         if not interval_s:
             return

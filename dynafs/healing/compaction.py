@@ -66,7 +66,9 @@ class Compactor:
 
     def __init__(self, store: Store, jobs: JobRegistry, interval_s: float) -> None:
         self._store = store
-        self.job = jobs.add("compaction", self._compact, interval_s, RATE_BYTES_PER_S_MAX)
+        self.job = jobs.add(
+            "compaction", self._compact, interval_s, RATE_BYTES_PER_S_MAX, within_s=interval_s, frees_space=True
+        )
         self._owed_bytes = int.from_bytes(store.fact(OWED_FACT) or b"")
         self.job.run_soon(0 if self._owed_bytes else FIRST_RUN_S)
         #: of all segments as of the latest run, None before the first

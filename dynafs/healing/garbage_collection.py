@@ -54,6 +54,8 @@ log = get_logger()
 PAGE_REFERENCES = 512
 #: Chunks that one manifest scan is asked about. For more, the next scan follows at once.
 DEAD_MAX = 1_000_000
+#: Intervals in which a run should end. Most runs only look at an empty queue, but one with a scan reads all records.
+WITHIN_INTERVALS = 36
 
 #: The note of a first check: the token of the process, the reference's time, and the monotonic seconds of the check.
 _TOKEN_SIZE_BYTES = 8
@@ -80,10 +82,12 @@ class GarbageCollector:
         self._cluster, self._store, self._handoff, self._clock = cluster, store, handoff, clock
         self._age_ms, self._limits = 1000 * settings.reference_age_s, cluster.limits
         self._rescue, self._jobs, self._schedule = rescue, jobs, schedule
-        self.job = jobs.add("collection", self._collect, settings.collection_interval_s)
+        interval_s = settings.collection_interval_s
+        within_s = min(WITHIN_INTERVALS * interval_s, settings.reference_age_s)
+        self.job = jobs.add("collection", self._collect, interval_s, within_s=within_s, frees_space=True)
         # A start begins all graces anew. As after a release, they must begin soon to end in time for the same scan.
         self.job.run_soon(self._limits.collect_soon_s)
-        self._uploads = UploadLookup(cluster, self.job.note)
+        self._uploads = UploadLookup(cluster, self.job)
         self._scan = ManifestScan(cluster, store, reader, self.job)
         self._sweep = ReferenceSweep(cluster, store, clock, self.job, settings.reference_age_s)
         self._token = clock.random_bytes(_TOKEN_SIZE_BYTES)
@@ -132,6 +136,7 @@ class GarbageCollector:
         due, misplaced, done = dict[Reference, float | None](), list[Reference](), list[QueueEntry]()
         now_ms = self._clock.wall_ms()
         for entry in page:
+            await self.job.turn.give_way()
             one = entry.reference
             if one is not None and not is_within(one, now_ms, self._age_ms):
                 due[one] = self._first_check_s(entry)
@@ -168,6 +173,7 @@ class GarbageCollector:
         now_s, expired, in_use = self._clock.monotonic_s(), list[Reference](), list[Reference]()
         notes: dict[Reference, bytes] = {}
         for one, first_check_s in due.items():
+            await self.job.turn.give_way()
             if (one.key, one.upload_id) in known.unsure:
                 continue
             if known.holders[one.key, one.upload_id]:
@@ -265,10 +271,14 @@ class GarbageCollector:
     async def _drop_all(self, expired: Sequence[Reference], *, keeps_last: bool) -> list[Reference]:
         """Remove references; return those that are still stored unchanged."""
         await self._gather(self._store.drop_reference(one, keeps_last=keeps_last) for one in expired)
-        stored = {one: self._store.reference(one.chunk_id, one.upload_id) for one in expired}
+        stored: dict[Reference, Reference | None] = {}
+        for one in expired:
+            await self.job.turn.give_way()
+            stored[one] = self._store.reference(one.chunk_id, one.upload_id)
         dropped = [one.chunk_id for one, now in stored.items() if now is None]
         self.job.status.mended += len(dropped)
         for chunk_id in dict.fromkeys(dropped):
+            await self.job.turn.give_way()
             if self._store.chunk_state(chunk_id) == "missing":
                 metrics.chunks_collected.inc()
                 log.debug("chunk.collected", chunk=chunk_id.hex())

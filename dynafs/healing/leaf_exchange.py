@@ -38,7 +38,7 @@ class LeafExchange:
         """merge: merges a peer's record into the local one."""
         self._job, self._cluster, self._store, self._trees = job, cluster, store, trees
         self._merge, self._transfers, self._window = merge, transfers, transfers.window
-        self._uploads = UploadLookup(cluster, job.note)
+        self._uploads = UploadLookup(cluster, job)
         #: {upload: whether a version of it exists}
         self._is_live: dict[Upload, bool] = {}
 

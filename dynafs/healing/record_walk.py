@@ -96,7 +96,7 @@ class RecordWalk:
         self._handoff, self._reaper, self._histories = handoff, reaper, histories
         self._files, self._transfers, self._window = files, transfers, transfers.window
         self._clock, self._interval_s, self._check_window = clock, interval_s, check_window
-        self.job = jobs.add("walk", self._walk, interval_s, UNLIMITED)
+        self.job = jobs.add("walk", self._walk, interval_s, UNLIMITED, within_s=interval_s)
 
     def resume(self, delay_s: float) -> None:
         """Schedule the first walk after a restart. delay_s: time for peers to connect, if a walk is due already."""

@@ -62,7 +62,7 @@ class Scrubber:
 
     def __init__(self, store: Store, chunks: ReplicatedChunks, jobs: JobRegistry, period_s: float) -> None:
         self._store, self._chunks, self._period_s = store, chunks, period_s
-        self.job = jobs.add("scrub", self._scrub, period_s / 100, RATE_BYTES_PER_S_MIN)
+        self.job = jobs.add("scrub", self._scrub, period_s / 100, RATE_BYTES_PER_S_MIN, within_s=period_s)
 
     async def _scrub(self, job: Job) -> None:
         loop = asyncio.get_running_loop()
@@ -114,6 +114,7 @@ class Scrubber:
             for chunk_id in page:
                 await job.step()
                 await self._rebuild(job, chunk_id)
+                job.note_repair()
             after = page[-1]
 
     def _rate(self, job: Job, total_bytes: int) -> int:
@@ -126,6 +127,7 @@ class Scrubber:
             await self._store.read_chunk(chunk_id)
         except ChunkCorrupt:
             await self._rebuild(job, chunk_id)
+            job.note_repair()
         except ChunkMissing:
             return  # Removed since the page was read.
         except DynafsError as error:

@@ -11,6 +11,7 @@ from typing import NamedTuple
 import msgspec
 
 from dynafs.errors import DynafsError
+from dynafs.jobs.job import Job
 from dynafs.membership.cluster import Cluster
 from dynafs.ring import file_hash
 from dynafs.wire.messages.bulk import ROWS_MAX
@@ -34,9 +35,9 @@ class Found(NamedTuple):
 class UploadLookup:
     """Asks nodes, this one included, for the versions of uploads, on behalf of a job."""
 
-    def __init__(self, cluster: Cluster, note: Callable[[DynafsError], None]) -> None:
-        """note: called with the error of each node that does not answer."""
-        self._cluster, self._note = cluster, note
+    def __init__(self, cluster: Cluster, job: Job) -> None:
+        """job: notes the error of each node that does not answer."""
+        self._cluster, self._job = cluster, job
 
     async def find(self, uploads: Iterable[Upload], nodes_of: Callable[[bytes], Sequence[str]]) -> Found:
         """Look up uploads at the nodes that `nodes_of` returns for the hash of each file's key, then in the rows of all
@@ -45,6 +46,7 @@ class UploadLookup:
         uploads_of: dict[str, list[Upload]] = {}
         out = self._cluster.view.out
         for upload in found.holders:
+            await self._job.turn.give_way()
             for node in nodes_of(file_hash(upload[0])):
                 if node not in out:
                     uploads_of.setdefault(node, []).append(upload)
@@ -72,7 +74,7 @@ class UploadLookup:
         try:
             known = await self._ask(node, request, uploads)
         except DynafsError as error:
-            self._note(error)
+            self._job.note(error)
             found.unsure.update(uploads)
         else:
             for upload in known:

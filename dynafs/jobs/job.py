@@ -9,6 +9,7 @@ from functools import partial
 from dynafs.api.operating.jobs import JobStatus
 from dynafs.errors import DynafsError
 from dynafs.errors.blame import blame_of
+from dynafs.jobs.budget import Allowance, Budget
 from dynafs.jobs.progress import Progress
 from dynafs.jobs.throttle import Throttle
 from dynafs.jobs.turn import Turn
@@ -26,7 +27,7 @@ FAILED_PAUSE_S_MIN, FAILED_PAUSE_S_MAX = 1.0, 300.0
 RATE_WINDOW_S = 2.0
 #: Longest pause between two steps in favour of clients.
 STEP_PAUSE_S_MAX = 2.0
-#: Smallest share of its normal pace for a run that was requested explicitly.
+#: Smallest share of its normal pace for a run that was requested explicitly, or is urgent.
 REQUESTED_SHARE_MIN = 0.5
 #: The own limit of a job that only clients and operators slow down.
 UNLIMITED = BYTES_PER_S_MAX
@@ -57,8 +58,10 @@ class Job:
         clock: Clock,
         interval_s: float | None,
         throttle: Throttle | None = None,
+        allow: Callable[[], Allowance] | None = None,
     ) -> None:
-        """interval_s: None to run only on request. throttle: slows the job down in favour of clients."""
+        """interval_s: None to run only on request. throttle: slows the job down in favour of clients. allow: returns
+        the allowance of a run, if the job is routine work."""
         self.status = status
         self._work, self._clock, self._interval_s, self._throttle = work, clock, interval_s, throttle
         self._is_aligned: Callable[[], bool] = lambda: False
@@ -89,7 +92,11 @@ class Job:
         self._admitted_s = -math.inf
         self.progress = Progress(status, clock.monotonic_s)
         self._is_held = False
-        self._turn = Turn(clock)
+        #: its own give_way yields within a step, where the job must not pause
+        self.turn = Turn(clock)
+        self._allow = allow
+        #: of the current run
+        self._allowance: Allowance | None = None
 
     def start(self) -> None:
         """Start the job's schedule."""
@@ -163,6 +170,13 @@ class Job:
         self._measure_rate(size_bytes)
         # The window has paused for clients already.
         self._stepped_s = self._clock.monotonic_s()
+        if size_bytes:
+            self.note_repair()
+
+    def note_repair(self) -> None:
+        """Exempt the current step so far from the budget of routine work, because it has restored a copy."""
+        if self._allowance is not None:
+            self._allowance.begin_step()
 
     def _charge(self, size_bytes: int) -> float:
         """Return how long it takes until these bytes are within the limit."""
@@ -174,7 +188,8 @@ class Job:
 
     def use_share(self, share: float) -> float:
         """Return the share of its pace that this run gets of what a throttle allows, and show it."""
-        share = max(share, REQUESTED_SHARE_MIN if self.is_requested else 0.0)
+        if self.is_requested or (self._allowance is not None and self._allowance.is_urgent):
+            share = max(share, REQUESTED_SHARE_MIN)
         self.status.share = round(share, 3)
         return share
 
@@ -211,17 +226,21 @@ class Job:
         return self._has_error
 
     async def step(self, pause_s: float = 0.0) -> None:
-        """End a step: wait for `pause_s`, longer while client requests are slow, and for as long as the job is
-        paused. Without a wait, it yields to the event loop when its turn is over."""
+        """End a step: wait for `pause_s`, longer while client requests are slow or routine work is over its budget, and
+        for as long as the job is paused. Without a wait, it yields to the event loop when its turn is over."""
         if self._throttle is not None:
             share = self.use_share(self._throttle.share())
             worked_s = max(self._clock.monotonic_s() - self._stepped_s, 0.0)
             pause_s = min((pause_s + worked_s) / share - worked_s, max(pause_s, STEP_PAUSE_S_MAX))
+        if self._allowance is not None and not self.is_requested:
+            pause_s = max(pause_s, self._allowance.end_step())
         await self._pause(pause_s)
+        if self._allowance is not None:
+            self._allowance.begin_step()
 
     async def give_way(self) -> None:
         """End a step if the job's turn on the event loop is over. Cheap enough to call for each record."""
-        if self._turn.is_over:
+        if self.turn.is_over:
             await self.step()
 
     async def _pause(self, pause_s: float) -> None:
@@ -230,9 +249,9 @@ class Job:
             with suppress(TimeoutError):
                 async with asyncio.timeout(pause_s):
                     await self._relimited.wait()
-            self._turn.begin()
+            self.turn.begin()
         else:
-            await self._turn.give_way()
+            await self.turn.give_way()
         await self._wait_while_paused()
         self._stepped_s = self._clock.monotonic_s()
 
@@ -275,7 +294,9 @@ class Job:
         self.status.began_unix_ms = self._clock.wall_ms()
         self._stepped_s = self._moved_since_s = self._clock.monotonic_s()
         self._moved_bytes, self._has_error, self._is_to_blame = 0, False, False
+        self._allowance = None if self._allow is None else self._allow()
         error = await outcome_of(partial(self._work, self))
+        self._allowance = None
         self.progress.end()
         if error is not None:
             self.status.failures += 1
@@ -328,9 +349,10 @@ class Job:
 class JobRegistry:
     """The background jobs of one node, by name, in the order in which they were added."""
 
-    def __init__(self, clock: Clock, throttle: Throttle) -> None:
-        """throttle: slows jobs down in favour of clients."""
+    def __init__(self, clock: Clock, throttle: Throttle, budget: Budget | None = None) -> None:
+        """throttle: slows jobs down in favour of clients. budget: of routine work, None for no limit."""
         self._clock, self._throttle = clock, throttle
+        self.budget = budget or Budget(clock)
         self._statuses: dict[str, JobStatus] = {}
         self._jobs: dict[str, Job] = {}
 
@@ -344,11 +366,18 @@ class JobRegistry:
         work: Callable[[Job], Awaitable[None]],
         interval_s: float | None,
         bytes_per_s_max: int | None = None,
+        *,
+        within_s: float | None = None,
+        frees_space: bool = False,
     ) -> Job:
-        """Create a job. interval_s: None to run only on request. bytes_per_s_max: None if it moves no file contents."""
+        """Create a job. interval_s: None to run only on request. bytes_per_s_max: None if it moves no file contents.
+
+        within_s: makes it routine work, whose runs should end in this time. frees_space: see `Allowance`.
+        """
+        allow = None if within_s is None else partial(Allowance, self.budget, within_s, frees_space=frees_space)
         status = self.status(name)
         status.bytes_per_s_max = bytes_per_s_max
-        job = self._jobs[name] = Job(status, work, self._clock, interval_s, self._throttle)
+        job = self._jobs[name] = Job(status, work, self._clock, interval_s, self._throttle, allow)
         return job
 
     def __getitem__(self, name: str) -> Job:

@@ -9,8 +9,10 @@ from dynafs.config import Settings
 from dynafs.config.time_limits import TimeLimits
 from dynafs.healing.record_walk import last_walk_ms
 from dynafs.healing.rescue import RescueGuard
+from dynafs.jobs.budget import Budget
 from dynafs.jobs.cluster_throttle import ClusterThrottle
 from dynafs.jobs.job import JobRegistry
+from dynafs.jobs.loop_wait import LoopWait
 from dynafs.jobs.throttle import Throttle
 from dynafs.jobs.window import Window
 from dynafs.membership import Calls, DiskHistory, Gossip, Liveness, RingConsensus, RingRegister, SelfStatus
@@ -84,8 +86,9 @@ class GroundServices:
         calls = Calls(name, self.gate, self.gate.handle, settings.timeouts.request_s)
         self.consensus = RingConsensus(name, self.register, calls.call, clock)
         self.cluster = Cluster(calls, self.register, self.consensus, ground.membership, ground.limits)
-        self.throttle = Throttle(clock.monotonic_s)
-        self.jobs = JobRegistry(clock, self.throttle)
+        self.throttle = Throttle(clock.monotonic_s, LoopWait(clock.monotonic_s).percentile_s)
+        budget = Budget(clock, settings.healing.routine_share, lambda: bool(store.reached_mark()))
+        self.jobs = JobRegistry(clock, self.throttle, budget)
         self._cluster_throttle = ClusterThrottle(self.cluster, self.throttle)
         timeout_s, calls_max = settings.timeouts.request_s, settings.limits.peer_calls_max
         self.window = Window(
