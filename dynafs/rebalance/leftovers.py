@@ -28,7 +28,12 @@ async def verify_leftovers(job: Job, store: Store, view: RingView, node: str) ->
     if not gained or store.fact(VERIFIED_FACT) == version:
         return True
     before = RingView(replace(view.state, step=Step.STABLE, next_ring=None))
+    numbers, done = {partition: number for number, partition in enumerate(gained)}, 0
+    job.progress.begin("kept chunks", len(gained))
     async for chunk_id in _chunks_in(store, view, gained):
+        reached = max(numbers[view.partition_of(chunk_id)], done)
+        job.progress.advance(reached - done)
+        done = reached
         if node in before.owners(chunk_id):
             continue
         await job.step()
@@ -38,6 +43,7 @@ async def verify_leftovers(job: Job, store: Store, view: RingView, node: str) ->
             is_intact = False
         except ChunkMissing:
             continue  # Removed since the page was read.
+    job.progress.end()
     if is_intact:
         await store.put_fact(VERIFIED_FACT, version)
     return is_intact
