@@ -24,6 +24,7 @@ Tested by the model in `tests/model/absence`, and by the scenarios in `sim.scena
 """
 
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from dynafs.catalog.buckets import Buckets
@@ -38,14 +39,12 @@ from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import (
     BucketClosing,
     ChunkUnavailable,
-    DynafsError,
     Promised,
     ReadQuorumLost,
     ReplicaIncomplete,
     StoreCorrupt,
     StoreFull,
     WriteQuorumLost,
-    failure_code,
 )
 from dynafs.files import FileName, Record, Version
 from dynafs.files.bucket_fields import predates
@@ -53,10 +52,11 @@ from dynafs.files.history.upkeep import is_reapable
 from dynafs.files.name import SYSTEM_BUCKETS, file_key
 from dynafs.files.version import EMPTY
 from dynafs.healing.cold_rows import load_rows
-from dynafs.healing.record_comparison import differing_keys
 from dynafs.healing.transfer import Merge, merge_pulled
+from dynafs.healing.unconfirmed_records import UnconfirmedRecords
 from dynafs.jobs.job import Job
 from dynafs.jobs.tasks import gather_bounded, note_failure
+from dynafs.jobs.window import Window
 from dynafs.membership import DiskHistory, RingConsensus
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
@@ -66,13 +66,13 @@ from dynafs.replica.remade_buckets import merge_records
 from dynafs.ring import file_hash
 from dynafs.storage.index.stored import stored_record
 from dynafs.wire.messages.records import ReadRecord
-from dynafs.wire.messages.ring import AskStatus
-from dynafs.wire.records import decode_record, encode_record, record_digest
+from dynafs.wire.messages.ring import AskStatus, NodeStatus
+from dynafs.wire.records import decode_record, encode_record
 
 log = get_logger()
 
-#: Records per page, and those of them that are reviewed at the same time.
-PAGE_RECORDS, RECORDS_AT_ONCE = 512, 32
+#: Records that are reviewed at the same time.
+RECORDS_AT_ONCE = 32
 
 
 class ReviewServices(NamedTuple):
@@ -93,6 +93,7 @@ class ReviewServices(NamedTuple):
     disk: DiskHistory
     set_aside: Callable[[], Awaitable[None]]
     expect_forks: Callable[[], Awaitable[None]]
+    window: Window
 
 
 class _Others(NamedTuple):
@@ -117,6 +118,11 @@ class _Objection(NamedTuple):
     is_void: bool = False
 
 
+async def _statuses(cluster: Cluster, nodes: Sequence[str]) -> list[NodeStatus]:
+    answers = await gather_bounded((cluster.call(node, AskStatus()) for node in nodes), len(nodes))
+    return [one.message for one in answers]
+
+
 async def may_have_forked(cluster: Cluster, disk: DiskHistory, peers: Sequence[str]) -> bool:
     """Return whether so many nodes have lost their disks since this one was last used that they may have changed the
     heads of versioned files without it. Raises DynafsError."""
@@ -125,7 +131,7 @@ async def may_have_forked(cluster: Cluster, disk: DiskHistory, peers: Sequence[s
     absence = cluster.view.state.away.get(cluster.me)
     # A node that was only cut off has run since before losses that it knows of.
     used_until = disk.used_until if absence is None or disk.is_rolled_back else hybrid_time(absence.since_ms)
-    statuses = [(await cluster.call(node, AskStatus())).message for node in peers]
+    statuses = await _statuses(cluster, peers)
     lost = [one for one in statuses if not one.is_whole or one.lost_before > used_until]
     return 2 * (len(lost) + (1 if disk.is_rolled_back else 0)) > cluster.view.n
 
@@ -135,59 +141,38 @@ class ReturnReview:
 
     def __init__(self, services: ReviewServices) -> None:
         self._services, self._cluster, self._store = services, services.cluster, services.store
-        self._after: bytes | None = b""
-        #: the peers that have this node's ring state
-        self._told: list[str] = []
+        self._unconfirmed = UnconfirmedRecords(services.cluster, services.store, services.window)
         #: whether so many nodes have lost their disks that the heads of versioned files may have forked
         self._may_have_forked = False
 
     async def run(self, job: Job | None = None) -> None:
-        """Go through all records, whether this node owns them or not. Raises DynafsError; the next call resumes."""
+        """Review the records that differ at another owner, or after a fork at any, whether this node owns them or not.
+        Raises DynafsError; the next call resumes."""
         cluster = self._cluster
         peers = [node for node in cluster.others if cluster.is_up(node) and node not in cluster.view.away]
-        self._told = await self._services.consensus.tell(peers)
-        if not self._may_have_forked and await may_have_forked(cluster, self._services.disk, self._told):
+        told = await self._services.consensus.tell(peers)
+        if not self._may_have_forked and await may_have_forked(cluster, self._services.disk, told):
             await self._services.expect_forks()
             self._may_have_forked = True
-        while self._after is not None:
-            page = await self._store.scan_records(self._after, PAGE_RECORDS)
-            keys = await self._differing(page.rows)
-            await load_rows(self._store.load_records, keys)
-            await gather_bounded(map(self._review, keys), min(len(keys), RECORDS_AT_ONCE))
-            self._after = page.after
-            if job is not None:
-                job.status.items += len(page.rows)
-                job.status.mended += len(keys)
-                await job.step()
+        await self._unconfirmed.run(told, partial(self._review_all, job), job, asks_all=self._may_have_forked)
+
+    async def _review_all(self, job: Job | None, keys: Sequence[bytes]) -> None:
+        await load_rows(self._store.load_records, keys)
+        await gather_bounded(map(self._review, keys), min(len(keys), RECORDS_AT_ONCE))
+        if job is not None:
+            job.status.mended += len(keys)
 
     def _owners(self, key: bytes) -> list[str]:
         view = self._cluster.view
         return [node for node in view.readers(file_hash(key)) if node != self._cluster.me and node not in view.away]
 
-    async def _differing(self, rows: Sequence[tuple[bytes, bytes]]) -> list[bytes]:
-        """Return the keys for which one other owner has another record; after a fork, any of them."""
-        asked, keys = dict[str, list[tuple[bytes, bytes]]](), list[bytes]()
-        for key, data in rows:
-            owners = [one for one in self._owners(key) if one in self._told]
-            for node in owners if self._may_have_forked else owners[:1]:
-                asked.setdefault(node, []).append((key, record_digest(data)))
-            if not owners:
-                keys.append(key)
-        for node, digests in asked.items():
-            keys += await differing_keys(self._cluster, node, digests)
-        return list(dict.fromkeys(keys))
-
     async def _ask_others(self, key: bytes) -> _Others:
         """Read a record at the other owners. Raises ReadQuorumLost unless they make a quorum with this node."""
-        view, record, replied, failures = self._cluster.view, EMPTY, list[str](), dict[str, str]()
-        for node in self._owners(key):
-            try:
-                answer = await self._cluster.call(node, ReadRecord(key, whole=True, ring_version=view.version))
-            except DynafsError as error:
-                failures[node] = failure_code(error)
-            else:
-                record = merge_records(key, record, decode_record(answer.body))
-                replied.append(node)
+        view, record = self._cluster.view, EMPTY
+        asked = await self._cluster.ask_all(self._owners(key), ReadRecord(key, whole=True, ring_version=view.version))
+        for answer in asked.replies.values():
+            record = merge_records(key, record, decode_record(answer.body))
+        replied, failures = list(asked.replies), asked.codes
         others, readers = _Others(record, replied, failures), view.readers(file_hash(key))
         r = self._services.buckets.own_quorum.at(len(readers)).r
         # An owner that refills may be waiting for this node, but says nothing about what a silent one has.
@@ -247,7 +232,8 @@ class ReturnReview:
         """
         if others.silent:
             raise ReadQuorumLost(len(self._owners(key)), others.replied, others.silent)
-        confirming = [node for node in others.replied if await self._lost_before(node) <= time]
+        statuses = zip(others.replied, await _statuses(self._cluster, others.replied), strict=True)
+        confirming = [node for node, status in statuses if status.lost_before <= time]
         is_confirmed = not others.failures and confirming == others.replied
         if not (is_confirmed or objection.is_harmful or (objection.is_void and confirming)):
             return
@@ -265,9 +251,6 @@ class ReturnReview:
             self._keep_version(key, judged)
         await self._store.put_record(key, b"")
         log.warning("record.withdrawn", key=file_key(key).decode(errors="replace"), reason=objection.reason)
-
-    async def _lost_before(self, node: str) -> int:
-        return (await self._cluster.call(node, AskStatus())).message.lost_before
 
     async def _objection(self, key: bytes, version: Version, own: Record, others: _Others) -> _Objection | None:
         """Return why a version that only this node has must not come back, None if it may. Raises DynafsError.

@@ -7,6 +7,7 @@ from dynafs.coordinator.commit_gate import CommitGate
 from dynafs.errors import ReplicaIncomplete, RingChanged
 from dynafs.healing.return_review import ReturnReview, ReviewServices
 from dynafs.jobs.job import Job, JobRegistry
+from dynafs.jobs.progress import SAMPLE_INTERVAL_S
 from dynafs.observe.events import get_logger
 from dynafs.ring.absence import returning, taken_in
 from dynafs.ring.transition import Absence, RingState
@@ -67,11 +68,19 @@ class Return:
         if absence != self._absence:
             self._review, self._absence, self._began_s = ReturnReview(self._services), absence, cluster.loop.time()
         await self._review.run(job)
-        # A copy that was sent before must not arrive when the peers take records from this node again.
-        await asyncio.sleep(self._began_s + cluster.limits.delivered_s - cluster.loop.time())
+        await self._wait_for_copies(job)
         self._away_s = cluster.loop.time()
         await self._consensus.amend(self._taken_in)
         log.info("node.returned")
+
+    async def _wait_for_copies(self, job: Job) -> None:
+        """A copy that was sent before must not arrive when the peers take records from this node again."""
+        left_s = self._began_s + self._cluster.limits.delivered_s - self._cluster.loop.time()
+        job.progress.begin("wait", left_s)
+        while left_s > 0:
+            await asyncio.sleep(pause_s := min(left_s, SAMPLE_INTERVAL_S))
+            job.progress.advance(pause_s)
+            left_s -= pause_s
 
     def _returning(self, state: RingState) -> RingState:
         if self._cluster.me not in state.out:

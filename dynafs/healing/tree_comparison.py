@@ -48,10 +48,20 @@ def place_of(kind: str, item: bytes) -> bytes:
 class TreeReader:
     """Compares this node's trees with those of its peers, for a job."""
 
-    def __init__(self, job: Job | None, cluster: Cluster, store: Store, window: Window, ring_version: int = 0) -> None:
-        """job: None if no operator may pause the work. ring_version: the oldest that peers must have, 0 for any."""
+    def __init__(
+        self,
+        job: Job | None,
+        cluster: Cluster,
+        store: Store,
+        window: Window,
+        ring_version: int = 0,
+        *,
+        is_durable: bool = False,
+    ) -> None:
+        """job: None if no operator may pause the work. ring_version: the oldest that peers must have, 0 for any.
+        is_durable: see `ReadLeaves`."""
         self._job, self._cluster, self._store, self._window = job, cluster, store, window
-        self._ring_version = ring_version
+        self._ring_version, self._is_durable = ring_version, is_durable
         #: entries of a leaf on the fullest node in the last batch, None before the first
         self._leaf_rows: float | None = None
 
@@ -173,7 +183,7 @@ class TreeReader:
             page = await self._store.scan_leaves(kind, leaves, after, ROWS_MAX)
             return page, len(page) < ROWS_MAX
         answer = await self._cluster.call(
-            node, ReadLeaves(kind, tuple(leaves), after, self._ring_version), is_bulk=True
+            node, ReadLeaves(kind, tuple(leaves), after, self._ring_version, self._is_durable), is_bulk=True
         )
         page = reply_rows(answer.body, "item and digest")
         return page, answer.message.is_end or not page

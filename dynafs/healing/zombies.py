@@ -15,6 +15,7 @@ Tested by the scenarios in `sim.scenarios.rollback`, and with real nodes in `tes
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 
 from dynafs.errors import ReplicaIncomplete, StoreCorrupt
 from dynafs.files.history.upkeep import is_reapable, may_be_deleted
@@ -23,6 +24,8 @@ from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.record_comparison import differing_keys
 from dynafs.healing.rescue import RescueGuard
 from dynafs.healing.return_review import may_have_forked
+from dynafs.healing.unconfirmed_records import UnconfirmedRecords
+from dynafs.jobs.window import Window
 from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
@@ -35,9 +38,6 @@ from dynafs.wire.messages.ring import AskStatus, NodeStatus
 from dynafs.wire.records import decode_record, encode_record, record_digest
 
 log = get_logger()
-
-#: Records per page.
-PAGE_RECORDS = 256
 
 
 class ZombieSweep:
@@ -53,6 +53,7 @@ class ZombieSweep:
         grace_s: float,
         review: Callable[[], Awaitable[None]],
         rule_out_forks: Callable[[], None],
+        window: Window,
     ) -> None:
         """grace_s: minimum age of a reaped tombstone. review: see `ReturnReview`. rule_out_forks: see `ForkedHeads`."""
         self._review = review
@@ -62,7 +63,8 @@ class ZombieSweep:
         self._disk = disk
         self._clock = clock
         self._grace_s = grace_s
-        self._rescue, self._after, self._removed = rescue, b"", 0
+        self._rescue, self._window, self._removed = rescue, window, 0
+        self._unconfirmed = UnconfirmedRecords(cluster, store, window)
 
     @property
     def _reapable_ms(self) -> int:
@@ -75,7 +77,8 @@ class ZombieSweep:
             await self._disk.note_reaped(self._reapable_ms)
 
     async def run(self) -> None:
-        """Go through all records. Needs every peer. Raises DynafsError; the next call resumes."""
+        """Sweep the records that an intact owner does not have alike. Needs every peer. Raises DynafsError; the next
+        call resumes."""
         # A disk that was set up without the others has their ring to learn first.
         if not set(await self._rescue.checked_peers()).issuperset(self._cluster.witnesses):
             raise ReplicaIncomplete(self._cluster.witnesses)
@@ -83,18 +86,14 @@ class ZombieSweep:
         if not await may_have_forked(self._cluster, self._disk, self._cluster.witnesses):
             # The sweep may take long, and writes at all owners need this one.
             self._rule_out_forks()
-        while intact:
-            page = await self._store.scan_records(self._after, PAGE_RECORDS)
-            old = [(key, data) for key, data in page.rows if _old_files(data, reaped_ms)]
-            await self._sweep(intact, old, reaped_ms)
-            if page.after is None:
-                break
-            self._after = page.after
+        if intact:
+            await self._unconfirmed.run(list(intact), partial(self._sweep, intact, reaped_ms))
         if (state := self._cluster.view.state).has_wire_7 or state.has_history:
             # This node may have been out, and the disk may hold again what its return has withdrawn. Or it has written
             # files without knowing that their bucket keeps history.
             await self._review()
         await self._disk.note_swept()
+        self._unconfirmed = UnconfirmedRecords(self._cluster, self._store, self._window)
         log.info("node.swept", removed=self._removed, intact=list(intact))
 
     async def _survey(self) -> tuple[dict[str, NodeStatus], int]:
@@ -110,11 +109,10 @@ class ZombieSweep:
                 reaped_ms = max(reaped_ms, self._reapable_ms if status.reaped_ms is None else status.reaped_ms)
         return intact, reaped_ms
 
-    async def _sweep(
-        self, intact: Mapping[str, NodeStatus], rows: Sequence[tuple[bytes, bytes]], reaped_ms: int
-    ) -> None:
+    async def _sweep(self, intact: Mapping[str, NodeStatus], reaped_ms: int, keys: Sequence[bytes]) -> None:
         """Remove the versions that the intact peers show to be zombies."""
-        await load_rows(self._store.load_records, [key for key, _ in rows])
+        await load_rows(self._store.load_records, keys)
+        rows = [(key, data) for key in keys if _old_files(data := self._store.latest_record(key), reaped_ms)]
         view = self._cluster.view
         copies = {node: await self._read_copies(node, rows, view) for node in intact}
         zombies: dict[bytes, list[Version]] = {}

@@ -1,7 +1,7 @@
 """One node's disk, as its users need it: one interface for each kind of data, and `Store` for all of them."""
 
 from asyncio import Future
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Protocol
 
 from dynafs.config.obstacles import Obstacle
@@ -43,6 +43,10 @@ class Records(Protocol):
 
     def latest_record(self, key: bytes) -> bytes:
         """Return the record bytes of the last put_record, durable or not."""
+        ...
+
+    def unwritten_keys(self) -> Collection[bytes]:
+        """Return the keys whose last put_record is not durable yet. Scans and trees may show it all the same."""
         ...
 
     def put_record(self, key: bytes, data: bytes, hint: Hint | None = None, *, is_forced: bool = False) -> Future[None]:

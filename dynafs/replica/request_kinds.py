@@ -17,7 +17,7 @@ from dynafs.wire.messages.records import (
     StoreWrites,
 )
 from dynafs.wire.messages.ring import AskAbsences, AskIntroduction, AskStatus, LearnRing, ReadRing, ReportFailedDisk
-from dynafs.wire.messages.trees import CompareRecords
+from dynafs.wire.messages.trees import CompareRecords, CompareTrees, ReadLeaves
 
 #: Requests that a rollback cannot make wrong: chunks are verified, and ring states have versions.
 UNAFFECTED = (
@@ -35,9 +35,13 @@ UNAFFECTED = (
     | ReportFailedDisk
     | PrefetchChunks
 )
-#: Requests whose reply says that this node holds a durable copy.
-CONFIRMING = StoreRecord | StoreChunk | StatChunks | ScanRecords | CompareRecords | StoreWrites
+_CONFIRMING = StoreRecord | StoreChunk | StatChunks | ScanRecords | CompareRecords | StoreWrites
 COMMITS = CommitVersion | CommitIf | CommitChange
 READS = ReadRecord | PrepareRecord | ListRecords | ListRanges | ReadRows | ConfirmRecords
 #: Requests that are combined with an earlier reply of this node into a quorum.
 QUORUM = READS | StoreRecord | StoreWrites
+
+
+def is_confirming(request: object) -> bool:
+    """Return whether the reply to a request says that this node holds a durable copy."""
+    return request.is_durable if isinstance(request, CompareTrees | ReadLeaves) else isinstance(request, _CONFIRMING)

@@ -1,6 +1,7 @@
 """Checksum trees on one node: handlers for peers that compare their data with this node's."""
 
-from collections.abc import Callable
+from bisect import bisect_right
+from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise
 
 import msgspec
@@ -10,7 +11,7 @@ from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Store
 from dynafs.replica.fence import Fence
 from dynafs.replica.promises import PromiseBook
-from dynafs.ring import LEAF_COUNT
+from dynafs.ring import LEAF_COUNT, file_hash, leaf_of
 from dynafs.wire.messages.bulk import ROWS_MAX, checked_rows
 from dynafs.wire.messages.trees import LEAVES_MAX, TREE_KINDS, CompareTrees, Differing, LeafRows, ReadLeaves
 
@@ -41,7 +42,17 @@ class TreeService:
             raise RequestInvalid("body", "ranges must be in ascending order")
         sums = await self._store.tree_sums(request.kind, firsts, request.span)
         differing = [i for i, (own, (_, theirs)) in enumerate(zip(sums, rows, strict=True)) if own != theirs]
+        if request.is_durable:
+            differing = sorted({*differing, *self._unwritten_ranges(firsts, request.span)})
         return Answer(Differing(differing, self._is_refilling(request.kind)))
+
+    def _unwritten_ranges(self, firsts: Sequence[int], span: int) -> Iterator[int]:
+        """Yield the indexes of the ranges in which a power cut could still undo what the sums have shown."""
+        for key in self._store.unwritten_keys():
+            leaf = leaf_of(file_hash(key))
+            row = bisect_right(firsts, leaf) - 1
+            if row >= 0 and leaf < firsts[row] + span:
+                yield row
 
     async def read(self, request: ReadLeaves) -> Answer[LeafRows]:
         """Return the entries of these leaves."""
@@ -53,6 +64,9 @@ class TreeService:
         if any(later <= earlier for earlier, later in pairwise(leaves)):
             raise RequestInvalid("leaves", "must be in ascending order")
         rows = await self._store.scan_leaves(request.kind, leaves, request.after, ROWS_MAX)
+        if request.is_durable:
+            unwritten = self._store.unwritten_keys()
+            rows = [(key, b"" if key in unwritten else digest) for key, digest in rows]
         return Answer(LeafRows(is_end=len(rows) < ROWS_MAX), msgspec.msgpack.encode(rows))
 
     async def _wait_for_changes(self, ring_version: int) -> None:

@@ -112,6 +112,7 @@ class HealingServices(GatewayServices):
             self.disk,
             self._rescue.keep_old_disk,
             self._expect_forks,
+            self.window,
         )
         zombies = ZombieSweep(
             self.cluster,
@@ -122,6 +123,7 @@ class HealingServices(GatewayServices):
             healing.tombstone_grace_s,
             lambda: ReturnReview(review).run(),
             self.forked_heads.rule_out,
+            self.window,
         )
         self._transfers = Transfers(self.cluster, store, self.chunks, self.window, self._ground.run_apart)
         bulk = self._bulk_refill = BulkRefill(self.cluster, store, self.disk, self._transfers, merge, self.jobs)

@@ -1,7 +1,7 @@
 """The records, hints and facts of one node, which are stored only in the index."""
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -173,6 +173,10 @@ class RecordTable:
         """Return the record bytes of the last put_record, durable or not."""
         write = self._unwritten.get(key)
         return self._find(key) if write is None else write.data
+
+    def unwritten_keys(self) -> Collection[bytes]:
+        """Return the keys whose last put_record is not durable yet. Scans and trees may show it all the same."""
+        return self._unwritten.keys()
 
     def _find(self, key: bytes) -> bytes:
         data = self._found.get(key)

@@ -81,6 +81,7 @@ class LocalStore:
         self.load_records = records.load_records
         self.read_record = records.read_record
         self.latest_record = records.latest_record
+        self.unwritten_keys = records.unwritten_keys
         self.put_record = records.put_record
         self.promise = records.promise
         self.put_promise = records.put_promise

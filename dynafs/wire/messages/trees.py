@@ -29,12 +29,14 @@ class CompareTrees(Question[Differing], frozen=True):
     """Return which of these ranges of `span` leaves have another sum on this node.
 
     Body: [(first leaf in two bytes, sum)], ascending, at most 1024. The reply is Differing. ring_version: the state
-    that the node must have learned, with all writes accepted under older ones on disk; 0 for none.
+    that the node must have learned, with all writes accepted under older ones on disk; 0 for none. is_durable: a
+    range also differs if a record in it is being written; ignored before wire version 8.
     """
 
     kind: str
     span: int
     ring_version: int = 0
+    is_durable: bool = False
 
 
 class LeafRows(Message, frozen=True):
@@ -46,7 +48,8 @@ class LeafRows(Message, frozen=True):
 class ReadLeaves(Question[LeafRows], frozen=True):
     """Return the entries of these leaves, ascending, at most 64; entries of the first leaf start after `after`.
 
-    ring_version: as in CompareTrees.
+    ring_version: as in CompareTrees. is_durable: a record that is being written has an empty digest; ignored before
+    wire version 8.
     """
 
     is_transfer: ClassVar[bool] = True
@@ -55,6 +58,7 @@ class ReadLeaves(Question[LeafRows], frozen=True):
     leaves: tuple[int, ...]
     after: bytes = b""
     ring_version: int = 0
+    is_durable: bool = False
 
 
 class Load(Message, frozen=True):

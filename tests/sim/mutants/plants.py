@@ -69,6 +69,7 @@ from tests.sim.mutants.ring_plants import RING_PLANTS
 from tests.sim.mutants.rollback_plants import ROLLBACK_PLANTS
 from tests.sim.mutants.round_plants import ROUND_PLANTS
 from tests.sim.mutants.scan_plants import SCAN_PLANTS
+from tests.sim.mutants.search_plants import SEARCH_PLANTS
 from tests.sim.mutants.time_limit_plants import TIME_LIMIT_PLANTS
 from tests.sim.mutants.transfer_plants import TRANSFER_PLANTS
 from tests.sim.mutants.upkeep_plants import UPKEEP_PLANTS
@@ -309,6 +310,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
         (HedgedChunkRead, "_read_at", _skip_peer_check),
     ],
     **ABSENCE_PLANTS,
+    **SEARCH_PLANTS,
     **AGING_PLANTS,
     **UPKEEP_PLANTS,
     **ASSEMBLING_PLANTS,
