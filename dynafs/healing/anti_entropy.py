@@ -10,8 +10,8 @@ sent by the first owner that has it, if a version still uses it. A node that ref
 Between comparisons it is only asked whether it has finished: a refill can take a day, and comparisons delay clients.
 Partitions that a new owner pulls are not compared with it until the ring switches: the same work would be done twice,
 and crowd the pull out of the window.
-If a leaf differs but its entries are equal, the tree is wrong and its branch is recomputed. From time to time all
-branches are recomputed, and every record is compared with its tree.
+If a leaf differs but its entries are equal, the tree is wrong and its branch is recomputed. From time to time the
+job `tree-rebuild` recomputes all branches, and compares every record with its tree.
 
 Alternatives: exchanging every key (Swift's replicator; `record_walk` does it for references) is simpler, but its cost
 grows with the amount of stored data. Trees over key ranges need a pass over all data to be built; sums that every write
@@ -79,6 +79,8 @@ class AntiEntropy:
         self._rebuild_interval_s = settings.tree_rebuild_interval_s
         self._rebuild_due_s = clock.monotonic_s() + self._rebuild_interval_s
         self.job = jobs.add("anti-entropy", self._run, settings.anti_entropy_interval_s, UNLIMITED)
+        #: a job of its own, so that comparisons do not wait for routine work
+        self._rebuild_job = jobs.add("tree-rebuild", self._run_rebuild, None, within_s=self._rebuild_interval_s)
         self._trees = TreeReader(self.job, cluster, store, transfers.window)
         self._exchange = LeafExchange(self.job, cluster, store, self._trees, merge, transfers)
 
@@ -98,8 +100,7 @@ class AntiEntropy:
             return
         self._left_out, self._due_s = {}, self._clock.monotonic_s() + self._interval_s
         if self._clock.monotonic_s() >= self._rebuild_due_s:
-            await self._rebuild(job)
-            self._rebuild_due_s = self._clock.monotonic_s() + self._rebuild_interval_s
+            self._rebuild_job.run_soon()
         self._exchange.begin()
         began_s = self._clock.monotonic_s()
         self._catching_up = set(filter(self._cluster.is_up, self.behind))
@@ -114,6 +115,15 @@ class AntiEntropy:
         if not job.has_error:
             self.behind.difference_update(self._catching_up)
             self._compared_s = began_s
+
+    async def _run_rebuild(self, job: Job) -> None:
+        """Rebuild the trees. After a failure, the next comparison starts it again."""
+        due_s, self._rebuild_due_s = self._rebuild_due_s, math.inf
+        try:
+            await self._rebuild(job)
+            due_s = self._clock.monotonic_s() + self._rebuild_interval_s
+        finally:
+            self._rebuild_due_s = due_s
 
     def compared_ago_s(self) -> float:
         """Return the time since the start of the latest run without an error."""

@@ -61,6 +61,8 @@ class ManifestScan:
     def __init__(self, cluster: Cluster, store: Store, reader: UseReader, job: Job) -> None:
         self._cluster, self._store, self._reader, self._job = cluster, store, reader, job
         self._is_first = True
+        #: scans that have begun since the last complete one
+        self._attempts = 0
 
     async def note_uses(self, candidates: Candidates) -> None:
         """Note the candidates that a version on any member lists. Raises DynafsError if the scan is incomplete."""
@@ -103,6 +105,7 @@ class ManifestScan:
 
     async def _all_uses(self, view: RingView, partitions: set[int]) -> AsyncIterator[list[Use]]:
         """Yield at least the uses of all chunks in these partitions."""
+        self._attempts += 1
         # No member reads before all have named their tokens.
         probes = await self._ask_all(dict.fromkeys(view.required, ScanManifests(b"", 0, view.version)))
         tokens = {node: answer.message.handoff_token for node, answer in probes.items()}
@@ -117,6 +120,7 @@ class ManifestScan:
                 async for uses in self._uses_at_older(node, tokens[node], start, stop, view.version):
                     yield uses
         self._check_ring(view)
+        self._attempts = 0
 
     def _check_ring(self, view: RingView) -> None:
         if (current := self._cluster.view.version) != view.version:
@@ -127,7 +131,10 @@ class ManifestScan:
     ) -> AsyncIterator[list[Use]]:
         """Read a range of keys on all these members at once, since other collectors do so too."""
         cursors, body = dict.fromkeys(tokens, Cursor(start)), msgspec.msgpack.encode(sorted(partitions))
-        while requests := {node: ScanUses(at, stop, ring_version) for node, at in cursors.items() if at.key < stop}:
+        while unfinished := {node: at for node, at in cursors.items() if at.key < stop}:
+            # A slow scan is more exposed to whatever has failed the last one.
+            is_routine = self._job.is_routine and self._attempts <= 1
+            requests = {node: ScanUses(at, stop, ring_version, is_routine) for node, at in unfinished.items()}
             for node, answer in (await self._ask_all(requests, body)).items():
                 _check_token(node, answer.message.handoff_token, tokens[node])
                 yield checked_uses(answer.body)

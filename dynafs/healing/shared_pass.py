@@ -8,6 +8,7 @@ catches up, and then they advance together. **A batch is closed before its first
 kept.** Each reply is therefore as fresh as if the collector had scanned alone, and any request can be repeated.
 
 Before a batch, the member waits for the collectors of the last one. If one stays away, the others go on without it.
+Unless one of them is in a hurry, the member reads within its budget of routine work.
 
 Alternatives: a stored result of a pass grows with the node's data, and is too old for any collector that asks later.
 Sending the candidates to the members would make each of them hold those of the whole cluster.
@@ -16,6 +17,7 @@ Tested by the scenarios in `sim.scenarios.shared_scans`.
 """
 
 import asyncio
+import math
 from collections.abc import Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
@@ -27,11 +29,12 @@ from dynafs.errors import RingBehind
 from dynafs.files.manifest import split_ids
 from dynafs.healing.scan_schedule import ScanSchedule
 from dynafs.healing.use_reader import UseReader
+from dynafs.jobs.budget import Allowance, Budget
 from dynafs.jobs.throttle import Throttle
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.supervision import outcome_of, supervised
 from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Clock
+from dynafs.ports import Answer
 from dynafs.replica.fence import Fence
 from dynafs.replica.hints import HintBook
 from dynafs.ring.keyspace import partition_of
@@ -56,6 +59,7 @@ class _Pending:
     partitions: set[int]
     after: Cursor
     stop: bytes
+    is_routine: bool
     done: asyncio.Future[None]
     uses: list[Use] = field(default_factory=list)
     size_bytes: int = 0
@@ -96,10 +100,12 @@ class SharedPass:
         hints: HintBook,
         schedule: ScanSchedule,
         throttle: Throttle,
-        clock: Clock,
+        budget: Budget,
     ) -> None:
         self._cluster, self._reader, self._fence, self._hints = cluster, reader, fence, hints
-        self._schedule, self._throttle, self._now_s = schedule, throttle, clock.monotonic_s
+        self._schedule, self._throttle, self._now_s = schedule, throttle, budget.clock.monotonic_s
+        #: the collectors watch the time, so the allowance of a pass has no end
+        self._budget, self._allowance = budget, Allowance(budget, math.inf)
         self._waiting: list[_Pending] = []
         #: collectors that will ask again; the event is set when the last of them has
         self._absent, self._all_here = set[str](), asyncio.Event()
@@ -120,7 +126,8 @@ class SharedPass:
     async def _serve(self, peer: str, request: ScanUses, body: bytes | bytearray) -> Answer[ScannedUses]:
         self._check(request.ring_version)
         partitions = checked_partitions(body, self._cluster.view.partition_count)
-        pending = _Pending(peer, partitions, request.after, request.stop, self._cluster.loop.create_future())
+        done = self._cluster.loop.create_future()
+        pending = _Pending(peer, partitions, request.after, request.stop, request.is_routine, done)
         self._waiting.append(pending)
         self._absent.discard(peer)
         if not self._absent:
@@ -176,6 +183,10 @@ class SharedPass:
         batch = _Batch(requests, view.partition_count, REPLIES_SIZE_BYTES_MAX // len(view.nodes))
         turn_s = began_s = self._now_s()
         due_s = began_s + self._cluster.limits.scan_page_s
+        is_routine = all(one.is_routine for one in requests)
+        if cursor == Cursor(b""):
+            self._allowance = Allowance(self._budget, math.inf)
+        self._allowance.begin_step()
         async with aclosing(self._reader.uses_after(cursor)) as steps:
             async for cursor, uses in steps:
                 for use in uses:
@@ -183,7 +194,11 @@ class SharedPass:
                 if (now_s := self._now_s()) >= due_s or batch.is_full or cursor.key >= stop:
                     break
                 if now_s - turn_s >= TURN_S:
-                    await asyncio.sleep(min((now_s - turn_s) * (1 / self._throttle.share() - 1), due_s - now_s))
+                    pause_s = (now_s - turn_s) * (1 / self._throttle.share() - 1)
+                    if is_routine:
+                        pause_s = max(pause_s, self._allowance.end_step())
+                    await asyncio.sleep(min(pause_s, due_s - now_s))
+                    self._allowance.begin_step()
                     turn_s = self._now_s()
         for one in requests:
             one.after = max(one.after, cursor)

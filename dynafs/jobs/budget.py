@@ -61,9 +61,15 @@ class Allowance:
     @property
     def is_urgent(self) -> bool:
         """Whether a run that has used up its free time must not be held back any more."""
-        if self._used_s <= FREE_S:
-            return False
-        return self._lateness() >= 1 or (self._frees_space and self._budget.is_disk_filling())
+        return self._used_s > FREE_S and (self._lateness() >= 1 or self._needs_space())
+
+    @property
+    def has_time(self) -> bool:
+        """Whether the budget's own share is still enough."""
+        return self._lateness() <= 0 and not self._needs_space()
+
+    def _needs_space(self) -> bool:
+        return self._frees_space and self._budget.is_disk_filling()
 
     def end_step(self) -> float:
         """Return the pause that must follow the current step."""

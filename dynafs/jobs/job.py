@@ -221,6 +221,11 @@ class Job:
             count_failure(work_of(self.status.name), public_text(error), _FAILING, cure)
 
     @property
+    def is_routine(self) -> bool:
+        """Whether peers may hold what they do for the current run to their budget of routine work."""
+        return self._allowance is not None and not self.is_requested and self._allowance.has_time
+
+    @property
     def has_error(self) -> bool:
         """Whether the current run has recorded an error."""
         return self._has_error

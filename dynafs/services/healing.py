@@ -195,7 +195,9 @@ class HealingServices(GatewayServices):
         self.scrubber = Scrubber(store, self.chunks, jobs, healing.scrub_period_s)
         reader = UseReader(self.cluster, store, self.chunks)
         schedule = self._scan_schedule = ScanSchedule(self.cluster, store, clock, partial(jobs.run_soon, "collection"))
-        self.shared_pass = SharedPass(self.cluster, reader, self.fence, self._hints, schedule, self.throttle, clock)
+        self.shared_pass = SharedPass(
+            self.cluster, reader, self.fence, self._hints, schedule, self.throttle, jobs.budget
+        )
         self.collector = GarbageCollector(
             self.cluster,
             store,

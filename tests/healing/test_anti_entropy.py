@@ -42,7 +42,7 @@ async def test_lost_trees_are_rebuilt(make_cluster, session: ClientSession) -> N
     cluster.rows("n2").drop_trees()
     assert tuple(await all_sums(store)) != right
     job.resume()
-    await until(lambda: job.status.runs, within_s=240)
+    await until(lambda: cluster.nodes["n2"].services.jobs["tree-rebuild"].status.runs, within_s=240)
     assert tuple(await all_sums(store)) == right
     assert store.listed_digest(FileName("demo", "f0").key)
 

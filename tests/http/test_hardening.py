@@ -189,6 +189,7 @@ async def test_jobs_are_shown_paused_and_hurried(cluster, session: ClientSession
         jobs = (
             "handoff",
             "anti-entropy",
+            "tree-rebuild",
             "walk",
             "scrub",
             "collection",

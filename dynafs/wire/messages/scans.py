@@ -40,6 +40,7 @@ class ScanUses(Question[ScannedUses], frozen=True):
     """Return the next uses of the chunks in some partitions, from records that are read after this request arrives.
 
     Body: [partition]. stop: the key at which the sender will stop. ring_version: must be the receiver's.
+    is_routine: the receiver may take its time; false from nodes up to 0.4.0.
     """
 
     since: ClassVar[int] = 6
@@ -47,6 +48,7 @@ class ScanUses(Question[ScannedUses], frozen=True):
     after: Cursor
     stop: bytes
     ring_version: int
+    is_routine: bool = False
 
 
 class PlannedScan(Message, frozen=True):
