@@ -225,7 +225,7 @@ class Node:
         self.ring_file = RingFile(path)
         register.keep_copy = self.ring_file.write
         writer = CheckpointWriter(directory, self.store.snapshot_index, storage.soft_mark)
-        checkpointer = Checkpointer(writer, register, self.store.progress, self.clock)
+        checkpointer = Checkpointer(writer, register, self.store, self.clock)
         checkpointer.schedule(self.services.jobs, storage.checkpoint_interval_s)
 
     def _credentials(self, ring_digest: bytes, identity: Identity | None, judge: Judge = lambda *_: "") -> Credentials:

@@ -353,7 +353,7 @@ class HealingSettings(Section, frozen=True):
     anti_entropy_after_return_s: Period = 5.0
     """Delay of that comparison after a peer has come up."""
     tree_rebuild_interval_s: Period = 7 * 86_400.0
-    """How often the checksum trees are recomputed from the stored data."""
+    """How often the checksum trees are recomputed from the stored data, and a walk reads even unchanged records."""
     walk_interval_s: Period = 6 * 3600.0
     """How often a node goes through all its records, to confirm chunks at their owners and remove old tombstones."""
     scrub_period_s: Period = 30 * 86_400.0

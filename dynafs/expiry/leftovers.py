@@ -42,6 +42,7 @@ class LeftoverKeeper:
 
     async def _expire_in(self, bucket: str, oldest_ms: int, job: Job) -> None:
         """Delete each record of a bucket that was written before a time."""
+        await self._own.begin(bucket)
         async for path, version in self._own.under(bucket):
             if version.stamp.wall_ms < oldest_ms:
                 await job.step()

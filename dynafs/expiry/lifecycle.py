@@ -125,6 +125,7 @@ class LifecycleKeeper:
         """Apply the rules of one bucket. A failure is noted, and tried again in the next run."""
         deleted = Counter[str]()
         try:
+            await self._own.begin(bucket)
             for prefix in rules.file_prefixes():
                 async for path, version in self._own.under(bucket, prefix):
                     if await self._has_passed(rules.file_due(path, version.modified_ms, version)):

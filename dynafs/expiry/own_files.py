@@ -8,7 +8,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
 from dynafs.ring import file_hash
 from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages.listings import PathRange
+from dynafs.wire.messages.listings import COUNTED_SLICES, PathRange
 
 #: Rows between which the node serves clients.
 PAGE_FILES = 64
@@ -23,6 +23,11 @@ class OwnFiles:
     def is_own(self, name: FileName) -> bool:
         """Return whether this node is the first owner of a name that is up."""
         return self._cluster.first_live_owner(file_hash(name.key)) == self._cluster.me
+
+    async def begin(self, bucket: str) -> None:
+        """Show the job's progress through a bucket from now on. Raises StoreError."""
+        (usage,) = await self._store.count_files([bucket], b"\1" * COUNTED_SLICES)
+        self._job.progress.begin("objects of a bucket", usage.files)
 
     async def under(
         self, bucket: str, prefix: str = "", *, with_markers: bool = False
@@ -41,4 +46,5 @@ class OwnFiles:
                 if newest is not None and (newest.is_file or (with_markers and newest.is_marker)):
                     yield path, newest
             is_end = page.is_end
+            self._job.progress.advance(len(page.records))
             await self._job.step()

@@ -5,8 +5,10 @@ them, and the space of unused data must be freed, without a leader and without r
 
 Rule: hints deliver the writes that an owner missed (`handoff`). Hash trees find the copies that differ
 (`tree_descent`, `tree_comparison`, `leaf_exchange`, `anti_entropy`). A walk over all records confirms which chunks are
-in use (`record_walk`). A scrub reads and verifies every chunk (`scrub`). An empty disk is refilled before its node
-answers reads (`refill`). A chunk is removed when its references are dead and no record on any node lists it
+in use (`record_walk`, `shortlist`, `bulk_confirmation`). A scrub reads and verifies every chunk (`scrub`). An empty
+disk is refilled before its node answers reads (`refill`).
+
+A chunk is removed when its references are dead and no record on any node lists it
 (`garbage_collection`, `reference_sweep`, `upload_lookup`, `manifest_scan`), for which collectors share one pass over
 each member's records (`scan_schedule`, `shared_pass`, `use_reader`). A tombstone is removed when every owner holds it
 (`tombstones`); a segment when most of it is dead, or when it compresses well (`compaction`).

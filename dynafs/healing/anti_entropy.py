@@ -166,20 +166,25 @@ class AntiEntropy:
 
     async def _rebuild(self, job: Job) -> None:
         """Recompute all branches; rewrite every record whose digest in the tree is wrong."""
+        job.progress.begin("records", self._store.estimated_rows("records"))
         after: bytes | None = b""
         while after is not None:
             page = await self._store.scan_records(after, PAGE_RECORDS)
-            keys = [key for key, _ in page.rows]
-            await load_rows(self._store.load_records, keys)
-            await load_rows(self._store.load_digests, keys)
-            for key, data in page.rows:
+            await load_rows(self._store.load_digests, [key for key, _ in page.rows])
+            suspects = {key: data for key, data in page.rows if self._store.listed_digest(key) != record_digest(data)}
+            await load_rows(self._store.load_records, list(suspects))
+            for key, data in suspects.items():
                 is_settled = self._store.read_record(key) == self._store.latest_record(key) == data
                 if is_settled and self._store.listed_digest(key) != record_digest(data):
                     log.warning("tree.corrected", key=key)
                     await self._store.put_record(key, data)
+            job.progress.advance(len(page.rows))
             await job.step()
             after = page.after
+        job.progress.begin("hash trees", len(TREE_KINDS) * LEAF_COUNT // BRANCH_LEAVES)
         for kind in TREE_KINDS:
             for branch in range(LEAF_COUNT // BRANCH_LEAVES):
                 await job.step()
                 await self._store.recount_branch(kind, branch)
+                job.progress.advance(1)
+        job.progress.end()

@@ -8,8 +8,8 @@ from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership import RingRegister
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
-from dynafs.ports import Clock
-from dynafs.ports.progress import Position, Progress
+from dynafs.ports import Clock, Store
+from dynafs.ports.progress import Position
 from dynafs.ring.transition import RingState
 from dynafs.storage.checkpoints import CheckpointWriter
 
@@ -23,8 +23,9 @@ FIRST_AFTER_S = 60.0
 class Checkpointer:
     """Schedules the checkpoints of one node."""
 
-    def __init__(self, writer: CheckpointWriter, register: RingRegister, progress: Progress, clock: Clock) -> None:
-        self._writer, self._register, self._progress, self._clock = writer, register, progress, clock
+    def __init__(self, writer: CheckpointWriter, register: RingRegister, store: Store, clock: Clock) -> None:
+        self._writer, self._register, self._store, self._clock = writer, register, store, clock
+        self._progress = store.progress
         self._interval_s = 0.0
         #: of the disk when the last checkpoint of this run began
         self._position: Position | None = None
@@ -84,10 +85,13 @@ class Checkpointer:
         loop, now_ms = asyncio.get_running_loop(), self._clock.wall_ms()
         position, self._position = self._progress.position, None
         steps = self._writer.take(now_ms)
+        # It is copied, except for the tables of the previous checkpoint, and then verified.
+        job.progress.begin("index", 2 * self._store.index_size_bytes())
         # One thread, so that the cleanup after a cancellation waits for the running step.
         with ThreadPoolExecutor(1, thread_name_prefix="checkpoint") as thread:
             try:
                 while size_bytes := await loop.run_in_executor(thread, lambda: next(steps, 0)):
+                    job.progress.advance(size_bytes)
                     await job.step(job.pace_s(size_bytes, RATE_BYTES_PER_S_MAX))
             finally:
                 await loop.run_in_executor(thread, steps.close)

@@ -50,12 +50,15 @@ class FutureFiles:
         await self._stamps.rewind()
         await self._peers.steady_ms()  # before the end of this walk hides a jump
 
+    @property
+    def is_suspected(self) -> bool:
+        """Whether anything suggests a wrong clock. If not, no record needs to be counted."""
+        latest = max(self._stamps.wrong_time_max, self._stamps.stored_max)
+        return latest >= hybrid_time(self._clock.wall_ms() + JUMP_MS_MAX) or bool(self.found().count)
+
     def count(self, rows: Iterable[tuple[bytes, bytes]]) -> None:
         """Add the current files among some records."""
         future_ms = self._clock.wall_ms() + JUMP_MS_MAX
-        latest = max(self._stamps.wrong_time_max, self._stamps.stored_max)
-        if latest < hybrid_time(future_ms) and not self.found().count:
-            return  # nothing suggests a wrong clock, so the records need not be decoded
         for key, data in rows:
             with suppress(StoreCorrupt):
                 newest = stored_record(data).newest

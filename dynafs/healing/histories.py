@@ -85,6 +85,7 @@ class HistoryRepair:
         try:
             if self._forked.are_expected:
                 await self._spread_rows(job)
+            job.progress.begin("records", self._store.estimated_rows("records"))
             async for name, is_suspect in self._files():
                 await job.step()
                 if is_suspect and not await self._recount(name):
@@ -163,4 +164,5 @@ class HistoryRepair:
             page = await self._lister.page(bucket, prefix, "", after, PAGE_ROWS, policy, with_markers=bool(bucket))
             for one in page.files:
                 yield one
+            self.job.progress.advance(len(page.files))
             after = page.after

@@ -68,7 +68,12 @@ class ManifestScan:
         """Note the candidates that a version on any member lists. Raises DynafsError if the scan is incomplete."""
         view, missing, count = self._cluster.view, list[Reference](), 0
         repaired = self._owned_partitions(view) if self._is_first else set()
+        # All members read at the same time, so this node's own part stands for the whole scan.
+        self._job.progress.begin("records", self._store.estimated_rows("records"))
+        read_count = self._reader.read_count
         async for uses in self._all_uses(view, candidates.partitions(view.partition_count) | repaired):
+            self._job.progress.advance(self._reader.read_count - read_count)
+            read_count = self._reader.read_count
             for use in uses:
                 for chunk_id in split_ids(use.ids) if repaired or candidates.may_be_among(use.ids) else ():
                     if candidates.note_use(chunk_id) or view.partition_of(chunk_id) in repaired:
@@ -86,6 +91,7 @@ class ManifestScan:
                     await self._restore(missing)
                     missing = []
         await self._restore(missing)
+        self._job.progress.end()
         self._is_first = False
 
     def _owned_partitions(self, view: RingView) -> set[int]:

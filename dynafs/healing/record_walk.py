@@ -9,6 +9,10 @@ the owners of their chunks, and sends a verified copy to owners that lack one; l
 files of a page at once, so that they share round trips and syncs. Its position and the end of the last walk are
 durable, so restarts neither repeat a walk nor postpone the next one. It also finishes the notes of versioned files.
 
+Records that need none of this are dropped where they are read, once their checksum is verified. A routine walk looks
+for strays only in partitions whose tree is not empty, and reads only the `shortlist` of an unchanged store. A requested
+walk relies on no tree.
+
 Alternatives: references could have a hash tree of their own. But what matters is that a reference was confirmed
 recently, and a tree would not show that.
 
@@ -16,21 +20,25 @@ Tested in the simulator: all owners must agree within a bounded time after every
 """
 
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, field
 from functools import partial
 
 import msgspec
+from blake3 import blake3
 
 from dynafs.causality.stamp import hybrid_time
 from dynafs.contents.files import FileReader
 from dynafs.contents.references import all_chunk_ids, by_owner, may_be_coded
 from dynafs.coordinator.stripes.presence import ask_holders
-from dynafs.errors import DynafsError
+from dynafs.errors import DynafsError, StoreCorrupt
 from dynafs.files import Version
 from dynafs.files.name import file_key
+from dynafs.healing.bulk_confirmation import BulkConfirmation
 from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.future_files import FutureFiles
 from dynafs.healing.handoff import Handoff
 from dynafs.healing.histories import HistoryRepair
+from dynafs.healing.shortlist import KEYS_MAX, Shortlist
 from dynafs.healing.tombstones import TombstoneReaper
 from dynafs.healing.transfer import MissingCopy, Transfers
 from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
@@ -38,14 +46,19 @@ from dynafs.jobs.tasks import gather_bounded
 from dynafs.jobs.window import Move, Window
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Clock, Store
-from dynafs.ring import file_hash
-from dynafs.storage.index.stored import stored_record
+from dynafs.ring import LEAF_COUNT, file_hash, leaves_per_partition
+from dynafs.ring.view import RingView
+from dynafs.storage.index.merkle import RECORDS
+from dynafs.storage.index.stored import decode_stored, stored_record
 from dynafs.wire.messages.chunks import StoreChunk
 from dynafs.wire.messages.references import ConfirmReferences
 from dynafs.wire.messages.replies import states_of
+from dynafs.wire.records import check_record, may_need_upkeep
 
-#: Records per page.
-PAGE_RECORDS = 128
+#: Records that are visited together, and how many times as many are read at once to find them.
+PAGE_RECORDS, SIFTED_PAGES = 128, 4
+#: A restart repeats at most this much of a walk. Storing the position takes a sync.
+POSITION_INTERVAL_S = 10.0
 #: Files repaired at the same time. Each may hold a page of its manifest.
 FILES_AT_ONCE = 64
 PROGRESS_FACT = "walk_progress"
@@ -58,6 +71,28 @@ class _Progress(msgspec.Struct, frozen=True):
     after: bytes = b""
     ring_version: int = 0
     finished_ms: int = 0
+
+
+@dataclass(slots=True)
+class _Work:
+    """What this node has to do for a page of records, by key."""
+
+    strays: list[bytes] = field(default_factory=list)
+    tombstones: list[bytes] = field(default_factory=list)
+    noted: set[bytes] = field(default_factory=set)
+    files: list[tuple[bytes, Version]] = field(default_factory=list)
+
+
+def _is_wanted(view: RingView, strays: frozenset[int], key: bytes, data: bytes) -> bool:
+    return may_need_upkeep(data) or (bool(strays) and view.partition_of(file_hash(key)) in strays)
+
+
+def _is_any(_key: bytes, _data: bytes) -> bool:
+    return True
+
+
+def _digest(sums: Sequence[bytes]) -> bytes:
+    return blake3(b"".join(sums)).digest(16)
 
 
 def _progress(store: Store) -> _Progress:
@@ -90,6 +125,7 @@ class RecordWalk:
         histories: HistoryRepair,
         check_window: Window,
         future: FutureFiles,
+        shortlist: Shortlist,
     ) -> None:
         """check_window: for confirmations, which restore no copy and must not hold up the moves that do."""
         self._cluster, self._store, self._future = cluster, store, future
@@ -97,6 +133,7 @@ class RecordWalk:
         self._files, self._transfers, self._window = files, transfers, transfers.window
         self._clock, self._interval_s, self._check_window = clock, interval_s, check_window
         self.job = jobs.add("walk", self._walk, interval_s, UNLIMITED, within_s=interval_s)
+        self._shortlist, self._bulk = shortlist, BulkConfirmation(cluster, check_window, self.job)
 
     def resume(self, delay_s: float) -> None:
         """Schedule the first walk after a restart. delay_s: time for peers to connect, if a walk is due already."""
@@ -111,28 +148,103 @@ class RecordWalk:
         self.job.align_while(lambda: stored_max() < hybrid_time(self._clock.wall_ms() - idle_ms))
 
     async def _walk(self, job: Job) -> None:
-        """Finish an interrupted walk, or go through all records. Failures are noted and retried in the next walk."""
-        progress, ring_version = _progress(self._store), self._cluster.view.version
+        """Finish an interrupted walk, or make a new one. Failures are noted and retried in the next walk."""
+        progress, view = _progress(self._store), self._cluster.view
         # An operator expects a whole walk, and under another ring the visited records may have other owners.
-        after: bytes | None = b"" if job.is_requested or progress.ring_version != ring_version else progress.after
+        after = b"" if job.is_requested or progress.ring_version != view.version else progress.after
         await self._try(self._future.begin())
-        while after is not None:
-            page = await self._store.scan_records(after, PAGE_RECORDS)
-            self._future.count(page.rows)
-            keys, strays = list[bytes](), list[bytes]()
-            for key, _ in page.rows:
-                (keys if self._cluster.me in self._cluster.owners(file_hash(key)) else strays).append(key)
-            await job.step()
-            hints = (self._try(self._handoff.hint_record(key)) for key in strays)
-            await gather_bounded(hints, min(len(strays), FILES_AT_ONCE))
-            await load_rows(self._store.load_records, keys)
-            await self._try(self._reaper.reap(keys))
-            await gather_bounded(map(self._repair_file, keys), min(len(keys), FILES_AT_ONCE))
-            job.status.items += len(keys)
-            after = page.after
-            progress = _Progress(finished_ms=self._clock.wall_ms()) if after is None else _Progress(after, ring_version)
-            await self._try(self._store.put_fact(PROGRESS_FACT, msgspec.msgpack.encode(progress)))
+        sums = await self._partition_sums(view)
+        may_be_short = not (job.is_requested or after or self._future.is_suspected or self._with_strays(view, sums))
+        if may_be_short and (keys := self._shortlist.keys(_digest(sums))) is not None:
+            await self._visit_listed(keys)
+        else:
+            keys = await self._visit_all(after, view.version)
+            is_complete = not after and sums == await self._partition_sums(view)
+            await self._try(self._shortlist.replace(_digest(sums), keys if is_complete else None))
+        await self._store_progress(_Progress(finished_ms=self._clock.wall_ms()))
         await self._try(self._future.finish())
+
+    async def _store_progress(self, progress: _Progress) -> None:
+        await self._try(self._store.put_fact(PROGRESS_FACT, msgspec.msgpack.encode(progress)))
+
+    async def _partition_sums(self, view: RingView) -> list[bytes]:
+        span = leaves_per_partition(view.partition_count)
+        return await self._store.tree_sums(RECORDS, range(0, LEAF_COUNT, span), span)
+
+    def _with_strays(self, view: RingView, sums: Sequence[bytes] | None) -> frozenset[int]:
+        """Return the partitions of other nodes that have records here. sums: None to distrust the tree."""
+        foreign = (one for one in range(view.partition_count) if self._cluster.me not in view.owners_of(one))
+        return frozenset(one for one in foreign if sums is None or any(sums[one]))
+
+    async def _visit_listed(self, keys: Sequence[bytes]) -> None:
+        self.job.progress.begin("records", len(keys))
+        for start in range(0, len(keys), PAGE_RECORDS):
+            await self.job.step()
+            await load_rows(self._store.load_records, some := keys[start : start + PAGE_RECORDS])
+            await self._visit([(key, data) for key in some if (data := self._store.read_record(key))])
+            self.job.status.items += len(some)
+            self.job.progress.advance(len(some))
+
+    async def _visit_all(self, start: bytes, ring_version: int) -> list[bytes]:
+        """Read all records after a key. Return the keys for the shortlist, until they are too many."""
+        job, keys, stored_s = self.job, list[bytes](), self._clock.monotonic_s()
+        view, strays = None, frozenset[int]()
+        job.progress.begin("records", self._store.estimated_rows("records"))
+        after: bytes | None = start
+        while after is not None:
+            await job.step()
+            if view is not self._cluster.view:
+                view = self._cluster.view
+                strays = self._with_strays(view, None if job.is_requested else await self._partition_sums(view))
+            is_counting = self._future.is_suspected
+            is_wanted = _is_any if is_counting else partial(_is_wanted, view, strays)
+            page = await self._store.sift_records(after, SIFTED_PAGES * PAGE_RECORDS, is_wanted, PAGE_RECORDS)
+            if is_counting:
+                self._future.count(page.rows)
+            if len(keys) <= KEYS_MAX:
+                keys += [key for key, data in page.rows if may_need_upkeep(data)]
+            await self._visit(page.rows)
+            job.status.items += page.read_count
+            job.progress.advance(page.read_count)
+            after = page.after
+            if after is not None and self._clock.monotonic_s() - stored_s >= POSITION_INTERVAL_S:
+                await self._store_progress(_Progress(after, ring_version))
+                stored_s = self._clock.monotonic_s()
+        return keys
+
+    async def _visit(self, rows: Sequence[tuple[bytes, bytes]]) -> None:
+        """Do what some records need. They may have changed since, so each repair reads its record again."""
+        work = self._triage(rows)
+        hints = (self._try(self._handoff.hint_record(key)) for key in work.strays)
+        await gather_bounded(hints, min(len(work.strays), FILES_AT_ONCE))
+        await load_rows(self._store.load_records, work.tombstones)
+        await self._try(self._reaper.reap(work.tombstones))
+        keys = sorted(await self._bulk.unsettled(work.files) | work.noted)
+        await load_rows(self._store.load_records, keys)
+        await gather_bounded(map(self._repair_file, keys), min(len(keys), FILES_AT_ONCE))
+
+    def _triage(self, rows: Sequence[tuple[bytes, bytes]]) -> _Work:
+        cluster, work = self._cluster, _Work()
+        for key, data in rows:
+            place = file_hash(key)
+            if cluster.me not in cluster.owners(place):
+                work.strays.append(key)
+                continue
+            try:
+                if cluster.first_live_owner(place) != cluster.me:
+                    decode_stored("record", check_record, data)
+                    continue
+                record = stored_record(data)
+            except StoreCorrupt as error:
+                self.job.note(error)
+                continue
+            if self._reaper.is_old_tombstone(record.versions):
+                work.tombstones.append(key)
+            if any(one.history is not None and one.history.note is not None for one in record.versions):
+                work.noted.add(key)
+            else:
+                work.files += [(key, version) for version in record.files]
+        return work
 
     async def _try(self, work: Awaitable[object]) -> None:
         try:

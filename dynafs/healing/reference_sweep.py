@@ -36,6 +36,7 @@ class ReferenceSweep:
     async def run(self) -> None:
         """Queue the references that are released, old or misplaced. Raises StoreError."""
         began, after, me = (self._cluster.view.version, self._clock.monotonic_s()), b"", self._cluster.me
+        self._job.progress.begin("references", self._store.estimated_rows("references"))
         while page := await self._store.scan_references(after, PAGE_REFERENCES):
             await self._job.step()
             now_ms, owners = self._clock.wall_ms(), self._cluster.view.owners
@@ -45,5 +46,7 @@ class ReferenceSweep:
             if suspects:
                 await self._store.queue_references(suspects)
             self._job.status.items += len(page)
+            self._job.progress.advance(len(page))
             after = page[-1].chunk_id + page[-1].upload_id
+        self._job.progress.end()
         self._swept = began

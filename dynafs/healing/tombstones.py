@@ -23,6 +23,7 @@ import msgspec
 
 from dynafs.coordinator.backdated_delete import written_by_ms
 from dynafs.errors import DynafsError, StoreCorrupt
+from dynafs.files import Version
 from dynafs.files.history.upkeep import is_reapable
 from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.record_comparison import differing_keys
@@ -113,11 +114,17 @@ class TombstoneReaper:
         except StoreCorrupt:
             # The store has logged it. Other owners repair it; the tombstones beside it need not wait for that.
             return False
+        # The promise goes with the record, so it has to be as old.
+        return self.is_old_tombstone(versions) and self._is_past_grace(promised_ms)
+
+    def is_old_tombstone(self, versions: Sequence[Version]) -> bool:
+        """Return whether a record with these versions is worth passing to `reap`."""
         if not versions or not all(map(is_reapable, versions)):
             return False
-        # The promise goes with the record, so it has to be as old.
-        newest_ms = max(promised_ms, *(written_by_ms(one.stamp) for one in versions))
-        return self._clock.steady_ms() - newest_ms > self._grace_ms
+        return self._is_past_grace(max(written_by_ms(one.stamp) for one in versions))
+
+    def _is_past_grace(self, wall_ms: int) -> bool:
+        return self._clock.steady_ms() - wall_ms > self._grace_ms
 
     async def _objections(self, node: str, digests: dict[bytes, bytes]) -> list[bytes]:
         """Return the keys whose removal a node rejects, since it holds another record than it should; all if it is

@@ -16,6 +16,7 @@ from dynafs.replica.manifests import manifests_in
 from dynafs.wire.messages.chunks import StatChunks
 from dynafs.wire.messages.references import ManifestRow
 from dynafs.wire.messages.scans import END_KEY, Cursor, Use
+from dynafs.wire.records import may_list_chunks
 
 T = TypeVar("T")
 
@@ -30,6 +31,8 @@ class UseReader:
 
     def __init__(self, cluster: Cluster, store: Store, chunks: ReplicatedChunks) -> None:
         self._cluster, self._store, self._chunks = cluster, store, chunks
+        #: records read since the start, for all collectors
+        self.read_count = 0
 
     async def uses_after(self, start: Cursor) -> AsyncGenerator[tuple[Cursor, list[Use]]]:
         """Yield ascending cursors, each with all uses since the one before, up to END_KEY. Raises DynafsError."""
@@ -39,15 +42,18 @@ class UseReader:
             yield Cursor(start.key, page_id), await self._uses_in_page(page_id, listing)
         after: bytes | None = start.key
         while after is not None:
-            page = await self._store.scan_records(after, PAGE_RECORDS)
-            metrics.collection_records_read.inc(len(page.rows))
+            page = await self._store.sift_records(after, PAGE_RECORDS, _may_list_chunks, PAGE_RECORDS)
+            metrics.collection_records_read.inc(page.read_count)
+            self.read_count += page.read_count
             after = page.after
             for key, data in page.rows:
+                rows = manifests_in(key, data)
+                yield Cursor(key), [Use(one.key, one.upload_id, one.manifest.ids) for one in rows]
+                for page_id, listing in _pages_after(rows, b""):
+                    yield Cursor(key, page_id), await self._uses_in_page(page_id, listing)
+            if after is not None and (not page.rows or page.rows[-1][0] != after):
                 # A run of records without chunks must end in a step too, or it could outlast a request.
-                if (rows := manifests_in(key, data)) or key == after:
-                    yield Cursor(key), [Use(one.key, one.upload_id, one.manifest.ids) for one in rows]
-                    for page_id, listing in _pages_after(rows, b""):
-                        yield Cursor(key, page_id), await self._uses_in_page(page_id, listing)
+                yield Cursor(after), []
         yield Cursor(END_KEY), []
 
     async def _uses_in_page(self, page_id: bytes, rows: Sequence[ManifestRow]) -> list[Use]:
@@ -75,6 +81,10 @@ class UseReader:
                     chunk=page_id.hex(),
                 )
         return b""
+
+
+def _may_list_chunks(_key: bytes, data: bytes) -> bool:
+    return may_list_chunks(data)
 
 
 async def _retried(read: Callable[[], Awaitable[T]]) -> T:

@@ -15,6 +15,7 @@ from dynafs.ports.rows import (
     RecordScan,
     Reference,
     SegmentUsage,
+    SiftedRecords,
     StoredChunk,
     Usage,
 )
@@ -41,6 +42,7 @@ __all__ = [
     "RequestHandler",
     "SegmentUsage",
     "Segments",
+    "SiftedRecords",
     "Store",
     "StoredChunk",
     "Storing",

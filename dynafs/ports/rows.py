@@ -27,6 +27,14 @@ class RecordScan(NamedTuple):
     after: bytes | None
 
 
+class SiftedRecords(NamedTuple):
+    """The wanted rows of a `RecordScan`. read_count: of all its rows."""
+
+    rows: list[tuple[bytes, bytes]]
+    after: bytes | None
+    read_count: int
+
+
 class Usage(NamedTuple):
     """Number of files, and the size of all their versions."""
 

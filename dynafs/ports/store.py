@@ -2,7 +2,7 @@
 
 from asyncio import Future
 from collections.abc import Callable, Collection, Iterable, Sequence
-from typing import Protocol
+from typing import Literal, Protocol
 
 from dynafs.config.obstacles import Obstacle
 from dynafs.ports.progress import Progress
@@ -15,6 +15,7 @@ from dynafs.ports.rows import (
     RecordScan,
     Reference,
     SegmentUsage,
+    SiftedRecords,
     StoredChunk,
     Usage,
 )
@@ -81,6 +82,13 @@ class Records(Protocol):
 
     async def scan_records(self, after: bytes, limit: int) -> RecordScan:
         """Return up to `limit` records of all buckets after a key."""
+        ...
+
+    async def sift_records(
+        self, after: bytes, limit: int, is_wanted: Callable[[bytes, bytes], bool], wanted_max: int
+    ) -> SiftedRecords:
+        """Read up to `limit` records after a key, until `wanted_max` are wanted. is_wanted: takes a key and its record,
+        on another thread."""
         ...
 
     async def compact_records(self, start: bytes) -> bytes | None:
@@ -167,6 +175,10 @@ class Chunks(Protocol):
     ) -> Future[None]:
         """Store a chunk unless an intact copy is here, a reference as `confirm_reference` does, and an optional hint.
         Fails with ChunkMismatch if the body matches neither the checksum (see StoreChunk) nor the id."""
+        ...
+
+    def load_references(self, pairs: Sequence[tuple[bytes, bytes]]) -> Future[None] | None:
+        """Like `load_chunks`, for (chunk id, upload id) of different uploads."""
         ...
 
     def load_chunks(self, chunk_ids: Sequence[bytes], upload_id: bytes = b"") -> Future[None] | None:
@@ -399,6 +411,10 @@ class Store(Records, Hints, Facts, Chunks, References, Segments, Trees, Protocol
 
     def space(self) -> DiskSpace | None:
         """Return the size and free space of the file system, None if it does not tell."""
+        ...
+
+    def estimated_rows(self, kind: Literal["records", "chunks", "references"]) -> int:
+        """Return about how many of a kind are stored, without asking the disk; 0 if that is not known."""
         ...
 
     def index_size_bytes(self) -> int:

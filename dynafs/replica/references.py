@@ -6,8 +6,10 @@ from functools import partial
 
 import msgspec
 
-from dynafs.errors import ChunkMissing
+from dynafs.errors import ChunkMissing, RequestInvalid
+from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES
 from dynafs.files.name import check_key, file_key
+from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Reference, Store
 from dynafs.replica.fence import Fence
@@ -17,6 +19,7 @@ from dynafs.wire.messages.chunks import ChunkStates
 from dynafs.wire.messages.message import Stored
 from dynafs.wire.messages.references import (
     ConfirmReferences,
+    ConfirmUploads,
     FindReferences,
     FindUploads,
     FoundReferences,
@@ -59,6 +62,7 @@ class ReferenceService:
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handlers for reference requests."""
         dispatcher.register(ConfirmReferences, lambda _, request, _body: self.confirm(request))
+        dispatcher.register(ConfirmUploads, lambda _, _request, body: self.confirm_uploads(bytes(body)))
         dispatcher.register(ReleaseReferences, lambda _, request, _body: self.release(request))
         dispatcher.register(ReleaseUploads, lambda _, _request, body: self.release_uploads(bytes(body)))
         dispatcher.register(FindReferences, lambda _, request, _body: self.find_references(request))
@@ -69,14 +73,30 @@ class ReferenceService:
         RingOutdated, RingBehind."""
         self._fence.check(request.ring_version)
         check_key(request.key)
-        ids = checked_ids(request.chunk_ids)
-        states = [self._store.chunk_state(chunk_id) for chunk_id in ids]
+        rows = [(chunk_id, request.upload_id, request.key) for chunk_id in checked_ids(request.chunk_ids)]
+        return await self._confirm(rows, is_upload=request.is_upload)
+
+    async def confirm_uploads(self, body: bytes) -> Answer[ChunkStates]:
+        """Renew the references of many committed uploads, as `confirm` does for one."""
+        rows: list[tuple[bytes, bytes, bytes]] = []
+        for ids, key in checked_rows(body, "reference and key"):
+            if len(ids) != CHUNK_ID_SIZE_BYTES + UPLOAD_ID_SIZE_BYTES:
+                raise RequestInvalid("body", f"a chunk id and an upload id do not have {len(ids)} bytes")
+            check_key(key)
+            rows.append((ids[:CHUNK_ID_SIZE_BYTES], ids[CHUNK_ID_SIZE_BYTES:], key))
+        if (loading := self._store.load_references([row[:2] for row in rows])) is not None:
+            await loading
+        return await self._confirm(rows, is_upload=False)
+
+    async def _confirm(self, rows: Sequence[tuple[bytes, bytes, bytes]], *, is_upload: bool) -> Answer[ChunkStates]:
+        """rows: (chunk id, upload id, key)."""
+        states = [self._store.chunk_state(chunk_id) for chunk_id, _, _ in rows]
         # A repair must not undo a release that overtook it: the space would stay taken until the reference is old.
-        confirm = partial(self._store.confirm_reference, keeps_release=not request.is_upload)
+        confirm = partial(self._store.confirm_reference, keeps_release=not is_upload)
         stale = {
-            number: self._fence.track(confirm(chunk_id, request.upload_id, request.key))
-            for number, (chunk_id, state) in enumerate(zip(ids, states, strict=True))
-            if state == "present" and (request.is_upload or self._needs_renewal(chunk_id, request.upload_id))
+            number: self._fence.track(confirm(chunk_id, upload_id, key))
+            for number, (chunk_id, upload_id, key) in enumerate(rows)
+            if states[number] == "present" and (is_upload or self._needs_renewal(chunk_id, upload_id))
         }
         outcomes = await asyncio.gather(*stale.values(), return_exceptions=True)
         for number, outcome in zip(stale, outcomes, strict=True):

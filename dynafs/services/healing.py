@@ -23,6 +23,7 @@ from dynafs.healing.return_review import ReturnReview, ReviewServices
 from dynafs.healing.scan_schedule import ScanSchedule
 from dynafs.healing.scrub import Scrubber
 from dynafs.healing.shared_pass import SharedPass
+from dynafs.healing.shortlist import Shortlist
 from dynafs.healing.tombstones import TombstoneReaper
 from dynafs.healing.transfer import Transfers
 from dynafs.healing.tree_comparison import TreeReader
@@ -185,6 +186,7 @@ class HealingServices(GatewayServices):
             self.histories,
             self._check_window,
             self.future_files,
+            Shortlist(store, clock, healing.tree_rebuild_interval_s),
         )
         self.stamps.on_rewound = self.walker.job.run_soon
         self.walker.align_while_idle(lambda: self.stamps.stored_max)

@@ -237,6 +237,10 @@ class Index(ABC):
         """Return the size of its files, if it has any."""
         return 0
 
+    def estimated_rows(self, family: str) -> int:  # noqa: ARG002
+        """Return about how many rows a family has, without asking the disk; 0 if that is not known."""
+        return 0
+
     def compact(self, family: str, start: bytes) -> bytes | None:  # noqa: ARG002
         """Free the space of replaced rows from `start` on. Return the key to continue at, None at the end."""
         return None

@@ -1,14 +1,14 @@
 """The records, hints and facts of one node, which are stored only in the index."""
 
 import asyncio
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 
 from dynafs.errors import RemoteProtocolError, StoreError, StoreFailed, StoreFull
 from dynafs.files.history.upkeep import needs_room
-from dynafs.ports import Hint, RecordPage, RecordScan, Usage
+from dynafs.ports import Hint, RecordPage, RecordScan, SiftedRecords, Usage
 from dynafs.ports.progress import PEER_POSITION_FACT
 from dynafs.ring import file_hash
 from dynafs.storage.commit_lane import CommitLane
@@ -30,6 +30,7 @@ from dynafs.storage.index.scans import (
     scan_hints,
     scan_promises,
     scan_records,
+    sift_records,
 )
 from dynafs.storage.index.stored import decode_stored
 from dynafs.storage.progress import DiskProgress
@@ -412,6 +413,12 @@ class RecordTable:
     async def scan_records(self, after: bytes, limit: int) -> RecordScan:
         """Return up to `limit` records of all buckets after a key."""
         return await self._disk.read(scan_records, self._index, after, limit)
+
+    async def sift_records(
+        self, after: bytes, limit: int, is_wanted: Callable[[bytes, bytes], bool], wanted_max: int
+    ) -> SiftedRecords:
+        """Return the wanted ones of up to `limit` records after a key, `wanted_max` at most."""
+        return await self._disk.read(sift_records, self._index, after, limit, is_wanted, wanted_max)
 
     def row_of_upload(self, upload_id: bytes) -> bytes | None:
         """Return the key of the row with the noncurrent version from an upload, None if there is none."""

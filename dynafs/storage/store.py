@@ -88,6 +88,7 @@ class LocalStore:
         self.scan_promises = records.scan_promises
         self.list_records, self.list_ranges = records.list_records, records.list_ranges
         self.scan_records = records.scan_records
+        self.sift_records = records.sift_records
         self.row_of_upload = records.row_of_upload
         self.count_files = records.count_files
         self.put_hint = records.put_hint
@@ -146,6 +147,11 @@ class LocalStore:
             rows += [("references", chunk_id + upload_id) for chunk_id in chunk_ids]
         return self._loader.load(rows)
 
+    def load_references(self, pairs: Sequence[tuple[bytes, bytes]]) -> asyncio.Future[None] | None:
+        """Like `load_chunks`, for (chunk id, upload id) of different uploads."""
+        rows = [("chunks", chunk_id) for chunk_id, _ in pairs]
+        return self._loader.load(rows + [("references", chunk_id + upload_id) for chunk_id, upload_id in pairs])
+
     async def read_chunk(self, chunk_id: bytes) -> bytearray:
         """Return the verified chunk. Raises ChunkMissing, ChunkCorrupt, StoreFailed."""
         if (loading := self.load_chunks([chunk_id])) is not None:
@@ -173,6 +179,10 @@ class LocalStore:
     def space(self) -> DiskSpace | None:
         """Return the size and free space of the file system, None if it does not tell."""
         return self.marks.space()
+
+    def estimated_rows(self, kind: str) -> int:
+        """Return about how many records, chunks or references are stored, 0 if that is not known."""
+        return self._index.estimated_rows(kind)
 
     def index_size_bytes(self) -> int:
         """Return the size of the index."""

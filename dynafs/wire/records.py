@@ -6,7 +6,7 @@
 The encoding is canonical (a VersionSet is), so equal records have equal bytes and can be compared by a digest.
 """
 
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 from typing import TypeVar
 
 import msgspec
@@ -49,11 +49,29 @@ class _Size(msgspec.Struct, array_like=True, gc=False):
         return self.kind is VersionKind.FILE and (history is None or not (history.is_marker or history.has_row))
 
 
+class _Outline(msgspec.Struct, array_like=True, gc=False):
+    """A version, with only those fields decoded that tell whether it needs upkeep."""
+
+    stamp: msgspec.Raw
+    kind: VersionKind
+    upload_id: msgspec.Raw = msgspec.Raw()
+    size_bytes: int = 0
+    content_type: msgspec.Raw = msgspec.Raw()
+    etag: msgspec.Raw = msgspec.Raw()
+    metadata: msgspec.Raw = msgspec.Raw()
+    inline: msgspec.Raw = msgspec.Raw()
+    manifest: tuple[msgspec.Raw, ...] | None = None
+    keeps_both: bool = False
+    lineage: msgspec.Raw = msgspec.Raw()
+    history: History | None = None
+
+
 _Plain = tuple[dict[str, int], list[Version]]
 _encoder = msgspec.msgpack.Encoder()
 _raw_decoder = msgspec.msgpack.Decoder(tuple[msgspec.Raw, list[list[msgspec.Raw]]])
 _record_decoder: msgspec.msgpack.Decoder[_Plain] = msgspec.msgpack.Decoder(_Plain)
 _sizes_decoder = msgspec.msgpack.Decoder(tuple[msgspec.Raw, list[_Size]])
+_outlines_decoder = msgspec.msgpack.Decoder(tuple[msgspec.Raw, list[_Outline]])
 _context_decoder = msgspec.msgpack.Decoder(dict[str, int])
 _version_decoder = msgspec.msgpack.Decoder(Version)
 _change_decoder: msgspec.msgpack.Decoder[Add | Change] = msgspec.msgpack.Decoder(Add | Change)
@@ -63,6 +81,7 @@ _INLINE, _MANIFEST = _CONTENTS
 _ENVELOPE = Version.__struct_fields__.index("envelope")
 _fields_decoder = msgspec.msgpack.Decoder(list[msgspec.Raw] | None)
 _kind_of, _FILE = itemgetter(Version.__struct_fields__.index("kind")), _encoder.encode(VersionKind.FILE)
+_manifest_of = attrgetter("manifest")
 _NIL = msgspec.Raw(_encoder.encode(None))
 
 
@@ -146,6 +165,32 @@ def file_sizes(row: bytes) -> list[int]:
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return []
     return [version.size_bytes for version in versions if version.is_counted]
+
+
+def may_list_chunks(data: bytes) -> bool:
+    """Return False if no reader can find a manifest in a record, at a part of the cost of decoding it. The checksum is
+    not verified."""
+    try:
+        _, versions = _outlines_decoder.decode(memoryview(data)[PREFIX_SIZE_BYTES:])
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        return True
+    return any(map(_manifest_of, versions))
+
+
+def may_need_upkeep(data: bytes) -> bool:
+    """Return whether a record has a manifest, a note or a tombstone that is no delete marker, or is damaged, at a part
+    of the cost of decoding it."""
+    try:
+        _, versions = _decode(_outlines_decoder, data)
+    except RemoteProtocolError:
+        return True
+    for one in versions:
+        history = one.history
+        if one.manifest is not None or (history is not None and history.note is not None):
+            return True
+        if one.kind is not VersionKind.FILE and (history is None or not history.is_marker):
+            return True
+    return False
 
 
 def check_record(data: bytes) -> None:

@@ -125,15 +125,15 @@ async def test_record_that_is_handed_off_does_not_slip_past_the_scan(make_cluste
     lose_references(cluster, path)
     await fallback.store.put_record(key, owner.store.read_record(key))
     await owner.store.put_record(key, b"")
-    scan_records = fallback.store.scan_records
+    sift_records = fallback.store.sift_records
 
-    async def scan_after_handoff(after, limit):
-        if limit and fallback.store.read_record(key):
+    async def scan_after_handoff(*arguments):
+        if fallback.store.read_record(key):
             await fallback.services.handoff.hint_record(key)
             await until(lambda: not fallback.store.read_record(key))
-        return await scan_records(after, limit)
+        return await sift_records(*arguments)
 
-    monkeypatch.setattr(fallback.store, "scan_records", scan_after_handoff)
+    monkeypatch.setattr(fallback.store, "sift_records", scan_after_handoff)
     await delete_and_collect(cluster, session, "gone")
     assert await get(session, cluster.file_url(f"demo/{path}")) == (200, BODY)
 
@@ -163,6 +163,7 @@ async def test_copy_that_outlasts_its_chunks_is_not_committed(make_cluster, sess
 
 async def test_walk_resumes_after_a_restart(make_cluster, session, monkeypatch) -> None:
     monkeypatch.setattr("dynafs.healing.record_walk.PAGE_RECORDS", 2)
+    monkeypatch.setattr("dynafs.healing.record_walk.POSITION_INTERVAL_S", 0)
     cluster = make_cluster(**SINGLE)
     await cluster.start()
     for number in range(20):

@@ -206,22 +206,21 @@ async def test_scan_finds_versions_that_move_to_a_node_it_has_read(make_cluster,
     await asyncio.gather(*(bucket.put(path.encode(), path) for path in paths))
 
     slow, store = cluster.nodes["n2"].store, cluster.nodes["n1"].store
-    scan_slowly, scan_quickly, is_read = slow.scan_records, store.scan_records, asyncio.Event()
+    scan_slowly, scan_quickly, is_read = slow.sift_records, store.sift_records, asyncio.Event()
 
-    async def note_the_first_node(after, limit):
-        page = await scan_quickly(after, limit)
-        if limit:
-            is_read.set()
+    async def note_the_first_node(*arguments):
+        page = await scan_quickly(*arguments)
+        is_read.set()
         return page
 
-    async def delete_after_the_first_node(after, limit):
-        if limit and next(steps) == 0:
+    async def delete_after_the_first_node(*arguments):
+        if next(steps) == 0:
             await is_read.wait()
             await asyncio.gather(*map(bucket.delete, paths))
-        return await scan_slowly(after, limit)
+        return await scan_slowly(*arguments)
 
-    monkeypatch.setattr(store, "scan_records", note_the_first_node)
-    monkeypatch.setattr(slow, "scan_records", delete_after_the_first_node)
+    monkeypatch.setattr(store, "sift_records", note_the_first_node)
+    monkeypatch.setattr(slow, "sift_records", delete_after_the_first_node)
     reader = UseReader(services.cluster, store, services.chunks)
     scan = ManifestScan(services.cluster, store, reader, services.collector.job)
     references, candidates = sorted(Reference(chunk_id_of(path.encode()), b"", b"", 0) for path in paths), Candidates()

@@ -213,6 +213,7 @@ class NoErrors:
     EXPECTED: ClassVar[dict[str, tuple[str, ...]]] = {
         "store.failed": ("full_disk", "sync_failure", "unmount"),
         "store.detached": ("unmount",),
+        "record.corrupt": ("rotten_record",),
     }
 
     def __init__(self, faults: Sequence[str]) -> None:

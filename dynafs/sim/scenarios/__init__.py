@@ -56,6 +56,7 @@ from dynafs.sim.scenarios import (
     unwritable_disks,
     version_upkeep,
     versions,
+    walks,
     wrong_clocks,
     zones,
 )
@@ -114,6 +115,7 @@ __all__ = [
     "unwritable_disks",
     "version_upkeep",
     "versions",
+    "walks",
     "wrong_clocks",
     "zones",
 ]

@@ -166,7 +166,12 @@ async def walk_gives_way_further_than_repair(stage: Stage) -> None:
     await _fill(stage)
     async with _slow_clients(stage):
         job = stage.world.nodes["n1"].services.jobs["walk"]
+        # This walk would end before the throttle has reached its lowest share.
+        await asyncio.sleep(5.0)
         job.resume()
         job.run_soon()
-        await asyncio.sleep(5.0)
-        expect(job.status.state == "busy" and job.status.share < 0.1, f"the walk ignores slow clients: {job.status}")
+        share = 1.0
+        while not job.status.runs:
+            share = min(share, job.status.share)
+            await asyncio.sleep(0.01)
+        expect(share < 0.1, f"the walk ignores slow clients: its share is {share}")

@@ -4,10 +4,11 @@ scan stands between its chunk and removal."""
 import asyncio
 from collections import Counter
 from dataclasses import replace
+from typing import Any
 
 from dynafs.files import FileName
 from dynafs.files.versioning import VersioningMode
-from dynafs.ports import RecordScan, Store
+from dynafs.ports import SiftedRecords, Store
 from dynafs.ring.change import Change
 from dynafs.sim.checks.checkers import newest_of
 from dynafs.sim.client import Target
@@ -51,18 +52,18 @@ class RecordReads:
             self._watch(name, stage.world.nodes[name].store)
 
     def _watch(self, name: str, store: Store) -> None:
-        scan = store.scan_records
+        scan = store.sift_records
 
-        async def watched_scan(after: bytes, limit: int) -> RecordScan:
-            while limit and name in self.held:
+        async def watched_scan(*arguments: Any) -> SiftedRecords:
+            while name in self.held:
                 self.waiting.add(name)
                 await asyncio.sleep(POLL_S)
-            page = await scan(after, limit)
-            self.counts[name] += len(page.rows)
+            page = await scan(*arguments)
+            self.counts[name] += page.read_count
             await asyncio.sleep(self._delay_s)
             return page
 
-        vars(store)["scan_records"] = watched_scan
+        vars(store)["sift_records"] = watched_scan
 
 
 async def _begin(stage: Stage, files: int = 0) -> None:

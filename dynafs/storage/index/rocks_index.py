@@ -136,6 +136,11 @@ class RocksIndex(Index):
             return "damaged"
         return "" if not self._is_broken else "failing" if self.obstacle is None else "obstructed"
 
+    def estimated_rows(self, family: str) -> int:
+        """Return RocksDB's estimate, which counts a replaced row twice until it is compacted."""
+        table = self._tables.get(family)
+        return 0 if table is None else table.property_int_value("rocksdb.estimate-num-keys") or 0
+
     def size_bytes(self) -> int:
         """Return the size of the tables and of the rows that are only in the log so far, without asking the disk."""
         tables_bytes, memory_bytes = (

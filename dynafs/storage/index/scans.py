@@ -1,11 +1,11 @@
 """Scans of the index: pages of records, chunks, references and hints."""
 
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from functools import partial
 from itertools import islice, takewhile
 
 from dynafs.files.name import common_prefix
-from dynafs.ports import Hint, ListedRecord, RecordPage, RecordScan, Reference, StoredChunk
+from dynafs.ports import Hint, ListedRecord, RecordPage, RecordScan, Reference, SiftedRecords, StoredChunk
 from dynafs.storage.disk import ChunkPlace, Index, decode_place
 from dynafs.storage.index.marker_rows import MARKED
 from dynafs.storage.index.row_codecs import decode_hint, decode_reference, hint_row, hints_start
@@ -120,6 +120,23 @@ def scan_records(index: Index, after: bytes, limit: int) -> RecordScan:
         rows.append((key, data))
         size_bytes += len(data)
     return RecordScan(rows, None)
+
+
+def sift_records(
+    index: Index, after: bytes, limit: int, is_wanted: Callable[[bytes, bytes], bool], wanted_max: int
+) -> SiftedRecords:
+    """Return the wanted ones of up to `limit` records after a key, `wanted_max` at most."""
+    rows: list[tuple[bytes, bytes]] = []
+    count = size_bytes = 0
+    for key, data in index.scan("records", after + b"\0" if after else b""):
+        if count >= limit or len(rows) >= wanted_max or size_bytes >= PAGE_SIZE_BYTES_MAX:
+            return SiftedRecords(rows, after, count)
+        if is_wanted(key, data):
+            rows.append((key, data))
+        after = key
+        count += 1
+        size_bytes += len(data)
+    return SiftedRecords(rows, None, count)
 
 
 def scan_chunks(index: Index, after: bytes, limit: int, before: bytes = b"") -> list[StoredChunk]:

@@ -24,6 +24,13 @@ class ConfirmReferences(Question[ChunkStates], frozen=True):
     ring_version: int = 0
 
 
+class ConfirmUploads(Question[ChunkStates], frozen=True):
+    """Like ConfirmReferences, for many committed uploads at once. Body: [(chunk id and upload id, key)], at most
+    1024."""
+
+    since: ClassVar[int] = 8
+
+
 class ReleaseReferences(Question[Stored], frozen=True):
     """This upload probably no longer uses these chunks (concatenated, at most 1024): check them soon."""
 
@@ -108,4 +115,12 @@ def manifest_rows(body: bytes | bytearray) -> list[ManifestRow]:
         raise RemoteProtocolError(f"a reply is not rows of manifests: {error}") from None
 
 
-ReferenceRequest = ConfirmReferences | ReleaseReferences | ReleaseUploads | FindReferences | FindUploads | ScanManifests
+ReferenceRequest = (
+    ConfirmReferences
+    | ConfirmUploads
+    | ReleaseReferences
+    | ReleaseUploads
+    | FindReferences
+    | FindUploads
+    | ScanManifests
+)

@@ -74,6 +74,7 @@ from tests.sim.mutants.time_limit_plants import TIME_LIMIT_PLANTS
 from tests.sim.mutants.transfer_plants import TRANSFER_PLANTS
 from tests.sim.mutants.upkeep_plants import UPKEEP_PLANTS
 from tests.sim.mutants.version_plants import VERSION_PLANTS
+from tests.sim.mutants.walk_plants import WALK_PLANTS
 
 
 def _skip_sync(self: object) -> None:
@@ -170,28 +171,17 @@ async def _send_without_ack(self: Handoff, hint: Hint) -> bool:
 
 
 _objections = TombstoneReaper._objections
-_reap = TombstoneReaper.reap
 
 
 async def _skip_silent_owners(self: TombstoneReaper, node: str, digests: dict[bytes, bytes]) -> list[bytes]:
     """Remove a tombstone although an owner that may have an older version is down."""
-    self._grace_ms = 0.0
     return await _objections(self, node, digests) if self._cluster.is_up(node) else []
 
 
-async def _reap_without_grace(self: TombstoneReaper, keys: Sequence[bytes]) -> int:
-    """Remove a tombstone without the grace."""
-    self._grace_ms = 0.0
-    return await _reap(self, keys)
+def _without_grace(self: TombstoneReaper, wall_ms: int) -> bool:
+    """Propose and remove a tombstone of any age."""
+    return self._clock.steady_ms() > wall_ms
 
-
-async def _serve_without_grace(self: TombstoneReaper, body: bytes) -> Answer[Any]:
-    """Accept a proposal without the grace."""
-    self._grace_ms = 0.0
-    return await _serve_reaping(self, body)
-
-
-_serve_reaping = TombstoneReaper.serve
 
 _stand_in_for = QuorumWriter._stand_in_for
 
@@ -288,13 +278,11 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     ],
     "hint-removed-before-ack": [(Handoff, "_send", _send_without_ack)],
     "tombstone-reaped-on-silence": [
-        (TombstoneReaper, "reap", _reap_without_grace),
-        (TombstoneReaper, "serve", _serve_without_grace),
+        (TombstoneReaper, "_is_past_grace", _without_grace),
         (TombstoneReaper, "_objections", _skip_silent_owners),
     ],
     "tombstone-reaped-early": [
-        (TombstoneReaper, "reap", _reap_without_grace),
-        (TombstoneReaper, "serve", _serve_without_grace),
+        (TombstoneReaper, "_is_past_grace", _without_grace),
     ],
     "source-removed-unsynced": [(ChunkTable, "_commit_chunks", _move_without_sync)],
     "vote-forgotten": [(RingRegister, "__init__", _lose_votes)],
@@ -341,6 +329,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **TIME_LIMIT_PLANTS,
     **TRANSFER_PLANTS,
     **VERSION_PLANTS,
+    **WALK_PLANTS,
 }
 
 

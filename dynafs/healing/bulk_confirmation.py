@@ -1,0 +1,89 @@
+"""Confirms the references of many small files in a few requests, and tells which of them need a closer look."""
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import NamedTuple
+
+import msgspec
+
+from dynafs.contents.references import may_be_coded
+from dynafs.coordinator.stripes.presence import Presence
+from dynafs.errors import DynafsError
+from dynafs.files import Version
+from dynafs.files.name import file_key
+from dynafs.jobs.job import Job
+from dynafs.jobs.window import Move, Window
+from dynafs.membership.cluster import Cluster
+from dynafs.ring.fragments import Place
+from dynafs.wire.messages.references import ConfirmUploads
+from dynafs.wire.messages.replies import states_of
+
+#: References per request. Their owner serves no client while it looks them up.
+PAGE_REFERENCES = 128
+#: A file with more chunks fills requests of its own.
+FILE_CHUNKS_MAX = 16
+
+
+class _Use(NamedTuple):
+    """One chunk of one version. key: of its record."""
+
+    key: bytes
+    upload_id: bytes
+    chunk_id: bytes
+    may_be_coded: bool
+
+
+class BulkConfirmation:
+    """Asks on behalf of a job. It repairs nothing but references."""
+
+    def __init__(self, cluster: Cluster, window: Window, job: Job) -> None:
+        self._cluster, self._window, self._job = cluster, window, job
+
+    async def unsettled(self, files: Sequence[tuple[bytes, Version]]) -> set[bytes]:
+        """Return the keys of those versions that are too large, or of which a node that is up did not confirm a copy or
+        fragment that it should have."""
+        view, keys, uses = self._cluster.view, set[bytes](), list[_Use]()
+        for key, version in files:
+            if (manifest := version.manifest) is None:
+                continue
+            if manifest.paged or len(ids := manifest.listed()) > FILE_CHUNKS_MAX:
+                keys.add(key)
+            else:
+                is_codable = view.has_holders and may_be_coded(version)
+                uses += [_Use(key, version.upload_id, one, is_codable) for one in ids]
+        owners = {use: [Place(node, use.chunk_id) for node in view.owners(use.chunk_id)] for use in uses}
+        lacking = [use for use, copies in (await self._ask(owners)).items() if copies.lacking]
+        stripes = await self._ask({use: view.slots(use.chunk_id) for use in lacking if use.may_be_coded})
+        return keys | {use.key for use in lacking if use not in stripes or not stripes[use].replaces_copies}
+
+    async def _ask(self, places: Mapping[_Use, Sequence[Place]]) -> dict[_Use, Presence]:
+        found = {use: Presence() for use in places}
+        rows_of: dict[str, list[tuple[_Use, Place]]] = {}
+        for use, some in places.items():
+            for place in some:
+                rows_of.setdefault(place.node, []).append((use, place))
+
+        async def confirm(node: str, rows: Sequence[tuple[_Use, Place]]) -> int:
+            for (use, place), state in zip(rows, await self._states(node, rows), strict=True):
+                (found[use].present if state == "present" else found[use].lacking).append(place)
+            return 0
+
+        moves = [
+            Move(partial(confirm, node, rows[start : start + PAGE_REFERENCES]))
+            for node, rows in rows_of.items()
+            if self._cluster.is_up(node)
+            for start in range(0, len(rows), PAGE_REFERENCES)
+        ]
+        await self._window.run(self._job, moves)
+        return found
+
+    async def _states(self, node: str, rows: Sequence[tuple[_Use, Place]]) -> list[str]:
+        """Return the state of each piece. A failure may be that of a single file, so the closer look reports it."""
+        unknown = ["unknown"] * len(rows)
+        if not self._cluster.supports(node, ConfirmUploads, unknown="old"):
+            return unknown
+        body = msgspec.msgpack.encode([(place.piece_id + use.upload_id, file_key(use.key)) for use, place in rows])
+        try:
+            return states_of((await self._cluster.call(node, ConfirmUploads(), body)).message, len(rows))
+        except DynafsError:
+            return unknown
