@@ -55,6 +55,7 @@ from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.transfer import Merge, merge_pulled
 from dynafs.healing.unconfirmed_records import UnconfirmedRecords
 from dynafs.jobs.job import Job
+from dynafs.jobs.progress import Progress
 from dynafs.jobs.tasks import gather_bounded, note_failure
 from dynafs.jobs.window import Window
 from dynafs.membership import DiskHistory, RingConsensus
@@ -139,9 +140,9 @@ async def may_have_forked(cluster: Cluster, disk: DiskHistory, peers: Sequence[s
 class ReturnReview:
     """One review of a node's records."""
 
-    def __init__(self, services: ReviewServices) -> None:
+    def __init__(self, services: ReviewServices, progress: Progress) -> None:
         self._services, self._cluster, self._store = services, services.cluster, services.store
-        self._unconfirmed = UnconfirmedRecords(services.cluster, services.store, services.window)
+        self._unconfirmed = UnconfirmedRecords(services.cluster, services.store, services.window, progress)
         #: whether so many nodes have lost their disks that the heads of versioned files may have forked
         self._may_have_forked = False
 

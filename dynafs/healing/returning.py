@@ -31,9 +31,9 @@ class Return:
         self._disk, self._gate, self._jobs = services.disk, gate, jobs
         #: loop time at which this node started, or was last away
         self._away_s = self._cluster.loop.time()
-        #: the review, the absence that it is for, and the loop time at which this node began it
-        self._review, self._absence, self._began_s = ReturnReview(services), Absence(0), -math.inf
         self.job = jobs.add("return", self._work, None)
+        #: the review, the absence that it is for, and the loop time at which this node began it
+        self._review, self._absence, self._began_s = ReturnReview(services, self.job.progress), Absence(0), -math.inf
 
     def wake(self) -> None:
         """Follow the current ring state."""
@@ -66,7 +66,8 @@ class Return:
         if self._disk.may_hold_deleted:
             raise ReplicaIncomplete(cluster.witnesses)
         if absence != self._absence:
-            self._review, self._absence, self._began_s = ReturnReview(self._services), absence, cluster.loop.time()
+            self._review = ReturnReview(self._services, job.progress)
+            self._absence, self._began_s = absence, cluster.loop.time()
         await self._review.run(job)
         await self._wait_for_copies(job)
         self._away_s = cluster.loop.time()

@@ -20,6 +20,7 @@ from dynafs.healing.record_comparison import differing_keys
 from dynafs.healing.tree_comparison import BATCH_ROWS, PAGE_RANGES, Rows, TreeReader
 from dynafs.healing.tree_descent import Descent, PeersAt, Ranges
 from dynafs.jobs.job import Job
+from dynafs.jobs.progress import Progress
 from dynafs.jobs.tasks import gather_bounded
 from dynafs.jobs.window import Window
 from dynafs.membership.cluster import Cluster
@@ -46,8 +47,8 @@ OwnersOf = Callable[[int], list[str]]
 class UnconfirmedRecords:
     """One search through a node's records."""
 
-    def __init__(self, cluster: Cluster, store: Store, window: Window) -> None:
-        self._cluster, self._store = cluster, store
+    def __init__(self, cluster: Cluster, store: Store, window: Window, progress: Progress) -> None:
+        self._cluster, self._store, self._progress = cluster, store, progress
         # Without a job, because this node serves nothing until the search has ended.
         self._trees = TreeReader(None, cluster, store, window, is_durable=True)
         #: the leaves before this one are done
@@ -65,10 +66,13 @@ class UnconfirmedRecords:
         statuses = (await self._cluster.ask_all(peers, AskStatus())).replies
         whole = {node for node, answer in statuses.items() if answer.message.is_whole}
         owners_of = partial(self._owners, peers, whole, asks_all=asks_all)
-        while self._next_leaf < LEAF_COUNT:
-            await self._descend(self._cluster.view, owners_of, work, job)
-        if self._to_scan:
-            await self._scan(owners_of, work, job)
+        try:
+            while self._next_leaf < LEAF_COUNT:
+                await self._descend(self._cluster.view, owners_of, work, job)
+            if self._to_scan:
+                await self._scan(owners_of, work, job)
+        finally:
+            self._progress.end()
 
     def _owners(self, peers: Collection[str], whole: Collection[str], partition: int, *, asks_all: bool) -> list[str]:
         view = self._cluster.view
@@ -84,17 +88,16 @@ class UnconfirmedRecords:
         """Go through the leaves that are left, until the ring changes: a former owner hands its records over."""
         span = leaves_per_partition(view.partition_count)
         descent = Descent(await self._plan(view, owners_of), span, self._compare, lambda: PAGE_RANGES)
-        if job is not None:
-            job.progress.begin("records", LEAF_COUNT)
-            job.progress.advance(self._next_leaf)
+        self._progress.begin("records", LEAF_COUNT)
+        self._progress.advance(self._next_leaf)
         while await descent.find(self._batch_leaves):
             batch = descent.found.take(self._batch_leaves)
             keys = await self._keys_in(batch, job)
             for first in range(0, len(keys), PAGE_RECORDS):
                 await work(keys[first : first + PAGE_RECORDS])
             before, self._next_leaf = self._next_leaf, max(batch.peers) + 1
+            self._progress.advance(self._next_leaf - before)
             if job is not None:
-                job.progress.advance(self._next_leaf - before)
                 await job.step()
             if self._cluster.view.version != view.version:
                 return
@@ -153,16 +156,15 @@ class UnconfirmedRecords:
 
     async def _scan(self, owners_of: OwnersOf, work: Work, job: Job | None) -> None:
         """Compare single records, in the order in which both disks have them."""
-        if job is not None:
-            job.progress.begin("records", await self._estimated_records())
+        self._progress.begin("records", await self._estimated_records())
         while self._after is not None:
             page = await self._store.scan_records(self._after, PAGE_RECORDS)
             if keys := await self._differing(page.rows, owners_of):
                 await work(keys)
             self._after = page.after
+            self._progress.advance(len(page.rows))
             if job is not None:
                 job.status.items += len(page.rows)
-                job.progress.advance(len(page.rows))
                 await job.step()
 
     async def _estimated_records(self) -> int:

@@ -25,7 +25,6 @@ from dynafs.healing.record_comparison import differing_keys
 from dynafs.healing.rescue import RescueGuard
 from dynafs.healing.return_review import may_have_forked
 from dynafs.healing.unconfirmed_records import UnconfirmedRecords
-from dynafs.jobs.window import Window
 from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
@@ -53,7 +52,7 @@ class ZombieSweep:
         grace_s: float,
         review: Callable[[], Awaitable[None]],
         rule_out_forks: Callable[[], None],
-        window: Window,
+        new_search: Callable[[], UnconfirmedRecords],
     ) -> None:
         """grace_s: minimum age of a reaped tombstone. review: see `ReturnReview`. rule_out_forks: see `ForkedHeads`."""
         self._review = review
@@ -63,8 +62,8 @@ class ZombieSweep:
         self._disk = disk
         self._clock = clock
         self._grace_s = grace_s
-        self._rescue, self._window, self._removed = rescue, window, 0
-        self._unconfirmed = UnconfirmedRecords(cluster, store, window)
+        self._rescue, self._new_search, self._removed = rescue, new_search, 0
+        self._unconfirmed = new_search()
 
     @property
     def _reapable_ms(self) -> int:
@@ -93,7 +92,7 @@ class ZombieSweep:
             # files without knowing that their bucket keeps history.
             await self._review()
         await self._disk.note_swept()
-        self._unconfirmed = UnconfirmedRecords(self._cluster, self._store, self._window)
+        self._unconfirmed = self._new_search()
         log.info("node.swept", removed=self._removed, intact=list(intact))
 
     async def _survey(self) -> tuple[dict[str, NodeStatus], int]:

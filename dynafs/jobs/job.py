@@ -34,7 +34,7 @@ UNLIMITED = BYTES_PER_S_MAX
 #: Time by which transfers may catch up with their limit, because timers are coarser than one small move.
 BURST_S = 0.05
 #: The jobs that copy data between nodes, or bring a node back in.
-TRANSFER_JOBS = ("refill", "ring", "fragments", "conversion", "handoff", "anti-entropy", "return")
+TRANSFER_JOBS = ("refill", "ring", "fragments", "conversion", "handoff", "anti-entropy", "return", "sweep")
 #: The next run may be hours away, so only that can end a streak of failures.
 _FAILING = LASTING._replace(count_min=REPEATED.count_min)
 

@@ -27,8 +27,10 @@ from dynafs.healing.shortlist import Shortlist
 from dynafs.healing.tombstones import TombstoneReaper
 from dynafs.healing.transfer import Transfers
 from dynafs.healing.tree_comparison import TreeReader
+from dynafs.healing.unconfirmed_records import UnconfirmedRecords
 from dynafs.healing.use_reader import UseReader
 from dynafs.healing.zombies import ZombieSweep
+from dynafs.jobs.progress import Progress
 from dynafs.membership.founding import Founding
 from dynafs.replica.forked_heads import ForkedHeads
 from dynafs.replica.fragments import FragmentService
@@ -115,6 +117,8 @@ class HealingServices(GatewayServices):
             self._expect_forks,
             self.window,
         )
+        # The sweep is no job, because nobody may pause it, but shows its progress like one.
+        progress = Progress(self.jobs.status("sweep"), clock.monotonic_s)
         zombies = ZombieSweep(
             self.cluster,
             store,
@@ -122,9 +126,9 @@ class HealingServices(GatewayServices):
             self._rescue,
             clock,
             healing.tombstone_grace_s,
-            lambda: ReturnReview(review).run(),
+            lambda: ReturnReview(review, progress).run(),
             self.forked_heads.rule_out,
-            self.window,
+            partial(UnconfirmedRecords, self.cluster, store, self.window, progress),
         )
         self._transfers = Transfers(self.cluster, store, self.chunks, self.window, self._ground.run_apart)
         bulk = self._bulk_refill = BulkRefill(self.cluster, store, self.disk, self._transfers, merge, self.jobs)

@@ -22,6 +22,7 @@ from dynafs.sim.scenarios.absence_stage import (
 )
 from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.lost_majority import replace_disks
+from dynafs.sim.scenarios.rollback import _restore, _snapshots
 from dynafs.sim.scenarios.stage import SMALL, Stage, expect, resume_jobs, scenario, stop_jobs
 from dynafs.sim.versions.client import VersionClient
 from dynafs.wire.messages.records import ReadRecord, StoreRecord
@@ -146,3 +147,19 @@ async def review_asks_every_owner_after_a_fork(stage: Stage) -> None:
     obstacle.lift()
     resume_jobs(stage)
     await returned(stage)
+
+
+@scenario(THREE_OWNERS, faults=("restored_disk",))
+async def sweep_shows_its_progress(stage: Stage) -> None:
+    """While a disk that went back in time is compared with its peers, its node reports how far that is."""
+    expect(await stage.put("n1", "f", "old"), "a write fails with all nodes up")
+    snapshots = await _snapshots(stage, ABSENT)
+    expect(await stage.put("n1", "f", "new"), "a write fails with all nodes up")
+    await asyncio.sleep(2.0)
+    _restore(stage, snapshots)
+    await asyncio.sleep(0.5)
+    obstacle = Obstacle(stage, "holds", lambda _, one: isinstance(one, CompareTrees) and one.is_durable)
+    jobs = stage.world.nodes[ABSENT].services.jobs
+    await within(60.0, lambda: any(one.job == "sweep" for one in jobs.transfers()), "the sweep shows no progress")
+    obstacle.lift()
+    await within(60.0, lambda: not jobs.transfers(), "the progress outlasts the sweep")
