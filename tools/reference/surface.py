@@ -170,7 +170,7 @@ def _settings(section: Any, prefix: str) -> Iterator[str]:
 
 def _metrics() -> Iterator[str]:
     for collector in vars(_module("observe.metrics")).values():
-        if isinstance(collector, MetricWrapperBase) or type(collector).__name__ == "HttpRequests":
+        if isinstance(collector, MetricWrapperBase) or type(collector).__name__ in ("HttpRequests", "ScannedRows"):
             for family in collector.collect():
                 labels = getattr(collector, "_labelnames", getattr(family, "_labelnames", ()))
                 yield f"metric {family.name} {family.type}"

@@ -8,6 +8,7 @@ from typing import Any
 from rocksdict import ReadOptions
 
 from dynafs.errors import StoreError
+from dynafs.observe import metrics
 from dynafs.storage.disk import ScanTooLong
 from dynafs.storage.index.read_ahead import TableReadAhead
 
@@ -36,9 +37,11 @@ class FamilyScanner:
         window = self._ahead.begin(version, start, may_wait=may_wait)
         high = window.high
         cursor = self._family().iter(None if may_wait else self._brief)
+        rows = 0
         try:
             cursor.seek(start)
             while (key := cursor.key()) is not None:
+                rows += 1
                 jump = yield key, cursor.value()
                 if jump is None:
                     if key > high:
@@ -58,3 +61,4 @@ class FamilyScanner:
         finally:
             # A traceback would keep the cursor, and that the database.
             del cursor
+            metrics.scanned_rows.count += rows
