@@ -33,7 +33,8 @@ from dynafs.wire.segments import chunk_id_of
 from tests.support.processes import ProcessCluster
 from tools.bench.job_runs import NodeJob, send, statuses
 from tools.bench.machine import cpu_s, heading, peak_resident_bytes, resident_bytes
-from tools.bench.scale_fill import directory_in, path_of, table_bytes
+from tools.bench.scale_fill import directory_in, table_bytes
+from tools.bench.scale_rows import path_of
 from tools.checkout import ROOT, checked_out
 
 BUCKET, FILE_CHUNKS = "chunks", 10

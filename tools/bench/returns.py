@@ -25,7 +25,8 @@ from tools.bench.links.stores import Contender, contenders_of
 from tools.bench.machine import KIB, cpu_s, heading
 from tools.bench.minio_cluster import LOOPBACK_SETUP
 from tools.bench.s3_requests import BUCKET, Signer
-from tools.bench.scale_fill import fill, path_of
+from tools.bench.scale_fill import fill
+from tools.bench.scale_rows import path_of
 from tools.checkout import ROOT, checked_out, git
 from tools.faults.disks import isolation
 from tools.faults.disks.disk import Disk

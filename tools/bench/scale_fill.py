@@ -1,65 +1,94 @@
-"""Fills a stopped cluster: records are written directly into the nodes' indexes, which is faster than requests.
+"""Fills a stopped cluster: rows are written directly into the nodes' indexes, which is faster than requests.
 
 In a three-node cluster with N=3 every node owns every record, so each node gets the rows that its record lane would
-write: the record, its key among the live ones, and its place in the trees. Requests, quorums and the sync of each batch
-are skipped; each index is synced once at the end. Only inline files are written, no chunks.
+write: the record, its key among the live ones, and its place in the trees. `fill` writes them once, as sorted tables
+that the nodes share through hard links; that takes about 200 bytes of memory per object. `write_records` writes any
+records, in batches, to each node.
 """
 
 import asyncio
 import gc
-import time
+import tempfile
 from collections.abc import Iterator
-from concurrent.futures import ProcessPoolExecutor
 from contextlib import suppress
 from itertools import islice
-from multiprocessing import get_context
 from operator import itemgetter
 from pathlib import Path
 
 import msgspec
-from blake3 import blake3
 
-from dynafs.causality import Stamp
-from dynafs.causality.stamp import hybrid_time
 from dynafs.config import StorageSettings
-from dynafs.files import FileName, Record, Version, VersionKind
-from dynafs.files.version import etag_of
+from dynafs.files import FileName, Record
+from dynafs.files.bucket_fields import CREATED
 from dynafs.ring import file_hash
-from dynafs.storage.directory import IDENTITY_FILE, DataDirectory, Identity
+from dynafs.ring.view import RingView
+from dynafs.storage.directory import IDENTITY_FILE, RING_FILE, DataDirectory, Identity
 from dynafs.storage.disk import Index
 from dynafs.storage.index.bucket_counts import CACHED_ROWS_MAX, CountWrites
 from dynafs.storage.index.cached_rows import CachedRows
 from dynafs.storage.index.listing_rows import add_listing_row
-from dynafs.storage.index.merkle import SUMS_MAX, TreeWrites
+from dynafs.storage.index.merkle import SUM_SIZE_BYTES, SUMS_MAX, TreeWrites
 from dynafs.storage.posix_disk import PosixDisk
-from dynafs.wire.records import encode_record
-from dynafs.wire.segments import chunk_id_of
+from dynafs.wire.records import decode_record, encode_record
+from dynafs.wire.ring import decode_ring_state
+from tools.bench.scale_rows import Builder, Objects, Rows
+from tools.bench.scale_tables import ingest, link_or_copy
 
 #: Records per batch. Each batch writes the sums of all leaves that it changes, so large ones are cheaper.
 BATCH = 20_000
-#: Number of prefixes in each bucket.
-PREFIXES = 100
 #: Age of the writes, so that all later writes are newer.
 AGE_MS = 3_600_000
 
 
-def path_of(number: int) -> str:
-    """Return the path of a file. Files next to each other in a listing have distant numbers."""
-    return f"{number % PREFIXES:02}/{number:09}.txt"
+def fill(folders: list[Path], buckets: list[str], first: int, stop: int, size_bytes: int, kind: str = "small") -> None:
+    """Write the files with these numbers to every node, in turn to each bucket. The nodes must not run, and must have
+    no files or chunks yet. kind: see `scale_rows.FILE_BYTES`."""
+    objects = Objects(buckets, range(first, stop), size_bytes, kind)
+    view = RingView(decode_ring_state((folders[0] / RING_FILE).read_bytes())) if kind == "coded" else None
+    nodes = [_identity_in(folder).node for folder in folders]
+    with tempfile.TemporaryDirectory(dir=folders[0].parent) as scratch:
+        built = Builder(Path(scratch), objects, nodes, view)
+        gc.disable()  # it would traverse the rows again and again
+        try:
+            built.build()
+        finally:
+            gc.enable()
+        for node, folder in zip(nodes, folders, strict=True):
+            chunks = built.chunks[node]
+            ingest(folder / "index", built.shared + chunks.tables)
+            for segment in chunks.folder.glob("*.segment"):
+                link_or_copy(segment, folder / "segments" / segment.name)
+            asyncio.run(_complete(folder, built, chunks.rows, buckets))
 
 
-def fill(folders: list[Path], buckets: list[str], first: int, stop: int, size_bytes: int) -> None:
-    """Write the files with these numbers to every node, in turn to each bucket. The nodes must not run."""
-    began_time = hybrid_time(int(1000 * time.time()) - AGE_MS)
-    with ProcessPoolExecutor(len(folders), get_context("spawn")) as pool:
-        fills = [pool.submit(_fill_one, one, buckets, range(first, stop), size_bytes, began_time) for one in folders]
-        for one in fills:
-            one.result()
+async def _complete(folder: Path, built: Builder, chunk_rows: Rows, buckets: list[str]) -> None:
+    """Write the rows that join a node's own: tree sums, counts, and the ends of segments."""
+    disk = PosixDisk(directory_in(folder), StorageSettings())
+    try:
+        disk.root.release_index(is_damaged=False)
+        index = disk.index
+        batch = index.batch()
+        for row, change in built.rows.families["trees"].items():
+            total = int.from_bytes(index.get("trees", row) or b"") ^ int.from_bytes(change)
+            batch.put("trees", row, total.to_bytes(SUM_SIZE_BYTES))
+        for key, value in (built.rows.families["node"] | chunk_rows.families["node"]).items():
+            batch.put("node", key, value)
+        index.apply(batch)
+        stored = {key: index.get("records", key) for key in (FileName("", bucket).key for bucket in buckets)}
+        rows = [(key, _backdated(data, built.written_ms)) for key, data in stored.items() if data]
+        _write(index, CachedRows(index, SUMS_MAX), CachedRows(index, CACHED_ROWS_MAX), rows, is_new=False)
+        index.sync()
+    finally:
+        await disk.close()
 
 
-def _fill_one(folder: Path, buckets: list[str], numbers: range, size_bytes: int, began_time: int) -> None:
-    gc.disable()  # it would traverse the rows of a batch again and again
-    asyncio.run(write_records([folder], _rows(buckets, numbers, size_bytes, began_time), is_new=True))
+def _backdated(data: bytes, created_ms: int) -> bytes:
+    """Return the record of a bucket that is as old as its files. Older ones would count as left over from a deleted
+    bucket of the same name."""
+    record = decode_record(data)
+    (version,) = record.versions
+    version = msgspec.structs.replace(version, metadata={**version.metadata, CREATED: str(created_ms)})
+    return encode_record(Record.of(record.context, [version]))
 
 
 def table_bytes(folder: Path) -> int:
@@ -78,8 +107,8 @@ async def write_records(folders: list[Path], records: Iterator[tuple[bytes, byte
     counts = [CachedRows[list[int]](disk.index, CACHED_ROWS_MAX) for disk in disks]
     try:
         while rows := sorted(islice(records, BATCH), key=itemgetter(0)):
-            for disk, *known in zip(disks, sums, counts, strict=True):
-                _write(disk.index, *known, rows, is_new=is_new)
+            for disk, known_sums, known_counts in zip(disks, sums, counts, strict=True):
+                _write(disk.index, known_sums, known_counts, rows, is_new=is_new)
         for disk in disks:
             disk.index.sync()
     finally:
@@ -87,29 +116,14 @@ async def write_records(folders: list[Path], records: Iterator[tuple[bytes, byte
             await disk.close()
 
 
+def _identity_in(folder: Path) -> Identity:
+    return msgspec.json.decode((folder / IDENTITY_FILE).read_bytes(), type=Identity)
+
+
 def directory_in(folder: Path) -> DataDirectory:
     """Open the data directory of a stopped node."""
-    identity = msgspec.json.decode((folder / IDENTITY_FILE).read_bytes(), type=Identity)
+    identity = _identity_in(folder)
     return DataDirectory(folder, identity.cluster, identity.node, identity.generation)
-
-
-def _rows(buckets: list[str], numbers: range, size_bytes: int, began_time: int) -> Iterator[tuple[bytes, bytes]]:
-    for number in numbers:
-        # The same on every node, and incompressible, so that the index takes the space that real contents could.
-        contents = blake3(b"%d" % number).digest(size_bytes)
-        chunk_id = chunk_id_of(contents)
-        version = Version(
-            Stamp(began_time + number, "fill-00000000"),
-            VersionKind.FILE,
-            chunk_id[:16],
-            size_bytes,
-            "text/plain",
-            etag_of([chunk_id]),
-            {},
-            contents,
-        )
-        key = FileName(buckets[number % len(buckets)], path_of(number // len(buckets))).key
-        yield key, encode_record(Record.of({}, [version]))
 
 
 def _write(
