@@ -74,6 +74,7 @@ log = get_logger()
 
 #: Records that are reviewed at the same time.
 RECORDS_AT_ONCE = 32
+BUCKET_DELETED = "its bucket was deleted"
 
 
 class ReviewServices(NamedTuple):
@@ -112,11 +113,12 @@ class _Others(NamedTuple):
 
 class _Objection(NamedTuple):
     """Why a version must not come back. is_harmful: it would destroy a version that the other owners hold.
-    is_void: its bucket or its chunks are gone."""
+    is_void: its bucket or its chunks are gone. is_unsure: it may have been acknowledged all the same."""
 
     reason: str
     is_harmful: bool = False
     is_void: bool = False
+    is_unsure: bool = False
 
 
 async def _statuses(cluster: Cluster, nodes: Sequence[str]) -> list[NodeStatus]:
@@ -238,7 +240,7 @@ class ReturnReview:
         is_confirmed = not others.failures and confirming == others.replied
         if not (is_confirmed or objection.is_harmful or (objection.is_void and confirming)):
             return
-        if not is_confirmed or self._services.disk.is_rolled_back:
+        if not is_confirmed or objection.is_unsure or self._services.disk.is_rolled_back:
             # With a lost or restored disk among the owners, nothing shows that the version was never acknowledged.
             await self._services.set_aside()
         if not others.failures:
@@ -263,10 +265,14 @@ class ReturnReview:
         if name.file.bucket and name.file.bucket not in SYSTEM_BUCKETS:
             if (bucket := await self._bucket(name.file.bucket)) is None:
                 return None  # like a recovery, keep the files of a bucket whose record is lost
-            if not bucket.is_file or predates(version, bucket, self._services.clock.wall_ms(), skew_ms):
-                return None if is_reapable(version) else _Objection("its bucket was deleted", is_void=True)
+            if not bucket.is_file:
+                return None if is_reapable(version) else _Objection(BUCKET_DELETED, is_void=True)
             state = buckets.state_of(bucket)
-            if buckets.quorum(state.policy).may_hide(buckets.own_quorum, self._cluster.view.n):
+            may_hide = buckets.quorum(state.policy).may_hide(buckets.own_quorum, self._cluster.view.n)
+            if predates(version, bucket, self._services.clock.wall_ms(), skew_ms):
+                # A bucket that was made under a wrong clock looks younger than its files, too.
+                return None if is_reapable(version) else _Objection(BUCKET_DELETED, is_void=True, is_unsure=may_hide)
+            if may_hide:
                 return None
             # This node's clock may have been behind the floor. But beside a lost disk, the version may be a good one.
             margin = 0 if others.failures != others.silent else hybrid_time(skew_ms)

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import msgspec
 
-from dynafs.files import FileName
+from dynafs.files import BucketPolicy, FileName
 from dynafs.files.versioning import VERSIONING, Versioning
 from dynafs.ports.progress import Doubt
 from dynafs.ring import file_hash
@@ -88,6 +88,23 @@ async def return_waits_for_a_dead_owner(stage: Stage) -> None:
     world.nodes[dead].replace_disk()
     await returned(stage)
     expect(not holders_of(stage, target), "a file of the deleted bucket is back")
+
+
+@scenario(THREE_OWNERS)
+async def file_older_than_its_bucket_is_set_aside(stage: Stage) -> None:
+    """A member alone has a file from before its bucket, which acknowledges at one node. Here the bucket was made again.
+    But one that was made under a wrong clock looks the same, and the file may then be the only copy."""
+    world, target = stage.world, Target("brief", "f")
+    await make_bucket(stage, "brief")
+    await leave_alone_with(stage, (target, stage.client.put(ABSENT, target, "failed", SMALL, 1024)))
+    await gone_out(stage)
+    await asyncio.sleep(world.nodes["n1"].services.settings.cluster.max_clock_skew_ms / 1000)
+    await stage.client.ask("n1", lambda services: services.bucket_deleter.delete("brief"))
+    await stage.client.ask("n1", lambda services: services.buckets.make("brief", BucketPolicy(r=3, w=1)))
+    world.network.heal()
+    await returned(stage)
+    expect(not holders_of(stage, target), "a file of the deleted bucket is back")
+    expect(world.nodes[ABSENT].platter.aside, "the file was dropped without a copy")
 
 
 @scenario(replace(ONE_SPARE, chunk_kib=128), faults=("lost_disk",))

@@ -62,6 +62,12 @@ def _admitting(word):
     return [(ReturnReview, "_objection", objection)]
 
 
+async def _always_sure(self, *arguments):
+    """Take a file that is older than its bucket for a failed write, whatever the bucket acknowledges."""
+    found = await _objection(self, *arguments)
+    return found and found._replace(is_unsure=False)
+
+
 async def _object_to_all(self, *arguments):
     """Withdraw every version that no other owner has, also beside a lost disk."""
     return _Objection("nobody else has it", is_harmful=True)
@@ -202,6 +208,7 @@ ABSENCE_PLANTS = {
     "review-ignores-collection": _admitting("collected"),
     "review-ignores-deleted-buckets": _admitting("deleted"),
     "review-ignores-history": _admitting("history"),
+    "review-trusts-the-date-of-a-bucket": [(ReturnReview, "_objection", _always_sure)],
     "review-withdraws-the-last-copy": [(ReturnReview, "_objection", _object_to_all)],
     "hidden-write-collected": _expiring(is_available=False),
     "hidden-available-write-collected": _expiring(is_available=True),
