@@ -13,6 +13,7 @@ against the ring that serves reads.
 
 The node that takes the census divides the keys into ranges, and hands each to the next member that is free, so a node
 counts about as many copies as it stores. Members keep no state: what one fails to count, this node counts itself.
+Where every node owns every key, it begins alone, and shares the rest once it meets chunks or missing copies.
 
 Alternatives: counting while repairing would trust the repair that may be wrong. Adding up counters that each node keeps
 would miss the drift of those counters. Dividing by partitions would rely on the trees, and overlook records that are
@@ -22,6 +23,7 @@ Tested in the simulator against the contents of its disks, and with real nodes.
 """
 
 import asyncio
+from collections.abc import AsyncIterator
 from contextlib import suppress
 
 from dynafs.api.operating import jobs as api
@@ -32,7 +34,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.operations.census_report import CensusReport, add
 from dynafs.operations.range_count import Counted, RangeCounter
-from dynafs.operations.record_scans import KeyRange, key_ranges
+from dynafs.operations.record_scans import KeyRange, estimated_keys, has_equal_pages, key_ranges
 from dynafs.operations.whereabouts import counted_ring
 from dynafs.ports import Clock
 from dynafs.wire.messages.operations import CountCopies
@@ -105,22 +107,32 @@ class _Run:
 
     def __init__(self, cluster: Cluster, counter: RangeCounter, job: Job, report: CensusReport) -> None:
         self._cluster, self._counter, self._job, self._report = cluster, counter, job, report
-        self._ranges = key_ranges(cluster)
         self._taking, self._counting_here = asyncio.Lock(), asyncio.Lock()
         self._paused_s = 0.0
+        self._is_estimated = False
         self.imperfect: dict[int, set[str]] = {}
 
     async def count_all(self) -> None:
         cluster = self._cluster
+        if (after := await self._count_alone()) is None:
+            return
+        ranges = key_ranges(cluster, after)
         # The first range shows which nodes are silent, so that not every member waits for them.
-        await self._count_range(cluster.me, await anext(self._ranges))
+        await self._count_range(cluster.me, await anext(ranges))
         nodes = [*(node for node in cluster.others if cluster.supports(node, CountCopies, unknown="old")), cluster.me]
-        await gather_bounded(map(self._keep_busy, nodes), len(nodes))
+        await gather_bounded((self._keep_busy(node, ranges) for node in nodes), len(nodes))
 
-    async def _keep_busy(self, node: str) -> None:
+    async def _count_alone(self) -> bytes | None:
+        """Count for as long as that is less work than dividing the keys; return the key to continue after."""
+        after: bytes | None = b""
+        while after is not None and has_equal_pages(self._cluster) and not (self._report.chunks or self.imperfect):
+            after = await self._count_step(self._cluster.me, KeyRange(after))
+        return after
+
+    async def _keep_busy(self, node: str, ranges: AsyncIterator[KeyRange]) -> None:
         while node == self._cluster.me or node not in self._report.silent:
             async with self._taking:
-                keys = await anext(self._ranges, None)
+                keys = await anext(ranges, None)
             if keys is None:
                 return
             await self._count_range(node, keys)
@@ -128,15 +140,23 @@ class _Run:
     async def _count_range(self, node: str, keys: KeyRange) -> None:
         after: bytes | None = keys.after
         while after is not None:
-            counted = await self._step(node, KeyRange(after, keys.last))
-            self._report.include(counted.report)
-            for partition, owners in counted.imperfect.items():
-                self.imperfect.setdefault(partition, set()).update(owners)
-            if counted.report.lacking:
-                # Pauses that ended with all copies in place are free, or a long census beside writes would run out.
-                self._paused_s += counted.paused_s
-            self._job.status.items += counted.records
-            after = counted.after
+            after = await self._count_step(node, KeyRange(after, keys.last))
+
+    async def _count_step(self, node: str, keys: KeyRange) -> bytes | None:
+        """Add the next step of a range to the report; return the key to continue after."""
+        counted = await self._step(node, keys)
+        self._report.include(counted.report)
+        for partition, owners in counted.imperfect.items():
+            self.imperfect.setdefault(partition, set()).update(owners)
+        if counted.report.lacking:
+            # Pauses that ended with all copies in place are free, or a long census beside writes would run out.
+            self._paused_s += counted.paused_s
+        self._job.status.items += counted.records
+        if not self._is_estimated and (counted.after or keys.last):
+            self._is_estimated = True
+            self._job.progress.begin("records", await estimated_keys(self._cluster))
+        self._job.progress.advance(counted.records)
+        return counted.after
 
     async def _step(self, node: str, keys: KeyRange) -> Counted:
         if node != self._cluster.me and node not in self._report.silent:

@@ -16,8 +16,8 @@ from dynafs.contents.files import FileReader
 from dynafs.contents.references import all_chunk_ids
 from dynafs.errors import DynafsError
 from dynafs.files import Version
-from dynafs.files.name import file_key
-from dynafs.files.version import EMPTY, Record
+from dynafs.files.name import ROWS_PREFIX, file_key
+from dynafs.files.version import EMPTY, Record, VersionKind
 from dynafs.membership.cluster import Cluster
 from dynafs.operations.census_report import CensusReport, MissingCopy, add, shown
 from dynafs.operations.chunk_survey import ChunkSurvey
@@ -33,6 +33,8 @@ PAUSES_S = (0.0, 0.1, 0.3, 0.6, 1.0, 2.0)
 PAUSES_MAX_S = 12.0
 #: Entries checked together, and files that nodes are asked about at the same time.
 UNSETTLED_MAX, READS_MAX = 1000, 16
+#: How the keys of buckets and of noncurrent versions begin.
+_SPECIAL = (b"\0", ROWS_PREFIX.encode())
 
 #: A key, and {node: its record}.
 Held = tuple[bytes, Mapping[str, Record]]
@@ -82,7 +84,7 @@ class CopyCount:
     async def count_files(self, files: Sequence[Held]) -> None:
         """Count the copies of records and of their chunks."""
         together: list[_Unsettled] = []
-        for key, records in files:
+        for key, records in self._count_plain(files):
             for manifest in self._count_record(key, records):
                 assert manifest.version is not None
                 assert manifest.version.manifest is not None
@@ -94,6 +96,30 @@ class CopyCount:
         for start in range(0, len(together), READS_MAX):
             await self._count_manifests(together[start : start + READS_MAX])
         await self._settle_if_many()
+
+    def _count_plain(self, files: Sequence[Held]) -> list[Held]:
+        """Count the usual records together: those of one version, without history, that only their owners have, all the
+        same. Return the others, and those with chunks."""
+        view, rest = self._cluster.view, list[Held]()
+        # Without a choice of owners, no key needs to be hashed.
+        everyone = view.ring.owners[0] if view.is_stable and len(view.ring.loads) == view.ring.n else ()
+        counts: dict[tuple[str, ...], int] = {}
+        for held in files:
+            key, records = held
+            owners = everyone or self._owners(file_hash(key))
+            record = records.get(owners[0], EMPTY)
+            is_plain = len(record.versions) == 1 and len(records) == len(owners) and not key.startswith(_SPECIAL)
+            for node in owners:
+                is_plain = is_plain and records.get(node) is record and node not in self._report.silent
+            if not is_plain or (version := record.versions[0]).manifest is not None or version.history is not None:
+                rest.append(held)
+            elif version.kind is VersionKind.FILE:
+                counts[owners] = counts.get(owners, 0) + 1
+            else:
+                self._report.deleted += 1
+        for owners, count in counts.items():
+            self._add_files(owners, count)
+        return rest
 
     def _count_record(self, key: bytes, records: Mapping[str, Record]) -> list[_Unsettled]:
         """Count the copies of a record, and return the manifests of its versions."""
@@ -170,14 +196,17 @@ class CopyCount:
         if all(one.is_marker for one in record.files):
             self._report.deleted += 1
         elif not key.startswith(b"\0"):
-            add(self._report.files, len(nodes))
+            self._add_files(nodes, 1)
             if file_key(key) != key:
                 self._report.noncurrent += 1
-            if nodes not in self._rated:
-                self._rated.add(nodes)
-                # The scan has found the record somewhere, if only at a fallback.
-                found = survival(self._cluster.view, nodes) if nodes else Survival(0, 0)
-                self._report.survives = weaker(self._report.survives, found)
+
+    def _add_files(self, nodes: tuple[str, ...], count: int) -> None:
+        add(self._report.files, len(nodes), count)
+        if nodes not in self._rated:
+            self._rated.add(nodes)
+            # The scan has found the record somewhere, if only at a fallback.
+            found = survival(self._cluster.view, nodes) if nodes else Survival(0, 0)
+            self._report.survives = weaker(self._report.survives, found)
 
     async def _count_chunks(self, manifest: _Unsettled) -> None:
         """Count those chunks of a version that are not counted yet."""

@@ -17,8 +17,8 @@ from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer
 from dynafs.wire.messages.operations import CountCopies, Report
 
-#: Records counted before the event loop serves other tasks.
-TURN_RECORDS = 64
+#: Records counted before the event loop serves other tasks; fewer if all their chunks are read.
+TURN_RECORDS, DEEP_TURN_RECORDS = 256, 64
 #: After this time a step ends with its current turn, so that the census shows progress and can be paused.
 STEP_S = 5.0
 #: Of a step at a peer. One turn of a deep census may read many large files.
@@ -58,9 +58,10 @@ class RangeCounter:
         count = CopyCount(self._cluster, self._files, report, request.paused_s)
         counted = Counted(report, count.imperfect)
         until_s = self._cluster.loop.time() + STEP_S
+        turn_records = DEEP_TURN_RECORDS if request.is_deep else TURN_RECORDS
         async for files in held_records(self._cluster, KeyRange(request.after, request.last), report.silent):
-            for start in range(0, len(files), TURN_RECORDS):
-                turn = files[start : start + TURN_RECORDS]
+            for start in range(0, len(files), turn_records):
+                turn = files[start : start + turn_records]
                 await give_way()
                 await count.count_files(turn)
                 counted.records += len(turn)

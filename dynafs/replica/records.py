@@ -32,6 +32,7 @@ from dynafs.replica.stamps import StampSource
 from dynafs.storage.index.stored import decode_stored, stored_record
 from dynafs.wire.messages.bulk import ROWS_MAX, checked_rows
 from dynafs.wire.messages.records import (
+    RAW_ROWS_MAX,
     ConfirmRecords,
     PrepareRecord,
     ReadRecord,
@@ -312,9 +313,13 @@ class RecordService:
         return Answer(Differing([i for i, (key, digest) in enumerate(rows) if record_digest(read(key)) != digest]))
 
     async def _scan(self, request: ScanRecords) -> Answer[ScannedRecords]:
-        page = await self._store.scan_records(request.after, min(request.limit, ROWS_MAX))
-        rows = [(key, decode_stored("record", without_inline, data)) for key, data in page.rows]
-        return Answer(ScannedRecords(page.after), msgspec.msgpack.encode(rows))
+        limit = min(request.limit, ROWS_MAX if request.form == "brief" else RAW_ROWS_MAX)
+        page = await self._store.scan_records(request.after, limit)
+        rows = page.rows
+        if request.form == "brief":
+            rows = [(key, decode_stored("record", without_inline, data)) for key, data in rows]
+        body = msgspec.msgpack.encode(rows)
+        return Answer(ScannedRecords(page.after), record_digest(body) if request.form == "digest" else body)
 
 
 def _digests_in(body: bytes) -> list[tuple[bytes, bytes]]:

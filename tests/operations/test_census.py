@@ -141,6 +141,7 @@ async def test_census_counts_alike_whatever_the_pages_of_the_nodes(
     """The pages of a node that lacks some records end at other keys than those of the rest."""
     monkeypatch.setattr("dynafs.operations.record_scans.PAGE_RECORDS", 3)
     monkeypatch.setattr("dynafs.operations.record_scans.SLICE_RECORDS", range_records)
+    monkeypatch.setattr("dynafs.operations.range_count.STEP_S", 0)
     monkeypatch.setattr("dynafs.operations.copy_count.PAUSES_S", [0.0])
     monkeypatch.setattr("dynafs.operations.copy_count.READS_MAX", 2)
 

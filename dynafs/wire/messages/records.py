@@ -1,6 +1,6 @@
 """Messages to read, write and scan records."""
 
-from typing import ClassVar
+from typing import ClassVar, Literal
 
 import msgspec
 
@@ -174,18 +174,29 @@ class ReadClock(Question[ClockReply], frozen=True):
 
 
 class ScannedRecords(Message, frozen=True):
-    """Body: [(key, record without inline contents)]. after: where to continue, None at the end."""
+    """Body: [(key, record)] in the requested form. after: where to continue, None at the end."""
 
     after: bytes | None
 
 
+#: "brief": verified records without inline contents. "stored": as they are on the disk. "digest": only the
+#: `record_digest` of the body that "stored" would have.
+ScanForm = Literal["brief", "stored", "digest"]
+#: Records of a page that is not "brief", at most.
+RAW_ROWS_MAX = 4096
+
+
 class ScanRecords(Question[ScannedRecords], frozen=True):
-    """Page through all local records after a key, whichever node owns them."""
+    """Page through all local records after a key, whichever node owns them.
+
+    Nodes before wire version 8 ignore `form`.
+    """
 
     is_transfer: ClassVar[bool] = True
 
     after: bytes
     limit: Count
+    form: ScanForm = "brief"
 
 
 class PulledRecords(Message, frozen=True):
