@@ -10,32 +10,36 @@ runs, anti-entropy leaves the node alone, unless an operator has paused the job.
 
 import asyncio
 
-from dynafs.errors import DynafsError, RingChanged
-from dynafs.healing.record_stream import RecordStream, leaf_bits
+from dynafs.errors import RingChanged
+from dynafs.healing.bulk_copy import BulkCopy
+from dynafs.healing.record_stream import RecordStream
 from dynafs.healing.transfer import Merge, Transfers
 from dynafs.healing.tree_comparison import TreeReader
 from dynafs.healing.tree_pull import TreePull
 from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
-from dynafs.jobs.tasks import gather_bounded
 from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
-from dynafs.ring import leaves_per_partition
-from dynafs.wire.messages.trees import LEAVES_MAX, TREE_KINDS
+from dynafs.wire.messages.trees import TREE_KINDS
 
 #: Not empty from a loss until a run has ended.
 DUE_FACT = "refill_due"
 #: How long the job waits for further peers to connect, and the pause between two looks.
 CONNECT_S, LOOK_S = 1.0, 0.02
-#: Peers that send records at the same time.
-SOURCES_MAX = 3
 
 
 class BulkRefill:
     """Fetches what one node has lost with its disk."""
 
     def __init__(
-        self, cluster: Cluster, store: Store, disk: DiskHistory, transfers: Transfers, merge: Merge, jobs: JobRegistry
+        self,
+        cluster: Cluster,
+        store: Store,
+        disk: DiskHistory,
+        transfers: Transfers,
+        merge: Merge,
+        records: RecordStream,
+        jobs: JobRegistry,
     ) -> None:
         """merge: merges a peer's record into the local one."""
         self._cluster = cluster
@@ -44,7 +48,7 @@ class BulkRefill:
         self._transfers = transfers
         self._merge = merge
         self.job = jobs.add("refill", self._run, None, UNLIMITED)
-        self.records = RecordStream(cluster, store, disk, transfers.window, merge)
+        self.records = records
         self._is_due = False
         #: kinds of trees that the current run has yet to fetch
         self._kinds: list[str] = []
@@ -95,29 +99,8 @@ class BulkRefill:
         return {one: nodes for one, nodes in found.items() if nodes}
 
     async def _fetch_records(self, job: Job) -> None:
-        span, leaves_of = leaves_per_partition(self._cluster.view.partition_count), dict[str, list[int]]()
-        for partition, nodes in self._sources().items():
-            leaves = range(partition * span, (partition + 1) * span)
-            leaves_of.setdefault(nodes[partition % len(nodes)], []).extend(leaves)
-        counts = await gather_bounded((self._estimate(job, *one) for one in leaves_of.items()), SOURCES_MAX)
-        job.progress.begin("records", max(sum(counts), 1))
-        await gather_bounded((self._copy(job, *one) for one in leaves_of.items()), SOURCES_MAX)
-
-    async def _estimate(self, job: Job, node: str, leaves: list[int]) -> float:
-        """Return about how many records a peer has in these leaves, from a sample: hashes spread them evenly."""
-        trees, sample = TreeReader(job, self._cluster, self._store, self._transfers.window), leaves[:LEAVES_MAX]
-        try:
-            found = await trees.read("records", node, sample)
-        except DynafsError as error:
-            job.note(error)
-            return 0.0
-        return sum(map(len, found.values())) * len(leaves) / len(sample)
-
-    async def _copy(self, job: Job, node: str, leaves: list[int]) -> None:
-        try:
-            await self.records.copy(node, leaf_bits(leaves), job)
-        except DynafsError as error:
-            job.note(error)
+        trees = TreeReader(job, self._cluster, self._store, self._transfers.window)
+        await BulkCopy(job, self.records, trees).run(self._sources(), self._cluster.view.partition_count)
 
     async def _fetch_chunks(self, job: Job) -> None:
         partitions_of: dict[str, list[int]] = {}

@@ -13,6 +13,7 @@ goes only when a majority of the owners have verified their copies, or have been
 An owner may keep a hint beside its own copy, for another owner that was slow. That one is up, so it is served at once.
 
 Records and chunks of other nodes that have no hint (left by a crash or a ring change) get hints for all their owners.
+A page of such records is first compared with the owners, and those that all of them hold are removed at once.
 `rescue` guards the copies of a node that may be out of the ring.
 
 Tested in the simulator: after every run no hint is left, and no copy is on a node that does not own it.
@@ -25,7 +26,7 @@ from functools import partial
 from dynafs.config import HealingSettings
 from dynafs.coordinator.chunk_reads import ChunkBytes
 from dynafs.coordinator.copies import repair_chunk, send_copy
-from dynafs.errors import PeerRefused, PeerTimeout, PeerUnreachable, RingOutdated
+from dynafs.errors import DynafsError, PeerRefused, PeerTimeout, PeerUnreachable, RingOutdated
 from dynafs.files.history.upkeep import is_reapable
 from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.record_comparison import differing_keys
@@ -44,6 +45,7 @@ from dynafs.ring import file_hash
 from dynafs.ring.fragments import Place, is_fragment, slot_of
 from dynafs.storage.index.stored import stored_record
 from dynafs.wire.erasure import encode
+from dynafs.wire.messages.bulk import ROWS_MAX
 from dynafs.wire.messages.chunks import StoreChunk
 from dynafs.wire.messages.records import StoreRecord
 from dynafs.wire.messages.references import ConfirmReferences
@@ -56,6 +58,8 @@ log = get_logger()
 GATHER_S = 1.0
 #: A smaller record costs little more than the question whether an owner has it.
 COMPARED_SIZE_BYTES_MIN = 512
+#: From this many records that other nodes own in one page, the owners are asked about them together.
+COMPARED_STRAYS_MIN = 8
 
 
 class Handoff:
@@ -268,6 +272,47 @@ class Handoff:
                 await self._store.put_record(hint.key, b"")
         elif (reference := self._store.reference(hint.chunk_id, hint.upload_id)) is not None:
             await self._store.drop_reference(reference)
+
+    async def drop_held(self, keys: Sequence[bytes]) -> Sequence[bytes]:
+        """Remove those local records that other nodes own and all of them hold, as they do after a ring change. Return
+        the keys that still need hints."""
+        if len(keys) < COMPARED_STRAYS_MIN or self.job.status.is_paused:
+            return keys
+        try:
+            view, peers = self._cluster.view, await self._rescue.checked_peers()
+            await load_rows(self._store.load_records, keys)
+            # A returning member may still withdraw what it has.
+            held = await self._held_by_owners(keys, {node for node in peers if node not in view.away})
+            await self._rescue.before_removal()
+            if self._cluster.view.version != view.version:
+                return keys
+            store = self._store
+            due = [key for key, data in held.items() if data == store.read_record(key) == store.latest_record(key)]
+            if due:
+                self._hints.note_handoff()
+                await asyncio.gather(*[store.put_record(key, b"") for key in due])
+        except DynafsError as error:
+            self.job.note(error)
+            return keys
+        self.job.status.items += len(due)
+        return sorted(set(keys).difference(due))
+
+    async def _held_by_owners(self, keys: Sequence[bytes], peers: set[str]) -> dict[bytes, bytes]:
+        """Return {key: local record} for those whose owners are all among the peers, and hold the same durably."""
+        held: dict[bytes, bytes] = {}
+        asked: dict[str, list[tuple[bytes, bytes]]] = {}
+        for key in keys:
+            owners = self._cluster.owners(file_hash(key))
+            if peers.issuperset(owners) and (data := self._store.read_record(key)):
+                held[key] = data
+                digest = record_digest(data)
+                for node in owners:
+                    asked.setdefault(node, []).append((key, digest))
+        for node, digests in asked.items():
+            for start in range(0, len(digests), ROWS_MAX):
+                for key in await differing_keys(self._cluster, node, digests[start : start + ROWS_MAX]):
+                    held.pop(key, None)
+        return held
 
     async def hint_record(self, key: bytes) -> None:
         """Create hints for a local record that other nodes own."""

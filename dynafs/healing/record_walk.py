@@ -215,8 +215,9 @@ class RecordWalk:
     async def _visit(self, rows: Sequence[tuple[bytes, bytes]]) -> None:
         """Do what some records need. They may have changed since, so each repair reads its record again."""
         work = self._triage(rows)
-        hints = (self._try(self._handoff.hint_record(key)) for key in work.strays)
-        await gather_bounded(hints, min(len(work.strays), FILES_AT_ONCE))
+        strays = await self._handoff.drop_held(work.strays)
+        hints = (self._try(self._handoff.hint_record(key)) for key in strays)
+        await gather_bounded(hints, min(len(strays), FILES_AT_ONCE))
         await load_rows(self._store.load_records, work.tombstones)
         await self._try(self._reaper.reap(work.tombstones))
         keys = sorted(await self._bulk.unsettled(work.files) | work.noted)

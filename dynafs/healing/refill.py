@@ -28,7 +28,7 @@ from contextlib import suppress
 
 from dynafs.errors import DynafsError, ReplicaIncomplete, failure_code
 from dynafs.healing.bulk_refill import BulkRefill
-from dynafs.healing.record_stream import leaf_bits
+from dynafs.healing.record_stream import leaf_bits, partition_bits
 from dynafs.healing.tree_comparison import TreeReader
 from dynafs.healing.zombies import ZombieSweep
 from dynafs.membership import DiskHistory, RingConsensus
@@ -204,8 +204,7 @@ class Refill:
         view, both = self._cluster.view, {self._cluster.me, node}
         shared = [one for one in range(view.partition_count) if both.issubset(view.owners_of(one))]
         span = leaves_per_partition(view.partition_count)
-        # As integers, because a loop over all leaves would stall the node for 30 ms.
-        others = sum(((1 << span) - 1) << (one * span) for one in set(range(view.partition_count)).difference(shared))
+        others = partition_bits(set(range(view.partition_count)).difference(shared), span)
         differing = leaf_bits(await self._trees.differing("records", node, shared))
         return (others | int.from_bytes(differing, "little")).to_bytes(len(differing), "little")
 

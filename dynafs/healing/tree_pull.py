@@ -3,7 +3,8 @@
 The leaves that differ are worked on in batches, several at a time, while the comparison goes on. What more than one
 source has is fetched once, and the sources share the load; if one does not deliver, the next is asked. Records are
 merged, chunks are verified when they are stored. A partition is complete for a source when nothing that it listed is
-missing here, durably. Most chunks wait in a `fetch_queue` for the end of the comparison, which is then repeated.
+missing here, durably. Most chunks wait in a `fetch_queue` for the end of the comparison, which is then repeated. So
+is a comparison that finds most records missing, after a `bulk_copy`.
 """
 
 import asyncio
@@ -13,8 +14,10 @@ from functools import partial
 from typing import NamedTuple
 
 from dynafs.errors import ChunkMissing, DynafsError, Promised, RingChanged
+from dynafs.healing.bulk_copy import BulkCopy
 from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.fetch_queue import FetchQueue, Wanted
+from dynafs.healing.record_stream import RecordStream
 from dynafs.healing.transfer import Merge, OfferedChunk, Transfers, offered_chunks, pull_record
 from dynafs.healing.tree_comparison import Rows, TreeReader, place_of
 from dynafs.healing.tree_descent import Ranges
@@ -25,7 +28,15 @@ from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
 from dynafs.replica.references import PAGE_CHUNKS
 from dynafs.ring.fragments import Place
+from dynafs.wire.messages.records import PulledRecords
 from dynafs.wire.records import record_digest
+
+#: If about this many records are missing, and more than are here, they are streamed.
+STREAMED_MIN = 1000
+
+
+class _MostAreMissing(Exception):
+    """Ends a comparison of records in favour of a stream."""
 
 
 class _Entry(NamedTuple):
@@ -39,9 +50,18 @@ class TreePull:
     """One pull, on behalf of a job. Failures are noted there."""
 
     def __init__(
-        self, job: Job, cluster: Cluster, store: Store, transfers: Transfers, merge: Merge, ring_version: int = 0
+        self,
+        job: Job,
+        cluster: Cluster,
+        store: Store,
+        transfers: Transfers,
+        merge: Merge,
+        ring_version: int = 0,
+        stream: RecordStream | None = None,
     ) -> None:
-        """merge: merges a peer's record into the local one. ring_version: that sources must have, 0 for any."""
+        """merge: merges a peer's record into the local one. ring_version: that sources must have, 0 for any. stream:
+        for records, if many are missing."""
+        self._stream = stream
         self._job, self._cluster, self._transfers, self._merge = job, cluster, transfers, merge
         self._store, self._view, self._window = store, cluster.view, transfers.window
         self._trees = TreeReader(job, cluster, store, transfers.window, ring_version)
@@ -57,12 +77,35 @@ class TreePull:
             asked = {node: partitions for node, partitions in sources.items() if node not in self.errors}
             # The comparison is the start of the phase.
             self._job.progress.begin(kind, sum(map(len, asked.values())))
-            if kind == "records" or await self._pull_in_order(asked):
+            if kind == "records":
+                await self._pull_records(asked)
+            elif await self._pull_in_order(asked):
                 await self._trees.in_batches(kind, asked, self._pull_leaves, self._give_up)
         return {
             node: [one for one in partitions if node not in self.errors and one not in self._failed[node]]
             for node, partitions in sources.items()
         }
+
+    async def _pull_records(self, sources: Mapping[str, Sequence[int]]) -> None:
+        try:
+            await self._trees.in_batches("records", sources, self._pull_leaves, self._give_up)
+        except _MostAreMissing:
+            stream, self._stream = self._stream, None
+            assert stream is not None
+            holders: dict[int, list[str]] = {}
+            for node in (one for one in sources if one not in self.errors):
+                for partition in sources[node]:
+                    holders.setdefault(partition, []).append(node)
+            copy = BulkCopy(self._job, stream, self._trees, self._on_page)
+            await copy.run(dict(sorted(holders.items())), self._view.partition_count)
+            await self._pull_records(sources)
+
+    async def _on_page(self, _node: str, _reply: PulledRecords) -> None:
+        self._check_ring()
+
+    def _check_ring(self) -> None:
+        if self._cluster.view.version != self._view.version:
+            raise RingChanged(self._cluster.view.version)
 
     async def _pull_in_order(self, sources: Mapping[str, Sequence[int]]) -> bool:
         """Pull chunks through a queue; return whether it was used, so that some may be missing unnoticed."""
@@ -79,16 +122,19 @@ class TreePull:
         self.errors[node] = error
 
     async def _pull_leaves(self, kind: str, batch: Ranges, queue: FetchQueue | None = None) -> None:
-        if self._cluster.view.version != self._view.version:
-            raise RingChanged(self._cluster.view.version)
+        self._check_ring()
         holders: dict[_Entry, list[str]] = {}
-        for leaf in (await self._trees.read_all(kind, batch, self._give_up)).values():
+        leaves = (await self._trees.read_all(kind, batch, self._give_up)).values()
+        for leaf in leaves:
             for node, rows in leaf.theirs.items():
                 for entry in _lacking(leaf.own, rows):
                     holders.setdefault(entry, []).append(node)
         if not holders:
             self._job.progress.advance(batch.part)
             return
+        are_many = kind == "records" and len(holders) >= STREAMED_MIN * batch.part > 0
+        if are_many and self._stream is not None and len(holders) > sum(len(leaf.own) for leaf in leaves):
+            raise _MostAreMissing
         part = batch.part / len(holders)
         if queue is not None:
             later: dict[str, dict[bytes, Wanted]] = {}

@@ -1,7 +1,8 @@
 """One node's disk, as its users need it: one interface for each kind of data, and `Store` for all of them."""
 
 from asyncio import Future
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager
 from typing import Literal, Protocol
 
 from dynafs.config.obstacles import Obstacle
@@ -53,6 +54,14 @@ class Records(Protocol):
     def put_record(self, key: bytes, data: bytes, hint: Hint | None = None, *, is_forced: bool = False) -> Future[None]:
         """Replace the record; empty data removes it. hint: stored in the same batch. is_forced: even above the reserve
         mark."""
+        ...
+
+    def watch_keys(self, keys: Sequence[bytes]) -> AbstractAsyncContextManager[Container[bytes]]:
+        """Return a context with those of some keys that may have a record, durable or not. It follows later writes."""
+        ...
+
+    def put_new_records(self, records: Mapping[bytes, bytes]) -> Future[None]:
+        """Store {key: record} in one batch, for keys that `watch_keys` shows to have none."""
         ...
 
     def promise(self, key: bytes) -> bytes:

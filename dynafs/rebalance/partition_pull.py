@@ -8,12 +8,13 @@ not durable: comparing again after a restart costs little. `replica.gains` says 
 """
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 
 from dynafs.errors import DynafsError, PeerRefused, RingBehind, RingChanged
 from dynafs.files.history.upkeep import needs_room
 from dynafs.healing.fill import Fill
+from dynafs.healing.record_stream import RecordStream
 from dynafs.healing.transfer import Merge, Transfers
 from dynafs.healing.tree_pull import TreePull
 from dynafs.jobs.job import Job, JobRegistry
@@ -36,8 +37,17 @@ FULL_RETRY_S = 30.0
 class PartitionPull:
     """Pulls the partitions that one node will own."""
 
-    def __init__(self, jobs: JobRegistry, cluster: Cluster, store: Store, merge: Merge, transfers: Transfers) -> None:
+    def __init__(
+        self,
+        jobs: JobRegistry,
+        cluster: Cluster,
+        store: Store,
+        merge: Merge,
+        transfers: Transfers,
+        stream_with: Callable[[Merge], RecordStream],
+    ) -> None:
         """merge: merges a peer's record into the local one."""
+        self._stream = stream_with(self._merge_with_room)
         self._jobs, self._cluster, self._store = jobs, cluster, store
         self._merge, self._transfers = merge, transfers
         self._epoch = 0
@@ -104,7 +114,9 @@ class PartitionPull:
             for node in self._cluster.others
             if self._cluster.is_up(node)
         }
-        pull = TreePull(self._job, self._cluster, self._store, self._transfers, self._merge_with_room, view.version)
+        pull = TreePull(
+            self._job, self._cluster, self._store, self._transfers, self._merge_with_room, view.version, self._stream
+        )
         try:
             complete = await pull.run(TREE_KINDS, lacking)
         except RingChanged:

@@ -7,7 +7,7 @@ above one (`stamps`).
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Container, Iterable, Sequence
 from enum import Enum
 
 import msgspec
@@ -270,6 +270,25 @@ class RecordService:
         stored = self._store.put_record(key, encode_record(merged), hint, is_forced=is_forced)
         return self._releasing(stored, key, (*held.versions, *incoming.versions), merged)
 
+    def adopt(
+        self, rows: Sequence[tuple[bytes, bytes]], taken: Container[bytes]
+    ) -> tuple["asyncio.Future[None] | None", list[tuple[bytes, bytes]]]:
+        """Store those of another owner's records together that `merge_record` would store as they are. Return the
+        future of that write, and the rows that still need a merge. taken: from `Store.watch_keys`."""
+        if self._store.reached_mark():
+            return None, list(rows)
+        new: dict[bytes, bytes] = {}
+        rest, time_max = [], self._stamps.stored_max
+        for key, data in rows:
+            is_new = key not in taken and key not in new and not self._store.promise(key)
+            if is_new and (record := _valid(key, data)) is not None and record.context:
+                new[key] = data
+                time_max = max(time_max, *record.context.values())
+            else:
+                rest.append((key, data))
+        self._stamps.stored_max = time_max
+        return self._store.put_new_records(new) if new else None, rest
+
     def _keep_forked(self, key: bytes, held: Record, incoming: Record, origin: Origin) -> None:
         if (row := self._forked.row_to_keep(key, held, incoming, is_pulled=origin is Origin.REFILL)) is not None:
             # Writes become durable in order, so the head is not replaced without it.
@@ -320,6 +339,15 @@ class RecordService:
             rows = [(key, decode_stored("record", without_inline, data)) for key, data in rows]
         body = msgspec.msgpack.encode(rows)
         return Answer(ScannedRecords(page.after), record_digest(body) if request.form == "digest" else body)
+
+
+def _valid(key: bytes, data: bytes) -> Record | None:
+    try:
+        record = decode_record(data)
+        check_record(key, record)
+    except DynafsError:
+        return None
+    return record
 
 
 def _digests_in(body: bytes) -> list[tuple[bytes, bytes]]:

@@ -17,6 +17,7 @@ from dynafs.healing.garbage_collection import GarbageCollector
 from dynafs.healing.handoff import Handoff
 from dynafs.healing.hidden_versions import HiddenVersions
 from dynafs.healing.histories import HistoryRepair
+from dynafs.healing.record_stream import RecordStream
 from dynafs.healing.record_walk import RecordWalk
 from dynafs.healing.refill import Refill
 from dynafs.healing.return_review import ReturnReview, ReviewServices
@@ -131,7 +132,9 @@ class HealingServices(GatewayServices):
             partial(UnconfirmedRecords, self.cluster, store, self.window, progress),
         )
         self._transfers = Transfers(self.cluster, store, self.chunks, self.window, self._ground.run_apart)
-        bulk = self._bulk_refill = BulkRefill(self.cluster, store, self.disk, self._transfers, merge, self.jobs)
+        self._stream = partial(RecordStream, self.cluster, store, self.disk, self.window, self.record_service.adopt)
+        bulk = BulkRefill(self.cluster, store, self.disk, self._transfers, merge, self._stream(merge), self.jobs)
+        self._bulk_refill = bulk
         self._trees = TreeService(store, fence, self._promises, bulk.is_fetching)
         trees = TreeReader(None, self.cluster, store, self.window)
         self.refill = Refill(

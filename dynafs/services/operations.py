@@ -101,7 +101,7 @@ class OperationServices(HealingServices):
         self._range_counter = RangeCounter(self.cluster, self.files, self.throttle)
         self.census = Census(self.cluster, self._range_counter, clock, jobs)
         policies = self.policies = PolicySurvey(self.lister, self.buckets)
-        puller = PartitionPull(jobs, self.cluster, store, self._merge, self._transfers)
+        puller = PartitionPull(jobs, self.cluster, store, self._merge, self._transfers, self._stream)
         promises = PromiseSettlement(
             self.cluster, store, self._promises, self._decider, self.records, self.buckets.quorum_of
         )

@@ -1,5 +1,7 @@
 """Rows that requests have read or written last: the next step of a request needs them again, without the index."""
 
+from collections.abc import Iterable
+
 from dynafs.storage.disk import Index
 
 #: Rows that are kept, and the size up to which one is: 4 MiB together.
@@ -29,3 +31,8 @@ class RecentRows:
     def drop(self, key: bytes) -> None:
         """Forget a row."""
         self._rows.pop(key, None)
+
+    def drop_all(self, keys: Iterable[bytes]) -> None:
+        """Forget many rows."""
+        for key in self._rows.keys() & keys:
+            del self._rows[key]

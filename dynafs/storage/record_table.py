@@ -1,8 +1,8 @@
 """The records, hints and facts of one node, which are stored only in the index."""
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable, Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 
@@ -11,7 +11,7 @@ from dynafs.files.history.upkeep import needs_room
 from dynafs.ports import Hint, RecordPage, RecordScan, SiftedRecords, Usage
 from dynafs.ports.progress import PEER_POSITION_FACT
 from dynafs.ring import file_hash
-from dynafs.storage.commit_lane import CommitLane
+from dynafs.storage.commit_lane import BATCH_LENGTH_MAX, BATCH_SIZE_BYTES_MAX, CommitLane
 from dynafs.storage.disk import Disk, NotCached, ScanTooLong
 from dynafs.storage.index.bucket_counts import CACHED_ROWS_MAX, CountWrites, count_files
 from dynafs.storage.index.cached_rows import CachedRows
@@ -31,6 +31,7 @@ from dynafs.storage.index.scans import (
     scan_promises,
     scan_records,
     sift_records,
+    stored_keys,
 )
 from dynafs.storage.index.stored import decode_stored
 from dynafs.storage.progress import DiskProgress
@@ -71,10 +72,16 @@ class _PutValue:
     branch: int | None = None
     #: there is no record to replace, not even one that is still to be written
     is_new: bool = False
+    #: write these instead, which share its future
+    parts: "Sequence[_PutValue]" = ()
 
     @property
     def size_bytes(self) -> int:
-        return len(self.data)
+        if not self.parts:
+            return len(self.data)
+        # So that a batch has no more rows than one of single writes.
+        least_bytes = len(self.parts) * (BATCH_SIZE_BYTES_MAX // BATCH_LENGTH_MAX)
+        return max(sum(len(one.data) for one in self.parts), least_bytes)
 
 
 class RecordTable:
@@ -101,6 +108,8 @@ class RecordTable:
         self._found, self._found_promises = RecentRows(disk.index), RecentRows(disk.index)
         #: facts are read too seldom to stay in the index's cache
         self._facts, self._unwritten_facts = RecentRows(disk.index), dict[bytes, _PutValue]()
+        #: the sets of `watch_keys`
+        self._watches: list[set[bytes]] = []
         self._must_sync = False
         #: the last write that a scan of the index can have seen
         self._last_shown: _PutValue | None = None
@@ -203,14 +212,41 @@ class RecordTable:
             self._marks.add(len(data))
         is_new = False
         if key not in self._durable:
-            # Only this method changes records.
+            # Only this method changes existing records.
             before = self._find(key)
             self._found.drop(key)
             self._durable[key], is_new = before, not before
         write = _PutValue("records", key, data, self._loop.create_future(), hint=hint, is_new=is_new)
         self._unwritten[key] = write
+        for taken in self._watches:
+            taken.add(key)
         self._values.submit(write)
         return write.future
+
+    @asynccontextmanager
+    async def watch_keys(self, keys: Sequence[bytes]) -> AsyncIterator[set[bytes]]:
+        """Yield those of some keys that may have a record, durable or not. The set follows later writes."""
+        taken = set(self._unwritten)
+        self._watches.append(taken)
+        try:
+            taken.update(await self._disk.read(stored_keys, self._index, keys))
+            yield taken
+        finally:
+            self._watches = [one for one in self._watches if one is not taken]
+
+    def put_new_records(self, records: Mapping[bytes, bytes]) -> asyncio.Future[None]:
+        """Store {key: record} in one batch, for keys that `watch_keys` shows to have none. Raises StoreFull."""
+        self._marks.check_reserve()
+        self._marks.add(sum(map(len, records.values())))
+        future = self._loop.create_future()
+        parts = [_PutValue("records", key, data, future, is_new=True) for key, data in records.items()]
+        self._unwritten.update(zip(records, parts, strict=True))
+        self._durable.update(dict.fromkeys(records, b""))
+        self._found.drop_all(records)
+        for taken in self._watches:
+            taken.update(records)
+        self._values.submit(_PutValue("", b"", b"", future, parts=parts))
+        return future
 
     def promise(self, key: bytes) -> bytes:
         """Return the promise about a record, durable or not, empty if there is none."""
@@ -235,6 +271,8 @@ class RecordTable:
     def _on_settled(self, write: _PutValue, error: Exception | None) -> None:
         """Drop a record from memory once its write has succeeded or failed. A cancelled waiter does not drop it:
         otherwise the next merge would start from the previous record and overwrite this one."""
+        for part in write.parts:
+            self._on_settled(part, error)
         write.is_settled = True
         if write.settled is not None:
             write.settled.set()
@@ -326,7 +364,8 @@ class RecordTable:
         self._values.submit(write)
         return write.future
 
-    def _commit_values(self, writes: Sequence[_PutValue]) -> None:
+    def _commit_values(self, queued: Sequence[_PutValue]) -> None:
+        writes = [part for one in queued for part in one.parts or (one,)]
         self._disk.activity.is_used = True
         if self._must_sync:
             # Write nothing more while syncs fail, so that the amount of unsynced data stays bounded.

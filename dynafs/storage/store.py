@@ -83,6 +83,8 @@ class LocalStore:
         self.latest_record = records.latest_record
         self.unwritten_keys = records.unwritten_keys
         self.put_record = records.put_record
+        self.watch_keys = records.watch_keys
+        self.put_new_records = records.put_new_records
         self.promise = records.promise
         self.put_promise = records.put_promise
         self.scan_promises = records.scan_promises

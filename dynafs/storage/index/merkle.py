@@ -43,6 +43,8 @@ class TreeWrites:
         #: {row of `by_partition`: digest} and {chunk id: whether it is stored}, including changes in this batch
         self._digests: dict[bytes, bytes] = {}
         self._present: dict[bytes, bool] = {}
+        #: {leaf of the record tree: change of its sum}; rows are changed at the end, once each
+        self._leaves: dict[int, int] = {}
 
     def set_record(self, key: bytes, place: bytes, data: bytes, *, is_new: bool = False) -> bool:
         """Update the tree for a record with these bytes, empty if it is removed. Return whether there was one. place:
@@ -54,7 +56,8 @@ class TreeWrites:
         after = self._digests[row] = record_digest(data)
         if before != after:
             removed = _item(RECORDS, place, before) if before else 0
-            self._change(RECORDS, leaf_of(place), removed ^ _item(RECORDS, place, after))
+            leaf, change = leaf_of(place), removed ^ _item(RECORDS, place, after)
+            self._leaves[leaf] = self._leaves[leaf] ^ change if leaf in self._leaves else change
         return bool(before)
 
     def set_chunk(self, chunk_id: bytes, *, is_here: bool) -> None:
@@ -86,9 +89,7 @@ class TreeWrites:
         self._xor(_branch_row(kind, leaf // BRANCH_LEAVES), change)
 
     def _xor(self, row: bytes, change: int) -> None:
-        if row not in self._sums:
-            self._sums[row] = self._stored(row)
-        self._sums[row] ^= change
+        self._sums[row] = change ^ (self._sums[row] if row in self._sums else self._stored(row))
 
     def _stored(self, row: bytes) -> int:
         total = self._known.get(row)
@@ -101,10 +102,24 @@ class TreeWrites:
 
     def write_to(self, batch: Batch) -> None:
         """Add the changed rows to the batch that writes the records or chunks."""
-        for row, digest in self._digests.items():
-            _put_or_delete(batch, "by_partition", row, digest)
+        branches: dict[int, int] = {}
+        for leaf, change in sorted(self._leaves.items()):
+            branch = leaf // BRANCH_LEAVES
+            self._xor(_leaf_row(RECORDS, leaf), change)
+            branches[branch] = branches[branch] ^ change if branch in branches else change
+        for branch, change in branches.items():
+            self._xor(_branch_row(RECORDS, branch), change)
+        # The index inserts rows faster in their order.
+        for row, digest in sorted(self._digests.items()):
+            if digest:
+                batch.put("by_partition", row, digest)
+            else:
+                batch.delete("by_partition", row)
         for row, total in self._sums.items():
-            _put_or_delete(batch, "trees", row, total.to_bytes(SUM_SIZE_BYTES, "big") if total else b"")
+            if total:
+                batch.put("trees", row, total.to_bytes(SUM_SIZE_BYTES, "big"))
+            else:
+                batch.delete("trees", row)
 
 
 def tree_sums(index: Index, kind: str, firsts: Sequence[int], span: int) -> list[bytes]:

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Generator, Iterator, Sequence
 from functools import partial
 from itertools import islice, takewhile
+from operator import lt
 
 from dynafs.files.name import common_prefix
 from dynafs.ports import Hint, ListedRecord, RecordPage, RecordScan, Reference, SiftedRecords, StoredChunk
@@ -15,6 +16,8 @@ from dynafs.wire.records import check_record
 
 #: A page ends at this size even if it has fewer rows than allowed, because records can contain whole files.
 PAGE_SIZE_BYTES_MAX = 8 << 20
+#: A scan over this many rows costs about as much as a look-up.
+SCANNED_PER_KEY_MAX = 3
 #: Start of the rows of promises in the family "node".
 PROMISE = b"promise:"
 #: Greater than any byte of UTF-8, and so after every key with a given prefix.
@@ -137,6 +140,17 @@ def sift_records(
         count += 1
         size_bytes += len(data)
     return SiftedRecords(rows, None, count)
+
+
+def stored_keys(index: Index, keys: Sequence[bytes]) -> list[bytes]:
+    """Return those keys that have a record, and maybe others. One scan finds them if the keys are ascending and few
+    records lie between them."""
+    if keys and all(map(lt, keys, keys[1:])):
+        last, limit = keys[-1], SCANNED_PER_KEY_MAX * len(keys)
+        rows = takewhile(lambda row: row[0] <= last, index.scan("records", keys[0]))
+        if len(found := [key for key, _ in islice(rows, limit)]) < limit:
+            return found
+    return [key for key in keys if index.get("records", key) is not None]
 
 
 def scan_chunks(index: Index, after: bytes, limit: int, before: bytes = b"") -> list[StoredChunk]:

@@ -48,6 +48,7 @@ from tests.sim.mutants.assembling_plants import ASSEMBLING_PLANTS
 from tests.sim.mutants.batch_plants import BATCH_PLANTS
 from tests.sim.mutants.blind_plants import BLIND_PLANTS
 from tests.sim.mutants.bucket_plants import BUCKET_PLANTS
+from tests.sim.mutants.bulk_plants import BULK_PLANTS
 from tests.sim.mutants.clock_plants import CLOCK_PLANTS
 from tests.sim.mutants.coding_plants import CODING_PLANTS
 from tests.sim.mutants.collection_plants import COLLECTION_PLANTS
@@ -313,6 +314,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **CONDITION_PLANTS,
     **COPIES_PLANTS,
     **DISK_PLANTS,
+    **BULK_PLANTS,
     **LARGE_CLUSTER_PLANTS,
     **LINK_PLANTS,
     **MAJORITY_PLANTS,
