@@ -25,7 +25,7 @@ from collections.abc import Callable
 from functools import partial
 
 from dynafs.config import HealingSettings
-from dynafs.healing.cold_rows import load_rows
+from dynafs.healing.cold_rows import LOAD_ROWS, load_rows
 from dynafs.healing.leaf_exchange import LeafExchange
 from dynafs.healing.rescue import RescueGuard
 from dynafs.healing.transfer import Merge, Transfers
@@ -170,8 +170,12 @@ class AntiEntropy:
         after: bytes | None = b""
         while after is not None:
             page = await self._store.scan_records(after, PAGE_RECORDS)
-            await load_rows(self._store.load_digests, [key for key, _ in page.rows])
-            suspects = {key: data for key, data in page.rows if self._store.listed_digest(key) != record_digest(data)}
+            suspects: dict[bytes, bytes] = {}
+            for first in range(0, len(page.rows), LOAD_ROWS):
+                await job.give_way()
+                rows = page.rows[first : first + LOAD_ROWS]
+                await load_rows(self._store.load_digests, [key for key, _ in rows])
+                suspects |= {key: data for key, data in rows if self._store.listed_digest(key) != record_digest(data)}
             await load_rows(self._store.load_records, list(suspects))
             for key, data in suspects.items():
                 is_settled = self._store.read_record(key) == self._store.latest_record(key) == data
