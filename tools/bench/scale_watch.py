@@ -69,7 +69,9 @@ class Watch:
             ends_s = time.monotonic() + limit_s
             while not samples or (samples[-1].share < 1 and time.monotonic() < ends_s):
                 await asyncio.sleep(POLL_S)
-                share, took_s = await probe(), time.monotonic() - began_s
+                # A job's progress starts over with each of its passes.
+                share = max(await probe(), samples[-1].share if samples else 0)
+                took_s = time.monotonic() - began_s
                 used_s = sum(now - spent_s.get(pid, 0) for pid, now in self._cpu_s().items())
                 samples.append(Sample(took_s, max(used_s - self.idle_cpu * took_s, 0), share))
         finally:
