@@ -12,17 +12,21 @@ from typing import Any, NamedTuple
 
 import aiohttp
 
+from dynafs.healing.record_walk import PROGRESS_FACT
 from tools.bench.machine import MIB, cpu_s, peak_resident_bytes, resident_bytes
 from tools.bench.peers.results import CaseFailed
 from tools.bench.peers.stores import NativeStore
 from tools.bench.scale_cluster import BUCKETS, NODES, clone
 from tools.bench.scale_rows import Objects
+from tools.bench.scale_tables import remove_row
 from tools.bench.scale_watch import NEARLY, Figures, Probe, Watch
 
 #: Jobs that begin by themselves after a start. They are paused, so that each step measures one thing.
 ROUTINE_JOBS = ("walk", "scrub", "collection", "compaction", "lifecycle")
 #: The light load reads this bucket, from which no step deletes.
 KEPT_BUCKET = BUCKETS[0]
+#: Tells a node when its last walk ended.
+WALK_ROW = PROGRESS_FACT.encode()
 #: The exit code of `dynafs status` for a cluster with problems.
 UNHEALTHY = 1
 
@@ -52,10 +56,13 @@ class Run:
         self.peak_mib = self._idle_cpu = 0.0
         self._is_running = False
 
-    async def start(self, **sections: dict[str, object]) -> Figures:
+    async def start(self, *, is_walk_due: bool = False, **sections: dict[str, object]) -> Figures:
         """Start a fresh clone in place of the running one. sections: settings that differ from the defaults."""
         await self.end()
         clone(self.kept, self._folder)
+        if is_walk_due:
+            for node in NODES:
+                remove_row(self._folder / node / "index", "node", WALK_ROW)
         self.store = NativeStore("dynafs", self._folder, self._source)
         cluster = self.store.cluster
         # Earlier revisions cannot be forked, and all must start alike.
@@ -76,16 +83,20 @@ class Run:
     async def idle(self) -> Figures:
         """Measure the light load alone. Later steps are not charged for its processor time."""
         await self.store.settle(self.limits.load_s)
+        figures = await self.light("idle")
+        self.watch.idle_cpu = self._idle_cpu = figures["idle CPU s"] / figures["idle s"]
+        light = {measure: figure for measure, figure in figures.items() if "light" in measure}
+        return light | {"idle CPU s/s": self._idle_cpu}
+
+    async def light(self, step: str) -> Figures:
+        """Measure the light load beside whatever runs, with the looks that a step takes."""
         ends_s = time.monotonic() + self.limits.load_s
 
         async def share() -> float:
             await self.job(NODES[0], "walk")
             return 1 if time.monotonic() >= ends_s else 0
 
-        figures = await self.watch.step("idle", asyncio.sleep(0), share, math.inf)
-        self.watch.idle_cpu = self._idle_cpu = figures["idle CPU s"] / figures["idle s"]
-        light = {measure: figure for measure, figure in figures.items() if "light" in measure}
-        return light | {"idle CPU s/s": self._idle_cpu}
+        return await self.watch.step(step, asyncio.sleep(0), share, math.inf)
 
     async def end(self) -> None:
         """Kill the nodes: their data is not needed any more."""

@@ -92,15 +92,24 @@ async def _walk(run: Run) -> Figures:
 
 
 async def _load_beside_walk(run: Run) -> Figures:
-    figures = Figures()
+    """Measure loads beside the walk that is due after a start. One that an operator starts has no limit on its pace."""
+    await run.start(is_walk_due=True)
+    await _heavy(run, "GET", "warm-up")
+    await run.order(NODES, "walk", "resume")
+
+    async def has_begun() -> None:
+        if not all([(await run.job(node, "walk"))["begun"] for node in NODES]):
+            raise CaseFailed("the walk that is due has not begun")
+
+    await _accepted(has_begun)
+    # The first second of its processor time is not held to the routine pace.
+    await asyncio.sleep(run.limits.load_s)
+    figures = await run.light("beside walk:")
     for method in ("GET", "PUT"):
-        name = f"beside walk: {method}"
-        await run.order(NODES, "walk", "start")
-        figures |= await _heavy(run, method, name)
-        states = [(await run.job(node, "walk"))["state"] for node in NODES]
-        figures[f"{name} nodes still walking"] = states.count("busy")
-        await run.order(NODES, "walk", "pause")
-    return figures
+        figures |= await _heavy(run, method, f"beside walk: {method}")
+    states = [(await run.job(node, "walk"))["state"] for node in NODES]
+    await run.order(NODES, "walk", "pause")
+    return figures | {"beside walk: nodes still walking": states.count("busy")}
 
 
 async def _census(run: Run) -> Figures:
@@ -300,6 +309,6 @@ STEPS: dict[str, Callable[[Run], Awaitable[Figures]]] = {
     "free": _free,
 }
 #: Steps that start a cluster of their own.
-SELF_STARTING = ("free",)
+SELF_STARTING = ("beside", "free")
 #: Steps that need wrk.
 LOADS = ("load", "beside")

@@ -77,6 +77,16 @@ def ingest(index: Path, all_tables: Iterable[Tables]) -> None:
         database.close()
 
 
+def remove_row(index: Path, family: str, key: bytes) -> None:
+    """Remove a row from a closed index."""
+    options, families = _options()
+    database = Rdict(str(index), options, column_families=families)
+    try:
+        database.get_column_family(family).delete(key)
+    finally:
+        database.close()
+
+
 def _ingest(database: Rdict, tables: Tables, options: Any, scratch: Path) -> None:
     # Tables that overlap present rows would go to the first level, and the node would begin by compacting them.
     present = list(database.get_column_family(tables.family).items())
