@@ -96,7 +96,7 @@ def _refuse(message: str) -> None:
 def _list_names() -> None:
     out.print("scenarios:")
     for name, found in SCENARIOS.items():
-        out.print(f"  {name:<48} {(found.script.__doc__ or '').splitlines()[0]}")
+        out.print(f"  {name:<48} {_first_line(found.script)}")
     try:
         plants = load_plants()
     except PlantsMissing as error:
@@ -104,7 +104,11 @@ def _list_names() -> None:
         return
     out.print("plants:")
     for name, places in plants.items():
-        out.print(f"  {name:<48} {(places[0][2].__doc__ or '').splitlines()[0]}")
+        out.print(f"  {name:<48} {_first_line(places[0][2])}")
+
+
+def _first_line(described: object) -> str:
+    return (described.__doc__ or "").partition("\n")[0]
 
 
 def _record(plant: str | None, scenario: str | None) -> None:

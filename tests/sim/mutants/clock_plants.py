@@ -29,16 +29,34 @@ async def _refuse_every_sender(self, peer):
     raise ClockSkewed(0, 0)
 
 
+def _inherit_date(self, key, draft, stamp):
+    """Date a file by its stamp, also if that lies in the future."""
+    return draft
+
+
+def _skip_check(self, *_):
+    """Leave out a check of promises."""
+
+
+def _find_no_jump(*_):
+    """Believe the clock."""
+
+
+def _no_wrong_time(self):
+    """Forget the stamps of a wrong clock."""
+    return 0
+
+
 CLOCK_PLANTS = {
     "clock-never-rewound": [(StampSource, "rewind", _do_nothing)],
     "future-stamp-not-exceeded": [(StampSource, "_next_ahead", _stamp_by_own_clock)],
     "future-stamp-issued-twice": [(StampSource, "_next_ahead", _stamp_next_time)],
     "future-stamp-always-refused": [(PeerClocks, "check", _refuse_every_sender)],
-    "future-date-inherited": [(StampSource, "dated", lambda _self, _key, draft, _stamp: draft)],
-    "empty-disk-had-nothing-newer": [(PromiseBook, "check_nothing_lost", lambda _: None)],
-    "future-promise-lost-with-disk": [(StampSource, "check_not_forgotten", lambda _: None)],
-    "future-promise-never-lifted": [(Decider, "_exceed_future_promise", lambda _self, _goal: None)],
-    "floor-below-wrong-stamps": [(StampSource, "wrong_time_max", property(lambda _: 0))],
-    "jump-believed": [(ClockJumps, "_new_jump", lambda _self, _now_ms: None)],
-    "jump-forgotten-at-restart": [(clock_jumps, "_stored_jump", lambda _: None)],
+    "future-date-inherited": [(StampSource, "dated", _inherit_date)],
+    "empty-disk-had-nothing-newer": [(PromiseBook, "check_nothing_lost", _skip_check)],
+    "future-promise-lost-with-disk": [(StampSource, "check_not_forgotten", _skip_check)],
+    "future-promise-never-lifted": [(Decider, "_exceed_future_promise", _skip_check)],
+    "floor-below-wrong-stamps": [(StampSource, "wrong_time_max", property(_no_wrong_time))],
+    "jump-believed": [(ClockJumps, "_new_jump", _find_no_jump)],
+    "jump-forgotten-at-restart": [(clock_jumps, "_stored_jump", _find_no_jump)],
 }
