@@ -121,6 +121,7 @@ async def record_rots_in_an_unchanged_store(stage: Stage) -> None:
     expired."""
     world, key, lifetime_s = stage.world, FileName("demo", "f").key, 30.0
     expect(await stage.put("n1", "f", "v"), "a write fails")
+    await asyncio.sleep(SETTLE_S)
     await restart_with(stage, replace(HEALING, tree_rebuild_interval_s=lifetime_s))
     stop_jobs(stage, "anti-entropy")
     await _walk(stage)
