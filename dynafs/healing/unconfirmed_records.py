@@ -16,6 +16,7 @@ from functools import partial
 
 import msgspec
 
+from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.record_comparison import differing_keys
 from dynafs.healing.tree_comparison import BATCH_ROWS, PAGE_RANGES, Rows, TreeReader
 from dynafs.healing.tree_descent import Descent, PeersAt, Ranges
@@ -25,7 +26,7 @@ from dynafs.jobs.tasks import gather_bounded
 from dynafs.jobs.window import Window
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
-from dynafs.ring import LEAF_COUNT, file_hash, leaves_per_partition
+from dynafs.ring import LEAF_COUNT, file_hash, leaf_of, leaves_per_partition
 from dynafs.ring.view import RingView
 from dynafs.storage.index.merkle import RECORDS
 from dynafs.wire.features import DURABLE_TREES
@@ -37,6 +38,8 @@ from dynafs.wire.records import record_digest
 PAGE_RECORDS = 512
 #: Leaves of the first batch, which shows how full they are.
 FIRST_LEAVES = 8
+#: Records that are looked for in the tree before it is trusted.
+SAMPLE_RECORDS = 16
 
 #: Called with some of the keys. If it raises, they may come again.
 Work = Callable[[Sequence[bytes]], Awaitable[None]]
@@ -66,6 +69,8 @@ class UnconfirmedRecords:
         statuses = (await self._cluster.ask_all(peers, AskStatus())).replies
         whole = {node for node, answer in statuses.items() if answer.message.is_whole}
         owners_of = partial(self._owners, peers, whole, asks_all=asks_all)
+        if not self._next_leaf and await self._has_lost_tree():
+            self._next_leaf, self._to_scan = LEAF_COUNT, set(range(self._cluster.view.partition_count))
         try:
             while self._next_leaf < LEAF_COUNT:
                 await self._descend(self._cluster.view, owners_of, work, job)
@@ -73,6 +78,15 @@ class UnconfirmedRecords:
                 await self._scan(owners_of, work, job)
         finally:
             self._progress.end()
+
+    async def _has_lost_tree(self) -> bool:
+        """Return whether the tree lacks one of the first records. The descent would overlook all that it lacks."""
+        keys = [key for key, _ in (await self._store.scan_records(b"", SAMPLE_RECORDS)).rows]
+        sums = await self._own_sums(sorted({leaf_of(file_hash(key)) for key in keys}), 1)
+        await load_rows(self._store.load_digests, keys)
+        unlisted = [key for key in keys if leaf_of(file_hash(key)) not in sums or not self._store.listed_digest(key)]
+        # It may have been removed meanwhile.
+        return any(map(self._store.latest_record, unlisted))
 
     def _owners(self, peers: Collection[str], whole: Collection[str], partition: int, *, asks_all: bool) -> list[str]:
         view = self._cluster.view

@@ -61,3 +61,21 @@ async def test_a_return_reads_at_most_twice_the_rows_at_ten_times_the_objects(ma
     await store_everywhere(cluster, range(FEW, 10 * FEW))
     many = await rows_of_a_return(cluster, b"second")
     assert many <= 2 * few
+
+
+async def test_a_member_that_has_lost_its_tree_reviews_all_its_records(make_cluster, monkeypatch):
+    monkeypatch.setattr(TimeLimits, "delivered_s", 0.0)
+    cluster = make_cluster()
+    await cluster.start()
+    await run(cluster, f"mb {BUCKET}")
+    await request(cluster, "n1", f"/v1/files/{BUCKET}/f?w=3", "PUT", data=b"old")
+    pause_other_jobs(cluster)
+    cluster.rows("n3").drop_trees()
+    await cluster.stop("n3")
+    await wait_for(cluster, "ring out n3", "n3 has been out")
+    assert (await request(cluster, "n1", f"/v1/files/{BUCKET}/f", "PUT", data=b"new"))[0] < 300
+    await cluster.launch("n3")
+    pause_other_jobs(cluster)
+    job = cluster.nodes["n3"].services.jobs["return"]
+    await until(lambda: job.status.begun and not any(one.services.cluster.view.away for one in cluster.nodes.values()))
+    assert b"new" in cluster.nodes["n3"].store.read_record(FileName(BUCKET, "f").key)
