@@ -30,6 +30,8 @@ from dynafs.ports import Store, StoredChunk
 log = get_logger()
 
 CURSOR_FACT = "scrub_cursor"
+#: The wall-clock time at which the pass of the cursor began. Without it, each restart would give the pass a new period.
+BEGAN_FACT = "scrub_began"
 #: The id up to which a version up to 0.3.0 has got. Its pass is finished with the later ids.
 POSITION_FACT = "scrub_position"
 #: Limits of what is read in one go. Clients of the same disk wait for it.
@@ -62,11 +64,13 @@ class Scrubber:
 
     def __init__(self, store: Store, chunks: ReplicatedChunks, jobs: JobRegistry, period_s: float) -> None:
         self._store, self._chunks, self._period_s = store, chunks, period_s
+        self._wall_ms = jobs.budget.clock.wall_ms
         self.job = jobs.add("scrub", self._scrub, period_s / 100, RATE_BYTES_PER_S_MIN, within_s=period_s)
 
     async def _scrub(self, job: Job) -> None:
         loop = asyncio.get_running_loop()
-        began_s = loop.time()
+        began_s, began_ms = loop.time(), int.from_bytes(self._store.fact(BEGAN_FACT) or b"") or self._wall_ms()
+        job.backdate(max(self._wall_ms() - began_ms, 0) / 1000)
         await self.retry_quarantined(job)
         usages, cursor, unsaved_bytes = await segment_usage(self._store, job), self._stored_cursor(), 0
         # Plain sizes set the pace: decompressing and hashing take their time, however little is read.
@@ -83,14 +87,18 @@ class Scrubber:
                 unsaved_bytes += sum(one.size_bytes for one in page)
                 last = page[-1].segment, page[-1].offset
                 if unsaved_bytes >= POSITION_EVERY_BYTES and cursor.last < last < end:
-                    await self._store.put_fact(CURSOR_FACT, msgspec.msgpack.encode(_Cursor(last, open_ends)))
+                    await self._save(_Cursor(last, open_ends), began_ms)
                     unsaved_bytes = 0
-        for name in (CURSOR_FACT, POSITION_FACT):
+        for name in (CURSOR_FACT, POSITION_FACT, BEGAN_FACT):
             if self._store.fact(name):
                 await self._store.put_fact(name, b"")
         # A pass that clients have slowed down, or that has left damage behind, must not delay the next one.
         took_s = loop.time() - began_s
         job.rest(0.0 if job.has_error else min(took_s / BUSY_SHARE, self._period_s) - took_s)
+
+    async def _save(self, cursor: _Cursor, began_ms: int) -> None:
+        facts = {CURSOR_FACT: msgspec.msgpack.encode(cursor), BEGAN_FACT: began_ms.to_bytes(8)}
+        await asyncio.gather(*map(self._store.put_fact, facts, facts.values()))
 
     def _stored_cursor(self) -> _Cursor:
         try:

@@ -54,6 +54,10 @@ class Allowance:
         self._began_s, self._used_s = self._clock.monotonic_s(), 0.0
         self.begin_step()
 
+    def backdate(self, passed_s: float) -> None:
+        """Count time that the work has had before this run."""
+        self._began_s -= passed_s
+
     def begin_step(self) -> None:
         """Charge nothing that has happened so far."""
         self._step = self._clock.monotonic_s(), self._clock.processor_s()

@@ -117,6 +117,11 @@ class Job:
         """Keep the schedule from starting another run for some time. Called by the work."""
         self._rests_until_s = self._clock.monotonic_s() + pause_s
 
+    def backdate(self, passed_s: float) -> None:
+        """Note that the current run resumes work which began this long ago, and has less time left."""
+        if self._allowance is not None:
+            self._allowance.backdate(passed_s)
+
     def align_while(self, is_idle: Callable[[], bool]) -> None:
         """While a condition holds, run at multiples of the interval by the wall clock, and so together with other
         nodes. Pauses stay within the range of the jitter."""

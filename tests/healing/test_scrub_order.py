@@ -12,6 +12,7 @@ from dynafs.jobs.throttle import Throttle
 from dynafs.system import SystemClock
 from dynafs.wire.segments import MAGIC, chunk_id_of
 from tests.storage.test_failing_disk import failing_writes
+from tests.support.clocks import set_wall_clocks
 from tests.support.waiting import until
 
 
@@ -102,6 +103,25 @@ async def test_resumed_pass_reads_what_was_moved_behind_it(posix_box):
     await store.move_chunks(late[-2:], segment)
     assert await scrub(store) == late[-2:] + late[6:-2]
     assert len(await scrub(store)) == 22
+
+
+async def test_resumed_pass_that_is_late_is_not_held_to_the_routine_share(posix_box, monkeypatch):
+    store, clock, is_held = posix_box.open(), SystemClock(), []
+    await write_segment(store, 20)
+    await scrub(store, interrupt)
+    set_wall_clocks(monkeypatch, 600_000_000)
+    job, check = (
+        Scrubber(store, NoPeers(), JobRegistry(clock, Throttle(clock.monotonic_s)), 1e6).job,
+        store.check_chunks,
+    )
+    store.check_chunks = lambda chunks: is_held.append(job.is_routine) or check(chunks)
+    job.start()
+    for runs, expected in ((1, False), (2, True)):
+        is_held.clear()
+        job.run_soon()
+        await until(lambda runs=runs: job.status.runs == runs)
+        assert set(is_held) == {expected}
+    await job.close()
 
 
 async def test_pass_of_an_older_version_is_finished(posix_box):
