@@ -15,6 +15,7 @@ from dynafs.healing.tree_comparison import TreeReader
 from dynafs.jobs.job import Job
 from dynafs.jobs.tasks import gather_bounded
 from dynafs.ring import LEAF_COUNT, leaves_per_partition
+from dynafs.wire.messages.records import PulledRecords
 from dynafs.wire.messages.trees import LEAVES_MAX
 
 #: Peers that send records at the same time.
@@ -22,12 +23,14 @@ SOURCES_MAX = 3
 
 
 class _Share(NamedTuple):
-    """What one source sends: the records in some leaves, after one key and up to another."""
+    """What one source sends: the records in some leaves, after one key and up to another. spares: the sources that
+    can take over."""
 
     node: str
     leaves: bytes
     after: bytes = b""
     last: bytes | None = None
+    spares: tuple[str, ...] = ()
 
 
 class BulkCopy:
@@ -64,12 +67,25 @@ class BulkCopy:
         return keys, len(keys) * len(leaves) / len(sample)
 
     async def _copy(self, share: _Share) -> None:
-        try:
-            await self._stream.copy(share.node, share.leaves, self._job, self._on_reply, share.after, share.last)
-        except RingChanged:
-            raise
-        except DynafsError as error:
-            self._job.note(error)
+        """Copy a share, and resume at a spare after an error. A missing range of keys would make every leaf differ."""
+        merged = received = share.after
+
+        async def on_reply(node: str, reply: PulledRecords) -> None:
+            nonlocal merged, received
+            merged, received = received, reply.after or received
+            if self._on_reply is not None:
+                await self._on_reply(node, reply)
+
+        for node in (share.node, *share.spares):
+            try:
+                await self._stream.copy(node, share.leaves, self._job, on_reply, merged, share.last)
+            except RingChanged:
+                raise
+            except DynafsError as error:
+                self._job.note(error)
+                received = merged
+            else:
+                return
 
 
 def _by_keys(shares: Sequence[_Share], sample: Sequence[bytes]) -> list[_Share]:
@@ -78,4 +94,9 @@ def _by_keys(shares: Sequence[_Share], sample: Sequence[bytes]) -> list[_Share]:
     leaves = bits.to_bytes(LEAF_COUNT // 8, "little")
     cuts = [sample[number * len(sample) // len(shares)] for number in range(1, len(shares))]
     ranges = zip(shares, [b"", *cuts], [*cuts, None], strict=True)
-    return [_Share(one.node, leaves, after, last) for one, after, last in ranges]
+    nodes = [one.node for one in shares]
+    # Its own source comes again last, in case it has only restarted.
+    return [
+        _Share(one.node, leaves, after, last, (*nodes[place + 1 :], *nodes[: place + 1]))
+        for place, (one, after, last) in enumerate(ranges)
+    ]

@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 from dynafs.causality import Stamp
+from dynafs.errors import StoreFailed
 from dynafs.files import FileName, Record, VersionKind
 from dynafs.sim.environment.caps import capped
 from dynafs.sim.scenarios.stage import until
@@ -93,3 +94,27 @@ def test_records_below_a_promise_and_second_copies_are_left_to_the_merge():
         assert (store.read_record(free), store.read_record(promised)) == (data, b"")
 
     with_cluster(3, test)
+
+
+def test_refill_resumes_the_range_of_a_failing_source_at_another():
+    async def test(cluster):
+        await cluster.fill("demo", PATHS)
+        nodes, scanned = cluster.world.nodes, {"n1": [], "n2": []}
+        for name, pages in scanned.items():
+
+            async def scan(after, limit, scan_records=nodes[name].store.scan_records, pages=pages, name=name):
+                if name == "n2" and len(pages) == 2:
+                    pages.append([])
+                    raise StoreFailed("a read has failed")
+                page = await scan_records(after, limit)
+                pages.append(page.rows)
+                return page
+
+            nodes[name].store.scan_records = scan
+        await cluster.replace_disk("n3")
+        assert nodes["n3"].platter.index.tables["records"] == nodes["n1"].platter.index.tables["records"]
+        assert [] in scanned["n2"]
+        assert FILES <= nodes["n3"].services.jobs["refill"].status.mended < 1.2 * FILES
+
+    with capped({"PAGE_RECORDS": 50, "LEAVES_MAX": 1 << 12}):
+        with_cluster(3, test)
