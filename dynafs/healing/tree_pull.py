@@ -33,6 +33,8 @@ from dynafs.wire.records import record_digest
 
 #: If about this many records are missing, and more than are here, they are streamed.
 STREAMED_MIN = 1000
+#: Written for its sync alone.
+SYNC_FACT = "pull_synced"
 
 
 class _MostAreMissing(Exception):
@@ -79,6 +81,7 @@ class TreePull:
             self._job.progress.begin(kind, sum(map(len, asked.values())))
             if kind == "records":
                 await self._pull_records(asked)
+                await self._wait_for_sync()
             elif await self._pull_in_order(asked):
                 await self._trees.in_batches(kind, asked, self._pull_leaves, self._give_up)
         return {
@@ -99,6 +102,11 @@ class TreePull:
             copy = BulkCopy(self._job, stream, self._trees, self._on_page)
             await copy.run(dict(sorted(holders.items())), self._view.partition_count)
             await self._pull_records(sources)
+
+    async def _wait_for_sync(self) -> None:
+        """The trees also show records whose sync is under way, or has failed. Raises StoreError."""
+        if self._store.unwritten_keys():
+            await self._store.put_fact(SYNC_FACT, b"")
 
     async def _on_page(self, _node: str, _reply: PulledRecords) -> None:
         self._check_ring()

@@ -5,6 +5,7 @@ import asyncio
 from dynafs.files import FileName
 from dynafs.ring import file_hash
 from dynafs.ring.change import Change
+from dynafs.ring.transition import Step
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import Stage, expect, resume_jobs, scenario, stop_jobs, until
@@ -119,6 +120,22 @@ async def source_dies_during_the_stream_of_a_join(stage: Stage) -> None:
     await settled(stage)
     owned = {key for key in before if "n4" in world.owners(file_hash(key))}
     expect(owned <= _records(stage, "n4").keys(), "the join has ended without all records")
+    resume_jobs(stage)
+
+
+@scenario(WorldOptions(nodes=4, founders=3, caps={"STREAMED_MIN": 1}), faults=("sync_failure",))
+async def sync_fails_at_the_end_of_the_stream_of_a_join(stage: Stage) -> None:
+    """The trees of the new owner show records that a power cut would undo. The ring waits until they are durable."""
+    await _fill(stage)
+    world, newcomer = stage.world, stage.world.nodes["n4"]
+    newcomer.disk_conditions.sync_s = 0.1
+    await change(stage, Change("join", "n4"))
+    await until(lambda: _records(stage, "n4"))
+    newcomer.platter.sync_failures = 1 << 30
+    await asyncio.sleep(10.0)
+    expect(world.ring_state.step is Step.MOVING, "the ring has switched to an owner that has synced nothing")
+    newcomer.platter.sync_failures = 0
+    await settled(stage)
     resume_jobs(stage)
 
 

@@ -46,6 +46,10 @@ async def _compare_once(self, sources):
         await _pull_records(self, sources)
 
 
+async def _no_wait(self):
+    """Take records that the trees show for durable."""
+
+
 async def _held_without_asking(self, keys, peers):
     """Take the end of a ring change for proof that the owners have everything."""
     return {key: self._store.read_record(key) for key in keys}
@@ -58,5 +62,6 @@ BULK_PLANTS = {
     "stored-record-taken-for-new": [(record_table, "stored_keys", _nothing_stored)],
     "queued-record-taken-for-new": [(RecordTable, "watch_keys", _watch_the_index_only)],
     "looked-up-record-left-out": [(RecordStream, "_look_up", _look_up_but_one)],
+    "join-trusts-unsynced-trees": [(TreePull, "_wait_for_sync", _no_wait)],
     "join-trusts-its-stream": [(TreePull, "_pull_records", _compare_once)],
 }
