@@ -56,7 +56,7 @@ class UnconfirmedRecords:
         self._trees = TreeReader(None, cluster, store, window, is_durable=True)
         #: the leaves before this one are done
         self._next_leaf = 0
-        self._batch_leaves = FIRST_LEAVES
+        self._batch_leaves = min(FIRST_LEAVES, LEAVES_MAX)
         #: the partitions that are left to a scan, and the key after which it goes on
         self._to_scan: set[int] = set()
         self._after: bytes | None = b""
