@@ -14,7 +14,7 @@ from dynafs.files.history.ids import NUMBER_MAX
 from dynafs.files.history.locks import Retention
 from dynafs.files.history.rule import Rule
 from dynafs.files.history.times import AgreedTime
-from dynafs.healing import manifest_scan, tombstones
+from dynafs.healing import manifest_scan, record_walk, tombstones
 from dynafs.healing.upload_lookup import UploadLookup
 
 _add, _check_purge, _version_in, _ask = Rule.add, Rule.check_purge, rows.version_in, UploadLookup._ask
@@ -136,7 +136,11 @@ VERSION_PLANTS = {
     "commits-not-drained": [(CommitGate, "drain", _skip_drain)],
     "floor-forgotten": [(VersioningSwitch, "_floor", _no_floor)],
     "promoted-version-expires": [(Candidate, "purge", property(_purge_unguarded))],
-    "marker-reaped": [(tombstones, "is_reapable", _reap_markers)],
+    "marker-reaped": [
+        (tombstones, "is_reapable", _reap_markers),
+        # The walk leaves markers out, too.
+        (record_walk, "may_need_upkeep", bool),
+    ],
     "noncurrent-chunks-collected": [
         (UploadLookup, "_ask", _ask_heads_only),
         (manifest_scan, "PASSES", ()),
