@@ -243,3 +243,16 @@ async def test_shared_link_keeps_dot_segments(make_cluster, session) -> None:
     link = (await dynafs("share", "demo/a/../b", "--token", "token", url=node.url()))[1].strip()
     async with session.get(link) as response:
         assert await response.read() == b"mine"
+
+
+async def test_rm_takes_overlapping_folders_in_batches_and_each_file_once(cluster, monkeypatch) -> None:
+    monkeypatch.setattr("dynafs.cli.files.folder_names.BATCH_NAMES", 2)
+    url, paths = cluster.url(), ["a/1", "a/b/line\nbreak", "a/b/\u00e9", "a/c", "ab"]
+    async with DynafsClient(url) as client:
+        for path in [*paths, "kept"]:
+            await client.put("demo", path, b"x")
+        targets = "demo/a/b", "demo/a", "demo/ab", "demo/a/"
+        assert (await dynafs("rm", "-r", "-n", *targets, url=url))[1].endswith("5 files would be deleted; 5 B\n")
+        code, out, _ = await dynafs("rm", "-r", "--json", *targets, url=url)
+        assert (code, sorted(one["path"] for one in json.loads(out))) == (0, paths)
+        assert [one.path async for one in client.list("demo")] == ["kept"]

@@ -1,6 +1,7 @@
 """Doing something for many files: several at once, one progress bar, and no end at the first failure."""
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import asdict
 from functools import partial
 from typing import NamedTuple
@@ -47,25 +48,42 @@ async def run_deletes(
 ) -> Outcome:
     """Delete files of buckets, as `run_steps` would one by one. files: {name for messages: file}. etags: see
     `delete_all`."""
+    with deletion_bar(len(files)) as advance:
+        return await delete_files(client, files, advance, etags)
+
+
+@contextmanager
+def deletion_bar(count: int) -> Iterator[Callable[[], None]]:
+    """Show a bar for deleting so many files; yield a function that counts one."""
+    with item_bar() as bar:
+        shown = bar.add_task(f"delete {counted(count, 'file')}", total=count, visible=bool(count))
+        yield partial(bar.advance, shown, 1)
+
+
+async def delete_files(
+    client: DynafsClient,
+    files: Mapping[str, FileName],
+    advance: Callable[[], None],
+    etags: Mapping[str, str] | None = None,
+) -> Outcome:
+    """Like `run_deletes`, without a bar of its own. advance: called for each file."""
     errors: dict[str, DynafsError | OSError] = {}
     names_of: dict[str, dict[str, str]] = {}
     for name, file in files.items():
         names_of.setdefault(file.bucket, {})[file.path] = name
-    with item_bar() as bar:
-        shown = bar.add_task(f"delete {counted(len(files), 'file')}", total=len(files), visible=bool(files))
 
-        def end(names: Mapping[str, str], path: str, error: DynafsError | None) -> None:
-            if isinstance(error, ServerUnreachable):
-                raise error
-            if isinstance(error, ServerRefused) and error.remote_code == PreconditionFailed.code:
-                error = TargetChanged()
-            if error is not None:
-                errors[names[path]] = error
-                _complain_of(names[path], error)
-            bar.advance(shown, 1)
+    def end(names: Mapping[str, str], path: str, error: DynafsError | None) -> None:
+        if isinstance(error, ServerUnreachable):
+            raise error
+        if isinstance(error, ServerRefused) and error.remote_code == PreconditionFailed.code:
+            error = TargetChanged()
+        if error is not None:
+            errors[names[path]] = error
+            _complain_of(names[path], error)
+        advance()
 
-        for bucket, names in names_of.items():
-            await delete_all(client, bucket, list(names), partial(end, names), asks_for_patience, etags)
+    for bucket, names in names_of.items():
+        await delete_all(client, bucket, list(names), partial(end, names), asks_for_patience, etags)
     return Outcome([error_json(errors[name]) if name in errors else asdict(files[name]) for name in files], errors)
 
 

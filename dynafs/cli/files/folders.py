@@ -21,7 +21,7 @@ from dynafs.errors import NotFound
 from dynafs.files import FileName
 from dynafs.files.name import check_bucket
 
-#: How often `du` shows how many files it has listed.
+#: How often a command shows how many files it has listed.
 SHOWN_EVERY_FILES = 10_000
 
 FolderArgument = Annotated[str, path_argument("A bucket, or a folder in it.", "BUCKET[/PREFIX]")]
@@ -44,19 +44,25 @@ class Usage(msgspec.Struct, frozen=True):
 async def files_at(client: DynafsClient, target: str) -> dict[FileName, ListedFile]:
     """Return the file of this name, and all in the folder of this name. Raises NotFound when there are none."""
     bucket = target.partition("/")[0]
-    return {FileName(bucket, one.path): one async for one in _listed_at(client, target)}
+    return {FileName(bucket, one.path): one async for one in listed_at(client, target)}
 
 
-async def _listed_at(client: DynafsClient, target: str) -> AsyncIterator[ListedFile]:
+async def listed_at(client: DynafsClient, target: str) -> AsyncIterator[ListedFile]:
+    """Yield what `files_at` returns, as it arrives."""
     bucket, _, path = target.partition("/")
     check_bucket(bucket)
-    inside, is_empty = path if path.endswith("/") or not path else f"{path}/", True
+    is_empty = True
     async for one in stream_permitted(partial(client.list, bucket), path):
-        if isinstance(one, ListedFile) and (one.path == path or one.path.startswith(inside)):
+        if isinstance(one, ListedFile) and is_within(one.path, path):
             is_empty = False
             yield one
     if is_empty:
         raise NotFound("file or folder", target)
+
+
+def is_within(path: str, target: str) -> bool:
+    """Return whether a path is that of a target in its bucket, or in the folder of that name."""
+    return not target or path == target or path.startswith(target if target.endswith("/") else f"{target}/")
 
 
 def finish(outcome: Outcome, done: str, *, as_json: bool) -> None:
@@ -114,7 +120,7 @@ async def _usage_in(client: DynafsClient, target: str, *, is_summary: bool) -> l
         first, slash, _ = path[cut:].partition("/")
         return f"{bucket}/{path[:cut]}{first}{slash}"
 
-    return await _add_up(_listed_at(client, target), (lambda _: target) if is_summary else part_of)
+    return await _add_up(listed_at(client, target), (lambda _: target) if is_summary else part_of)
 
 
 async def _add_up(files: AsyncIterator[ListedFile], name_of: Callable[[str], str]) -> list[Usage]:

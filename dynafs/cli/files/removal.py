@@ -3,22 +3,23 @@
 import sys
 from dataclasses import asdict
 from functools import partial
+from tempfile import SpooledTemporaryFile
 from typing import Annotated
 
 import typer
 
-from dynafs.api.files import ListedFile
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.files.advice import advice_if_missing
-from dynafs.cli.files.bulk import Outcome, run_deletes
-from dynafs.cli.files.folders import RecursiveOption, files_at, finish
+from dynafs.cli.files.bulk import Outcome, delete_files, deletion_bar
+from dynafs.cli.files.folder_names import UNSPOOLED_BYTES_MAX, FolderNames
+from dynafs.cli.files.folders import RecursiveOption, finish
 from dynafs.cli.history.options import BypassOption, VersionIdOption
 from dynafs.cli.history.purge import Purge, amount_of, print_purges, purge_json
 from dynafs.cli.history.undo import end_of_question, say_undo, undo_times
 from dynafs.cli.options import IfMatchOption, YesOption
 from dynafs.cli.output import EXIT_USAGE, confirm, counted, fail, human_size, split_target
 from dynafs.cli.targets import path_argument
-from dynafs.cli.terminal import out
+from dynafs.cli.terminal import out, print_json
 from dynafs.client import DynafsClient
 from dynafs.client.terms import write_terms
 from dynafs.errors import PreconditionFailed
@@ -91,25 +92,34 @@ def _purge(connection: Connection, purge: Purge, *, yes: bool, dry_run: bool) ->
 def _delete_folders(
     connection: Connection, context: typer.Context, targets: list[str], *, yes: bool, dry_run: bool
 ) -> None:
-    async def find(client: DynafsClient) -> dict[FileName, ListedFile]:
-        return {name: file for one in targets for name, file in (await files_at(client, one)).items()}
-
     async def delete(client: DynafsClient) -> Outcome:
-        times = await undo_times(client, targets, max(file.modified_unix_ms for file in found.values()))
+        times = await undo_times(client, targets, found.modified_unix_ms)
         try:
-            return await run_deletes(client, {str(name): name for name in found})
+            return await _delete_all(client, found, keeps_results=connection.as_json)
         finally:  # after an interruption, too
             say_undo(context, times)
 
-    found = connection.talk(find)
-    sizes = {name: file.size_bytes for name, file in found.items()}
-    if dry_run:
-        connection.show([asdict(name) for name in found], lambda _: _print_deletions(sizes))
-        return
-    if not yes and sys.stdin.isatty():
-        what = f"{counted(len(found), 'file')} ({human_size(sum(sizes.values()))}) in {', '.join(map(repr, targets))}"
-        confirm(f"Delete {what}{connection.talk(partial(end_of_question, targets=targets))}")
-    finish(connection.talk(delete, is_bulk=True), "deleted", as_json=connection.as_json)
+    with SpooledTemporaryFile(UNSPOOLED_BYTES_MAX) as spool:
+        found = FolderNames(spool)
+        connection.talk(partial(found.find, targets=targets))
+        if dry_run:
+            _print_deletions(found, as_json=connection.as_json)
+            return
+        if not yes and sys.stdin.isatty():
+            what = f"{counted(found.count, 'file')} ({human_size(found.size_bytes)}) in {', '.join(map(repr, targets))}"
+            confirm(f"Delete {what}{connection.talk(partial(end_of_question, targets=targets))}")
+        finish(connection.talk(delete, is_bulk=True), "deleted", as_json=connection.as_json)
+
+
+async def _delete_all(client: DynafsClient, found: FolderNames, *, keeps_results: bool) -> Outcome:
+    """Delete the files. keeps_results: else each result is None, which only counts."""
+    total = Outcome([], {})
+    with deletion_bar(found.count) as advance:
+        for batch in found.batches():
+            outcome = await delete_files(client, {str(name): name for name in batch}, advance)
+            total.results.extend(outcome.results if keeps_results else [None] * len(batch))
+            total.errors.update(outcome.errors)
+    return total
 
 
 async def _check_deletion(client: DynafsClient, name: FileName, if_match: str | None) -> None:
@@ -120,10 +130,13 @@ async def _check_deletion(client: DynafsClient, name: FileName, if_match: str | 
         raise PreconditionFailed("If-Match", etag)
 
 
-def _print_deletions(sizes: dict[FileName, int]) -> None:
-    for name in sizes:
+def _print_deletions(found: FolderNames, *, as_json: bool) -> None:
+    if as_json:
+        print_json([asdict(name) for name in found])
+        return
+    for name in found:
         out.say(f"delete   {name}")
-    out.say(f"{len(sizes)} files would be deleted; {human_size(sum(sizes.values()))}")
+    out.say(f"{found.count} files would be deleted; {human_size(found.size_bytes)}")
 
 
 async def _delete(client: DynafsClient, name: FileName, if_match: str | None) -> dict[str, str]:
