@@ -228,7 +228,8 @@ class Buckets:
     async def check_open(self, bucket: str, state: BucketState) -> None:
         """Raise BucketClosing while a bucket is being deleted; reopen it if that was given up. Raises QuorumError."""
         if state.is_closing:
-            if self._ages.age_ms(state.version.stamp.wall_ms) < CLOSING_MS_MAX:
+            stamp = state.version.stamp
+            if self._ages.age_ms(stamp, stamp.wall_ms) < CLOSING_MS_MAX:
                 raise BucketClosing(bucket)
             await self.reopen(bucket, state)
 

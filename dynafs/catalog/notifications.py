@@ -75,8 +75,8 @@ class BucketNotifications:
             state = await self._buckets.read(bucket)
         except NotFound:
             return ()
-        settings = state.version.metadata
-        if CHANGING in settings and state.lost is None and self._ages.age_ms(state.version.stamp.wall_ms) > MARK_MS_MAX:
+        settings, stamp = state.version.metadata, state.version.stamp
+        if CHANGING in settings and state.lost is None and self._ages.age_ms(stamp, stamp.wall_ms) > MARK_MS_MAX:
             await self._unmark(bucket, settings[CHANGING])
         return rules_of(settings)
 

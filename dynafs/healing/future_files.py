@@ -48,7 +48,11 @@ class FutureFiles:
         """Begin a count. Raises StoreError."""
         self._counting = FutureCount()
         await self._stamps.rewind()
-        await self._peers.steady_ms()  # before the end of this walk hides a jump
+        await self.notice_jump()
+
+    async def notice_jump(self) -> None:
+        """Look for a jump of the clock. After a restart, a time that the walk has stored since would hide it."""
+        await self._peers.steady_ms()
 
     @property
     def is_suspected(self) -> bool:

@@ -66,11 +66,12 @@ PROGRESS_FACT = "walk_progress"
 
 class _Progress(msgspec.Struct, frozen=True):
     """after: the last key that an unfinished walk has visited. ring_version: at its start. finished_ms: wall-clock time
-    at which it ended, 0 if it has not."""
+    at which it ended, 0 if it has not. stored_ms: wall-clock time at which it had come to `after`."""
 
     after: bytes = b""
     ring_version: int = 0
     finished_ms: int = 0
+    stored_ms: int | msgspec.UnsetType = msgspec.UNSET
 
 
 @dataclass(slots=True)
@@ -104,8 +105,9 @@ def _progress(store: Store) -> _Progress:
 
 
 def last_walk_ms(store: Store) -> int:
-    """Return the wall-clock time at which the last walk ended, 0 if there was none or it has not."""
-    return _progress(store).finished_ms
+    """Return the wall-clock time at which a walk last stored its position or ended, 0 if none has."""
+    progress = _progress(store)
+    return progress.stored_ms or progress.finished_ms
 
 
 class RecordWalk:
@@ -137,7 +139,7 @@ class RecordWalk:
 
     def resume(self, delay_s: float) -> None:
         """Schedule the first walk after a restart. delay_s: time for peers to connect, if a walk is due already."""
-        passed_s = (self._clock.wall_ms() - last_walk_ms(self._store)) / 1000
+        passed_s = (self._clock.wall_ms() - _progress(self._store).finished_ms) / 1000
         is_due = self._future.is_expected or passed_s < -self._interval_s
         self.job.run_soon(delay_s if is_due else max(self._interval_s - passed_s, delay_s))
 
@@ -165,6 +167,7 @@ class RecordWalk:
         await self._try(self._future.finish())
 
     async def _store_progress(self, progress: _Progress) -> None:
+        await self._future.notice_jump()
         await self._try(self._store.put_fact(PROGRESS_FACT, msgspec.msgpack.encode(progress)))
 
     async def _partition_sums(self, view: RingView) -> list[bytes]:
@@ -208,7 +211,7 @@ class RecordWalk:
             job.progress.advance(page.read_count)
             after = page.after
             if after is not None and self._clock.monotonic_s() - stored_s >= POSITION_INTERVAL_S:
-                await self._store_progress(_Progress(after, ring_version))
+                await self._store_progress(_Progress(after, ring_version, stored_ms=self._clock.wall_ms()))
                 stored_s = self._clock.monotonic_s()
         return keys
 

@@ -5,7 +5,8 @@ no others. If that time jumps ahead, lifecycle rules delete young files, locks e
 
 Rule: a running node compares its wall clock with the machine's uptime, and a starting one with the end of its last run.
 If the clock has gained too much, things go on expiring by the time before the jump, for as long as the jump was and a
-day at most. Meanwhile the status warns. The doubt survives a restart, and ends when the clock is set back.
+day at most. Meanwhile the status warns. Each jump has its own doubt, which survives a restart, and ends when the clock
+is set back.
 
 Alternatives: to wait for an operator would let the disks of an unattended node fill after a long shutdown.
 
@@ -14,6 +15,7 @@ Tested in the simulator (`sim.scenarios.wrong_clocks`), and with nodes in `tests
 
 import msgspec
 
+from dynafs.causality.clock import EARLIEST_MS
 from dynafs.membership.facts import put_fact_soon
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock, Store
@@ -30,7 +32,7 @@ JUMP_FACT = "clock_jump"
 
 
 class _Jump(msgspec.Struct, frozen=True):
-    """The wall clock went from one time to the other."""
+    """The wall clock went from one time to the other. Later jumps of a running clock move both."""
 
     from_ms: int
     to_ms: int
@@ -51,63 +53,75 @@ class ClockJumps:
 
     def __init__(self, clock: Clock, store: Store, last_run_ms: int) -> None:
         """last_run_ms: the latest wall-clock time at which the node is known to have run, 0 if it never has."""
-        self._clock, self._store, self._last_run_ms = clock, store, last_run_ms
-        self._jump = _stored_jump(store)
-        if self._jump is not None:
-            self._last_run_ms = max(last_run_ms, self._jump.to_ms)
-        #: the wall clock minus the uptime at the last look, None before the first
+        self._clock, self._store = clock, store
+        #: those in doubt, oldest first
+        self._jumps = _stored_jumps(store)
+        self._last_run_ms = max([last_run_ms, *(one.to_ms for one in self._jumps)])
+        #: the wall clock minus the uptime at the last look, None before the first at a clock that is set
         self._offset_ms: float | None = None
         self.doubted_ms()
 
     def steady_ms(self) -> int:
-        """Return the wall clock without a jump that is in doubt."""
+        """Return the wall clock without the jumps that are in doubt."""
         now_ms = self._clock.wall_ms()
         return now_ms - self._look(now_ms)
 
     def doubted_ms(self) -> int:
-        """Return the size of the jump that is in doubt, 0 if there is none."""
+        """Return the size of the jumps that are in doubt, 0 if there is none."""
         return self._look(self._clock.wall_ms())
 
     def accept(self) -> None:
         """Believe the clock from now on."""
-        self._keep(None)
+        self._keep([])
 
     def _look(self, now_ms: int) -> int:
-        is_running = self._offset_ms is not None
-        jump, found = self._jump, self._new_jump(now_ms)
-        if jump is not None and now_ms < jump.to_ms - JUMP_MS_MAX:
-            is_corrected = now_ms < jump.from_ms + DOUBT_MS_MAX + JUMP_MS_MAX
-            jump = None if is_corrected else _Jump(jump.from_ms, now_ms)
-        elif jump is not None and now_ms >= jump.doubted_until_ms and found is None:
-            jump = None
-        elif found is not None:
-            log.warning("clock.jumped", ahead_ms=found.size_ms)
-            # Jumps of one run add up. A node that is started only now and then must not fall behind for good.
-            earlier_ms = jump.size_ms if jump is not None and is_running else 0
-            jump = _Jump(found.from_ms - earlier_ms, now_ms)
-        self._keep(jump)
-        return 0 if jump is None else jump.size_ms
-
-    def _new_jump(self, now_ms: int) -> _Jump | None:
-        """Return the jump since the last look, if it is too great."""
+        if now_ms < EARLIEST_MS:
+            # A machine without a battery has yet to learn the time. That is neither a jump nor a correction.
+            return 0
         offset_ms, before_ms = now_ms - 1000 * self._clock.uptime_s(), self._offset_ms
         self._offset_ms = offset_ms
-        expected_ms = 0 if before_ms is None else round(now_ms - offset_ms + before_ms)
-        if expected_ms < self._last_run_ms and now_ms >= self._last_run_ms:
-            # The node has just started, or its machine has no battery and has only now learned the time.
-            found, allowed_ms = _Jump(self._last_run_ms, now_ms), DOWNTIME_MS_MAX
+        gained_ms = 0 if before_ms is None else round(offset_ms - before_ms)
+        jumps = _after_correction(self._jumps, now_ms, gained_ms) if self._jumps else []
+        if before_ms is None:
+            found = self._new_jump(self._last_run_ms, now_ms, DOWNTIME_MS_MAX)
         else:
-            found, allowed_ms = _Jump(expected_ms, now_ms), JUMP_MS_MAX
-        return found if found.from_ms and found.size_ms > allowed_ms else None
+            found = self._new_jump(now_ms - gained_ms, now_ms, JUMP_MS_MAX)
+        if found is not None:
+            log.warning("clock.jumped", ahead_ms=found.size_ms)
+            # What a running clock gains is no time that has passed. Time in which the node was off counts, or one that
+            # is started only now and then would fall far behind.
+            jumps = [*(_Jump(one.from_ms + gained_ms, one.to_ms + gained_ms) for one in jumps), found]
+        self._keep([one for one in jumps if now_ms < one.doubted_until_ms])
+        return _size_ms(self._jumps)
 
-    def _keep(self, jump: _Jump | None) -> None:
-        if jump != self._jump:
-            self._jump = jump
-            put_fact_soon(self._store, JUMP_FACT, msgspec.json.encode(jump))
+    def _new_jump(self, expected_ms: int, now_ms: int, allowed_ms: int) -> _Jump | None:
+        """Return the jump from the expected time, if there is one and the jump is too great."""
+        return _Jump(expected_ms, now_ms) if expected_ms and now_ms - expected_ms > allowed_ms else None
+
+    def _keep(self, jumps: list[_Jump]) -> None:
+        if jumps != self._jumps:
+            self._jumps = jumps
+            put_fact_soon(self._store, JUMP_FACT, msgspec.json.encode(jumps))
 
 
-def _stored_jump(store: Store) -> _Jump | None:
+def _size_ms(jumps: list[_Jump]) -> int:
+    return sum(one.size_ms for one in jumps)
+
+
+def _after_correction(jumps: list[_Jump], now_ms: int, gained_ms: int) -> list[_Jump]:
+    """Return what is left of some jumps if the clock was set back. gained_ms: since the last look of this run."""
+    if gained_ms < -JUMP_MS_MAX:
+        left_ms = _size_ms([one for one in jumps if now_ms - gained_ms < one.doubted_until_ms]) + gained_ms
+        return [_Jump(now_ms - left_ms, now_ms)] if left_ms > JUMP_MS_MAX else []
+    if now_ms < jumps[-1].to_ms - JUMP_MS_MAX:
+        # It was set back by an unknown amount, as during a restart.
+        from_ms = jumps[-1].to_ms - _size_ms(jumps)
+        return [_Jump(from_ms, now_ms)] if now_ms >= from_ms + DOUBT_MS_MAX + JUMP_MS_MAX else []
+    return jumps
+
+
+def _stored_jumps(store: Store) -> list[_Jump]:
     try:
-        return msgspec.json.decode(store.fact(JUMP_FACT) or b"null", type=_Jump | None)
+        return msgspec.json.decode(store.fact(JUMP_FACT) or b"[]", type=list[_Jump])
     except msgspec.DecodeError:
-        return None
+        return []

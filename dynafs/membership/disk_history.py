@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
+from dynafs.membership.clock_ceiling import stored_ceiling
 from dynafs.ports import Store
 from dynafs.ports.progress import Doubt
 from dynafs.storage.index.stored import decode_stored
@@ -47,7 +48,7 @@ class DiskHistory:
         self._store, self.generation = store, generation
         self._state = decode_stored("refill", _decode_state, store.fact(STATE_FACT) or first_state(is_new=True))
         self.progress = store.progress
-        self._ceiling_at_start = store.clock_ceiling()
+        self._ceiling_at_start = stored_ceiling(store)
         #: peers whose memory of this disk was compared with it since the start
         self.checked_by: set[str] = set()
         #: the evidence of a loss that was found since the start, else empty

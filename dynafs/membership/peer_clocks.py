@@ -26,7 +26,7 @@ class PeerClocks:
         self.me = cluster.me
         #: monotonic seconds at which the members were asked by `is_behind` and by `steady_ms`
         self._compared_s = self._asked_s = -math.inf
-        self._is_behind = False
+        self._is_behind = self._has_majority = False
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handler that returns this node's clock."""
@@ -38,6 +38,9 @@ class PeerClocks:
     async def median_ms(self) -> int:
         """Return the median clock of the members that answer. Unlike this node's own, it is comparable with the numbers
         of versions even if one clock is wrong."""
+        return median_high(await self._read_clocks())
+
+    async def _read_clocks(self) -> list[int]:
         cluster, own_ms = self._cluster, self._clock.wall_ms()
         calls = [cluster.call(node, ReadClock()) for node in cluster.others if cluster.is_up(node)]
         majority, began_s = (len(calls) + 1) // 2 + 1, cluster.loop.time()
@@ -49,16 +52,23 @@ class PeerClocks:
         # The median of all lies among the clocks of any majority. These cannot be told apart within a round trip.
         if max(clocks_ms()) - min(clocks_ms()) > AGREED_MS + 1000 * (cluster.loop.time() - began_s):
             await wait_for_enough(calls, lambda: True, MEDIAN_WAIT_S)
-        return median_high(clocks_ms())
+        return clocks_ms()
 
     async def is_behind(self) -> bool:
         """Return whether this node's clock is known to be slow. If not, a time far ahead of it is from a wrong one."""
         if self._clock.wall_ms() < EARLIEST_MS:
             return True
         if self._clock.monotonic_s() - self._compared_s > REUSED_S:
-            self._is_behind = await self.median_ms() - self._clock.wall_ms() > self._skew_ms
-            self._compared_s = self._clock.monotonic_s()
+            clocks_ms = await self._read_clocks()
+            self._is_behind = median_high(clocks_ms) - self._clock.wall_ms() > self._skew_ms
+            self._has_majority = 2 * len(clocks_ms) > len(self._cluster.required) + 1
+            if self._has_majority:  # otherwise the next member that connects must count at once
+                self._compared_s = self._clock.monotonic_s()
         return self._is_behind
+
+    async def may_be_behind(self) -> bool:
+        """Return whether this node's clock is slow, or no majority of the members, with this one, has answered."""
+        return await self.is_behind() or not self._has_majority
 
     async def check(self, peer: str) -> None:
         """Raise ClockSkewed if the clock of a peer is too far ahead of this node's. Raises PeerError."""

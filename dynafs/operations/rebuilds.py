@@ -126,7 +126,8 @@ class Rebuilds:
         nodes = [node for node in state.out if node not in state.ring.vacated]
         if not set(nodes).isdisjoint(self._cluster.unmet):
             return []
-        is_due = any(self._ages.age_ms(state.away[node].since_ms) >= 1000 * self._after_s for node in nodes)
+        absences = [(node, state.away[node].since_ms) for node in nodes]
+        is_due = any(self._ages.age_ms((node, at_ms), at_ms) >= 1000 * self._after_s for node, at_ms in absences)
         return nodes if is_due and can_vacate(state.ring, [*state.ring.vacated, *nodes]) else []
 
 

@@ -6,7 +6,7 @@ written meanwhile. A stamp cannot be lowered: any copy of the old record would w
 Rule: only those files keep the wrong time. A hybrid clock that is far ahead of the wall clock starts again from there,
 as a new actor. A write above a stamp from the future gets its own from another hybrid clock, one for each span of
 time, so that files do not inherit each other's error. Neither happens if this node's clock is the wrong one, as far as
-it can tell (`membership.peer_clocks`).
+it can tell (`membership.peer_clocks`). A node that hears no majority cannot tell, and does not start its clock again.
 
 Alternatives: to go on counting from the wrong time would give every new file a wrong date, and keep every tombstone.
 
@@ -27,6 +27,7 @@ from dynafs.errors import Promised
 from dynafs.files.name import SYSTEM_BUCKETS, FileName
 from dynafs.files.version import MODIFIED_FIELD, Version
 from dynafs.jobs.tasks import note_failure
+from dynafs.membership.clock_ceiling import REWOUND_CEILING_FACT, stored_ceiling
 from dynafs.membership.clock_jumps import ClockJumps
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.disk_history import REAPED_FACT, DiskHistory
@@ -93,7 +94,7 @@ class StampSource:
         self._rewinding: asyncio.Task[None] | None = None
         #: called when the hybrid clock has started again
         self.on_rewound: Callable[[], None] = lambda: None
-        self._present = _DurableClock(store.clock_ceiling(), self._put_ceiling)
+        self._present = _DurableClock(stored_ceiling(store), partial(self._put_ceiling, self._rewinds.count))
         self._spans: dict[int, _DurableClock] = {}
         self._name_actor()
         disk.observe(self._name_actor)
@@ -163,9 +164,12 @@ class StampSource:
             await self._keep(msgspec.structs.replace(self._rewinds, time_max=ceiling))
         await self._store.put_fact(fact, b"%d" % ceiling)
 
-    async def _put_ceiling(self, ceiling: int) -> None:
+    async def _put_ceiling(self, rewind_count: int, ceiling: int) -> None:
         self._jumps.doubted_ms()  # after a restart, the ceiling would hide a jump
-        await self._store.put_clock_ceiling(ceiling)
+        if rewind_count:
+            await self._store.put_fact(REWOUND_CEILING_FACT, b"%d" % ceiling)
+        else:
+            await self._store.put_clock_ceiling(ceiling)
 
     @property
     def can_exceed_future(self) -> bool:
@@ -179,7 +183,7 @@ class StampSource:
 
     async def rewind(self) -> None:
         """Start the hybrid clock again from the wall clock, if it has followed a wrong one. Raises StoreError."""
-        if self.is_ahead and not await self._peers.is_behind() and self.is_ahead:
+        if self.is_ahead and not await self._peers.may_be_behind() and self.is_ahead:
             if self._rewinding is None:
                 self._rewinding = asyncio.create_task(self._rewind())
                 self._rewinding.add_done_callback(note_failure)
@@ -192,7 +196,7 @@ class StampSource:
             ceiling, before = self._present.hybrid.ceiling, self._rewinds
             # The new name first: under the old one, a lower ceiling would let times be issued again.
             await self._keep(_Rewinds(before.count + 1, max(before.time_max, ceiling)))
-            self._present = _DurableClock(0, self._put_ceiling)
+            self._present = _DurableClock(0, partial(self._put_ceiling, self._rewinds.count))
             self._name_actor()
         finally:
             self._rewinding = None

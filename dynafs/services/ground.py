@@ -16,6 +16,7 @@ from dynafs.jobs.loop_wait import LoopWait
 from dynafs.jobs.throttle import Throttle
 from dynafs.jobs.window import Window
 from dynafs.membership import Calls, DiskHistory, Gossip, Liveness, RingConsensus, RingRegister, SelfStatus
+from dynafs.membership.clock_ceiling import stored_ceiling
 from dynafs.membership.clock_jumps import ClockJumps
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.peer_clocks import PeerClocks
@@ -110,7 +111,7 @@ class GroundServices:
 
     def _compose_clocks(self) -> None:
         store, clock, skew_ms = self._store, self.clock, self.settings.cluster.max_clock_skew_ms
-        self.jumps = ClockJumps(clock, store, max(Stamp(store.clock_ceiling(), "").wall_ms, last_walk_ms(store)))
+        self.jumps = ClockJumps(clock, store, max(Stamp(stored_ceiling(store), "").wall_ms, last_walk_ms(store)))
         self.clocks = PeerClocks(self.cluster, clock, self.jumps, skew_ms)
         self.stamps = StampSource(self.cluster, self.disk, clock, store, self.clocks, self.jumps, skew_ms)
         self._serve(self.clocks)

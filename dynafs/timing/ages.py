@@ -1,8 +1,10 @@
 """The age of something that another clock has dated, for waits that must end even if that clock was far ahead."""
 
+from collections.abc import Hashable
+
 from dynafs.ports import Clock
 
-#: Times in the future that are remembered.
+#: Events in the future that are remembered.
 TIMES_MAX = 1024
 
 
@@ -11,14 +13,15 @@ class Ages:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        #: {wall-clock time: monotonic seconds at which it was first seen}
-        self._seen_s: dict[int, float] = {}
+        #: {event: monotonic seconds at which it was first seen}
+        self._seen_s: dict[Hashable, float] = {}
 
-    def age_ms(self, since_ms: int) -> float:
-        """Return how long ago something happened at least. since_ms: its wall-clock time."""
+    def age_ms(self, event: Hashable, since_ms: int) -> float:
+        """Return how long ago something happened at least. event: tells it from others, which may have the same
+        time. since_ms: its wall-clock time."""
         age_ms, now_s = self._clock.wall_ms() - since_ms, self._clock.monotonic_s()
-        if age_ms < 0 and since_ms not in self._seen_s:
+        if age_ms < 0 and event not in self._seen_s:
             if len(self._seen_s) >= TIMES_MAX:
                 del self._seen_s[next(iter(self._seen_s))]
-            self._seen_s[since_ms] = now_s
-        return max(age_ms, 1000 * (now_s - self._seen_s.get(since_ms, now_s)))
+            self._seen_s[event] = now_s
+        return max(age_ms, 1000 * (now_s - self._seen_s.get(event, now_s)))

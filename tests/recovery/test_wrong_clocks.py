@@ -1,5 +1,6 @@
 """Clocks that were far ahead, and are corrected."""
 
+import asyncio
 import time
 from contextlib import suppress
 
@@ -176,3 +177,68 @@ async def test_abandoned_deletion_of_a_bucket_ends_although_it_is_dated_in_the_f
             await buckets.find_open("demo")
         monkeypatch.setattr("dynafs.catalog.buckets.CLOSING_MS_MAX", 0)
         await client.put("demo", "f", b"later")
+
+        # The stamp of another deletion lies in the same millisecond.
+        closing = (await buckets.read("demo")).draft("other")
+        await services.committer.commit(FileName.of_bucket("demo").key, closing, services.own_quorum)
+        buckets.drop("demo")
+        monkeypatch.setattr("dynafs.catalog.buckets.CLOSING_MS_MAX", 60_000)
+        clock = cluster.nodes["n1"].clock
+        with monkeypatch.context() as later:
+            later.setattr(clock, "monotonic_s", lambda read=clock.monotonic_s: read() + 61)
+            with pytest.raises(BucketClosing):
+                await buckets.find_open("demo")
+
+
+async def test_slow_node_that_is_cut_off_stamps_above_its_earlier_writes(make_cluster, monkeypatch):
+    """Otherwise an overwrite in an eventually consistent bucket loses to what it has replaced."""
+    cluster = make_cluster()
+    await cluster.start()
+    earlier = await cluster.nodes["n1"].services.stamps.next(above=0)
+    await cluster.stop()
+    set_wall_clocks(monkeypatch, -DAY_MS // 12)
+    await cluster.launch("n1")
+    assert await cluster.nodes["n1"].services.stamps.next(above=0) > earlier
+
+
+async def test_correction_keeps_the_ceiling_that_an_older_release_reads(make_cluster, monkeypatch):
+    """After a downgrade the node has its first name again, and must not repeat a stamp."""
+    cluster, stamps = make_cluster(count=1, n=1, r=1, w=1), []
+    for ahead_ms in (DAY_MS, 0, -30_000):
+        await cluster.stop()
+        set_wall_clocks(monkeypatch, ahead_ms)
+        await cluster.start()
+        stamps.append(await cluster.nodes["n1"].services.stamps.next(above=0))
+    wrong, corrected, restarted = stamps
+    assert corrected < restarted < wrong
+    assert corrected.actor == restarted.actor != wrong.actor
+    assert cluster.nodes["n1"].store.clock_ceiling() > wrong.time
+
+
+@pytest.mark.parametrize("jumps", [False, True])
+async def test_restart_during_a_walk_neither_invents_nor_hides_a_jump(make_cluster, monkeypatch, jumps):
+    monkeypatch.setattr("dynafs.healing.record_walk.PAGE_RECORDS", 1)
+    monkeypatch.setattr("dynafs.healing.record_walk.POSITION_INTERVAL_S", 0)
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    async with DynafsClient(cluster.url()) as client:
+        for number in range(10):
+            await client.put("demo", f"{number}", b"archived")
+    let_time_pass(monkeypatch, cluster, 40 * DAY_MS)
+    node = cluster.nodes["n1"]
+    walk = node.services.walker.job
+    items = walk.status.items
+    walk.run_now()
+    while walk.status.items < items + 2:
+        await asyncio.sleep(0)
+    ahead_ms = YEAR_MS if jumps else 0
+    monkeypatch.setattr(node.clock, "wall_ms", lambda read=node.clock.wall_ms: read() + ahead_ms)
+    while walk.status.items < items + 5:
+        await asyncio.sleep(0)
+    walk.pause()
+    await until(lambda: walk.status.state == "paused")
+    await cluster.stop()
+    set_wall_clocks(monkeypatch, 40 * DAY_MS + ahead_ms)
+    await cluster.start()
+    async with DynafsClient(cluster.url()) as client:
+        assert await is_named(client, "jumped") == jumps

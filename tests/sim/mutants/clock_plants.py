@@ -42,6 +42,11 @@ def _find_no_jump(*_):
     """Believe the clock."""
 
 
+def _forget_jumps(_store):
+    """Believe the clock after a restart."""
+    return []
+
+
 def _no_wrong_time(self):
     """Forget the stamps of a wrong clock."""
     return 0
@@ -58,5 +63,5 @@ CLOCK_PLANTS = {
     "future-promise-never-lifted": [(Decider, "_exceed_future_promise", _skip_check)],
     "floor-below-wrong-stamps": [(StampSource, "wrong_time_max", property(_no_wrong_time))],
     "jump-believed": [(ClockJumps, "_new_jump", _find_no_jump)],
-    "jump-forgotten-at-restart": [(clock_jumps, "_stored_jump", _find_no_jump)],
+    "jump-forgotten-at-restart": [(clock_jumps, "_stored_jumps", _forget_jumps)],
 }
