@@ -174,7 +174,7 @@ async def test_a_survivor_without_a_majority_replaces_both_other_members(tmp_pat
 def test_advertise_opens_all_ports_with_https_and_is_remembered(tmp_path, host):
     assert not Launch(data=tmp_path).prepare().http.has_tls
     settings = Launch(data=tmp_path, advertise=host).prepare()
-    assert settings == Launch(data=tmp_path).settings()
+    assert settings == Launch(data=tmp_path).prepare()
     assert {split_address(one)[0] for one in (settings.peer_listen, settings.http.listen, settings.s3.listen)} == {"::"}
     assert split_address(settings.me.address) == (host, 7400)
     assert settings.http.tls_auto

@@ -21,6 +21,8 @@ FILES = {f"f{number}": os.urandom(size) for number, size in enumerate((100, 1000
 #: A member goes out only after the silence that ends a connection.
 TIMEOUTS = patience.TIMEOUTS | {"ping_interval_s": 0.5, "ping_timeout_s": 3.0, "connect_s": 1.0}
 HEALING = {"anti_entropy_after_return_s": 0.2, "handoff_interval_s": 0.5}
+#: The status warns for this long after a majority of disks was restored.
+SKEW = "[cluster]\nmax_clock_skew_ms = 10_000\n"
 AT_ONCE = "out_after_s = 0.5\nrebuild_after_s = 0.5\n"
 
 
@@ -33,7 +35,9 @@ class KeyedCluster(ProcessCluster):
         for key in (self.old, self.new):
             key.touch(0o600)
             key.write_text(os.urandom(32).hex())
-        self._settings = {name: config.read_text() for name, config in self.configs.items()}
+        self._settings = {
+            name: config.read_text().replace("[cluster]\n", SKEW) for name, config in self.configs.items()
+        }
         self._variables[patience.VARIABLE] = "1"
         self.configure(self.old)
 

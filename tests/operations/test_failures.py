@@ -232,7 +232,6 @@ async def test_a_failing_replica_is_reported_and_stays_behind_until_it_is_repair
     let_pass(2 * cluster.settings("n2").healing.anti_entropy_interval_s)
     await cluster.stop("n2")
     await cluster.start("n2", healing={"anti_entropy_after_return_s": 3600})
-    await cluster.wait_settled()
     assert "failed to store" not in await texts(), "n2 has only forgotten its comparison"
 
 
