@@ -132,6 +132,8 @@ async def review_asks_every_owner_after_a_fork(stage: Stage) -> None:
     await asyncio.sleep(1.0)
     cut_off(stage)
     await within(60.0, lambda: ABSENT in world.nodes["n1"].services.cluster.view.state.ring.vacated, "no rebuild")
+    # With one member dead and a disk lost, too few could vote for the rebuild's last step again.
+    await asyncio.sleep(1.0)
     for name in ("n1", "n2"):
         replace_disks(stage, name)
         await world.wait_connected("n1", "n2", "n4")
