@@ -6,8 +6,7 @@ from typing import IO
 
 import msgspec
 
-from dynafs.cli.files.folders import SHOWN_EVERY_FILES, is_within, listed_at
-from dynafs.cli.terminal import err
+from dynafs.cli.files.folders import is_within, listed_at, listing_counter
 from dynafs.client import DynafsClient
 from dynafs.files import FileName
 
@@ -27,7 +26,7 @@ class FolderNames:
 
     async def find(self, client: DynafsClient, targets: Sequence[str]) -> None:
         """List the files, each once. Raises NotFound for a target without any, DynafsError, OSError."""
-        with err.waiting("listing") as update:
+        with listing_counter() as count_one:
             for place, target in enumerate(targets):
                 bucket = target.partition("/")[0]
                 earlier = [one.partition("/")[2] for one in targets[:place] if one.partition("/")[0] == bucket]
@@ -38,8 +37,7 @@ class FolderNames:
                     self.count += 1
                     self.size_bytes += file.size_bytes
                     self.modified_unix_ms = max(self.modified_unix_ms, file.modified_unix_ms)
-                    if self.count % SHOWN_EVERY_FILES == 0:
-                        update(f"listing: {self.count:,} files")
+                    count_one()
         self._spool.flush()
 
     def __iter__(self) -> Iterator[FileName]:

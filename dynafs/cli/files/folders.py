@@ -1,7 +1,9 @@
 """`dynafs du` and `tree`: folders of a bucket."""
 
+import itertools
 from collections import Counter
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import Annotated
 
@@ -58,6 +60,19 @@ async def listed_at(client: DynafsClient, target: str) -> AsyncIterator[ListedFi
             yield one
     if is_empty:
         raise NotFound("file or folder", target)
+
+
+@contextmanager
+def listing_counter() -> Iterator[Callable[[], None]]:
+    """Show on a terminal how many files are listed; yield a function that counts one."""
+    numbers = itertools.count(1)
+    with err.waiting("listing") as update:
+
+        def count_one() -> None:
+            if (listed := next(numbers)) % SHOWN_EVERY_FILES == 0:
+                update(f"listing: {listed:,} files")
+
+        yield count_one
 
 
 def is_within(path: str, target: str) -> bool:
@@ -126,15 +141,12 @@ async def _usage_in(client: DynafsClient, target: str, *, is_summary: bool) -> l
 async def _add_up(files: AsyncIterator[ListedFile], name_of: Callable[[str], str]) -> list[Usage]:
     """Return the usage under each name, without keeping the files. name_of: takes a path."""
     counts, sizes_bytes = Counter[str](), Counter[str]()
-    with err.waiting("listing") as update:
-        listed = 0
+    with listing_counter() as count_one:
         async for one in files:
             name = name_of(one.path)
             counts[name] += 1
             sizes_bytes[name] += one.size_bytes
-            listed += 1
-            if listed % SHOWN_EVERY_FILES == 0:
-                update(f"listing: {listed:,} files")
+            count_one()
     return [Usage(name, count, sizes_bytes[name]) for name, count in counts.items()]
 
 
