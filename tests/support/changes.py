@@ -29,6 +29,7 @@ TESTED_BY = {
     "services": ("operations",),
     "storage": ("recovery", "upgrade"),
     "system.py": ("machine",),
+    "threads": ("http", "peers"),
     "tools": ("repository",),
     "wire": ("compatibility", "upgrade"),
 }

@@ -15,6 +15,7 @@ from contextvars import Context, ContextVar, copy_context
 from typing import Any, Never, Protocol, TypeVar
 
 from dynafs.sim.errors import SimulationLeak, SimulationStuck
+from dynafs.threads.pool import Threadless
 
 T = TypeVar("T")
 
@@ -88,7 +89,7 @@ class SocketFactory(Protocol):
         ...
 
 
-class SimLoop(asyncio.AbstractEventLoop):
+class SimLoop(asyncio.AbstractEventLoop, Threadless):
     """Virtual time in seconds, from 0. Sockets, threads and subprocesses raise SimulationLeak."""
 
     def __init__(self) -> None:

@@ -1,0 +1,115 @@
+"""The socket of a transport, lent to a thread for one job.
+
+The thread gets a duplicate of the descriptor: the event loop may close the connection at any time, and the next one
+would get the same number. The caller keeps the transport from reading, or from writing, until the job has ended.
+"""
+
+import asyncio
+import fcntl
+import os
+import select
+import sys
+import termios
+import threading
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TypeVar
+
+from dynafs.threads.pool import CORES, Pool
+
+T = TypeVar("T")
+
+#: A job waits this long for the other side to go on, and begins no wait once it has lasted `TURN_S`.
+PATIENCE_MS, TURN_S = 4, 0.05
+#: Jobs that run or wait, each with a descriptor. The event loop moves the bytes of further connections.
+LENT_MAX = 32
+
+_POOL = Pool("socket", 2 * CORES)
+_free = threading.BoundedSemaphore(LENT_MAX)
+
+
+class LentSocket:
+    """A socket in the hands of a job. Errors and the end of the stream only stop it: the transport meets them next."""
+
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor = descriptor
+        self._turn_ends_s = time.monotonic() + TURN_S
+
+    @property
+    def is_turn_over(self) -> bool:
+        """Whether the job should give the socket back."""
+        return time.monotonic() >= self._turn_ends_s
+
+    def receive(self, room: memoryview) -> int:
+        """Fill `room` as far as the bytes come without a pause; return their number."""
+        return self._move(_read_into, room, select.POLLIN)
+
+    def send(self, data: memoryview) -> int:
+        """Send as much as the other side takes without a pause; return how much that was."""
+        return self._move(os.write, data, select.POLLOUT)
+
+    def _move(self, call: Callable[[int, memoryview], int], view: memoryview, event: int) -> int:
+        moved_bytes = 0
+        with suppress(OSError):
+            while True:
+                with suppress(BlockingIOError):
+                    if not (size_bytes := call(self._descriptor, view[moved_bytes:])):
+                        break
+                    moved_bytes += size_bytes
+                if moved_bytes == len(view) or not self._wait(event):
+                    break
+        return moved_bytes
+
+    def _wait(self, event: int) -> bool:
+        poll = select.poll()
+        poll.register(self._descriptor, event)
+        return not self.is_turn_over and bool(poll.poll(0 if _POOL.has_backlog else PATIENCE_MS))
+
+
+def _read_into(descriptor: int, room: memoryview) -> int:
+    return os.readv(descriptor, [room])
+
+
+def plain_descriptor(transport: asyncio.Transport) -> int | None:
+    """Return the descriptor of an open transport whose socket carries its bytes as they are, without TLS."""
+    socket = transport.get_extra_info("socket")
+    is_plain = socket is not None and transport.get_extra_info("ssl_object") is None
+    return int(socket.fileno()) if is_plain and not transport.is_closing() else None
+
+
+def arrived_bytes(descriptor: int) -> int:
+    """Return how many bytes wait in the kernel to be read, 0 if it does not tell."""
+    try:
+        return int.from_bytes(fcntl.ioctl(descriptor, termios.FIONREAD, bytes(4)), sys.byteorder)
+    except OSError:
+        return 0
+
+
+def lend(descriptor: int, job: Callable[..., T], *arguments: object) -> "asyncio.Future[T] | None":
+    """Call `job(LentSocket, *arguments)` in a thread; return None if the event loop has to do the work.
+
+    The job runs even if the future is cancelled, and nobody then knows how many bytes it has moved.
+    """
+    if not _free.acquire(blocking=False):
+        return None
+    duplicate = -1
+    try:
+        duplicate = os.dup(descriptor)
+        return _POOL.run(_with_socket, duplicate, job, arguments)
+    except (OSError, RuntimeError):  # no descriptor, or no thread
+        _give_back(duplicate)
+        return None
+
+
+def _with_socket(duplicate: int, job: Callable[..., T], arguments: tuple[object, ...]) -> T:
+    try:
+        return job(LentSocket(duplicate), *arguments)
+    finally:
+        _give_back(duplicate)
+
+
+def _give_back(duplicate: int) -> None:
+    _free.release()
+    with suppress(OSError):
+        os.close(duplicate)
