@@ -1,14 +1,19 @@
 """The parts of `tools/dev bench peers` whose mistakes would go unnoticed and change its figures."""
 
+import os
 import shutil
+import threading
+import time
 import zlib
 from itertools import islice
 from xml.etree import ElementTree as ET
 
+import msgspec
 import pytest
 from aiohttp import web
 
-from tools.bench.machine import KIB, MIB
+from tools.bench.machine import KIB, MIB, main_thread_s
+from tools.bench.peers.__main__ import main
 from tools.bench.peers.chart import chart
 from tools.bench.peers.disk_cases import log_bodies
 from tools.bench.peers.load import Load, request_once, run_for, write_once
@@ -80,6 +85,52 @@ def test_processor_time_is_compared_with_each_commit():
     for system, cpu_ms in (("dynafs", 6), ("b", 12), ("a", 8)):
         results.add("put_16m_sealed", system, {"rate": 1, "cpu_ms": cpu_ms})
     assert "| a | b |\n| --- | ---: | ---: |\n| PUT 16 MiB, sealed peers | 0.75 | 0.50 |" in document(results)
+
+
+def test_the_time_of_the_event_loop_is_shown_for_builds_of_dynafs_and_compared():
+    results = Results(nodes=1)
+    results.add("put_4k", "dynafs", {"rate": 110, "cpu_ms": 2, "loop_ms": 0.6})
+    results.add("put_4k", "old", {"rate": 90, "cpu_ms": 2, "loop_ms": 1.5})
+    results.add("put_4k", "seaweedfs", {"rate": 100, "cpu_ms": 3})
+    tables = document(results)
+    assert "| PUT 4 KiB, /s | 110 | 90.0 | 100 | 1.10 | 1x, met |" in tables
+    assert "ms per request | dynafs | old |\n| --- | ---: | ---: |\n| PUT 4 KiB | 0.60 | 1.50 |" in tables
+    assert "loop's time per request, relative to | old |\n| --- | ---: |\n| PUT 4 KiB | 0.40 |" in tables
+
+
+def test_results_without_the_event_loop_or_a_number_of_nodes_still_load():
+    saved = b'{"samples": {"put_4k": {"dynafs": [{"rate": 3, "cpu_ms": 1}], "minio": [{"rate": 2, "cpu_ms": 1}]}}}'
+    tables = document(msgspec.json.decode(saved, type=Results))
+    assert "| 1.50 | 2x, **missed** |" in tables
+    assert "event loop" not in tables
+
+
+def test_the_time_of_the_event_loop_leaves_out_other_threads():
+    def work():
+        while time.thread_time() < 0.1:
+            pass
+
+    before_s, worker = main_thread_s([os.getpid()]), threading.Thread(target=work)
+    worker.start()
+    worker.join()
+    assert main_thread_s([os.getpid()]) - before_s < 0.05
+    assert before_s > 0
+
+
+@pytest.mark.parametrize(
+    ("words", "cause"),
+    [
+        ("--one --cases put_4k,get_down", "a cluster is needed for get_down;"),
+        ("--one --code", "need a cluster"),
+        ("--tls", "need --one"),
+        ("--only seaweedfs", "need --one"),
+    ],
+)
+def test_options_that_do_not_go_together_are_refused(monkeypatch, capsys, words, cause):
+    monkeypatch.setattr("sys.argv", ["peers", *words.split()])
+    with pytest.raises(SystemExit):
+        main()
+    assert cause in capsys.readouterr().err
 
 
 def test_logs_repeat_no_mib():

@@ -1,4 +1,4 @@
-"""Three Garage nodes to compare with. They store three copies, compressed with zstd."""
+"""Garage nodes to compare with, usually three. Each stores a copy, compressed with zstd."""
 
 import secrets
 import shutil
@@ -11,7 +11,6 @@ from tests.support.ports import free_port
 from tools.bench.programs import Place, conda_program, wait_for_command
 from tools.bench.s3_requests import REGION, Signer
 
-NODES = range(3)
 #: Garage accepts only keys of this form.
 SIGNER = Signer("GK" + "be" * 12, "be" * 32)
 #: Repair at full speed. By default one worker repairs, and rests for two thirds of the time.
@@ -26,19 +25,20 @@ def server_program() -> str:
 class Garage:
     """A cluster with a key that may create buckets."""
 
-    def __init__(self, work: Path, *, is_synced: bool, places: Sequence[Place] = ()) -> None:
+    def __init__(self, work: Path, *, is_synced: bool, places: Sequence[Place] = (), nodes: int = 3) -> None:
         """is_synced: whether writes are synced before they are acknowledged, which is not Garage's default. places: of
         the nodes, if not here; each has its URL there."""
-        self._places = places or [Place("127.0.0.1")] * len(NODES)
+        self._nodes = range(nodes)
+        self._places = places or [Place("127.0.0.1")] * nodes
         self._work, self._is_synced, self._program = work.absolute(), is_synced, server_program()
-        self._port = free_port(2 * len(NODES))
+        self._port = free_port(2 * nodes)
         self._running: dict[int, subprocess.Popen[bytes]] = {}
-        self.urls = [f"http://127.0.0.1:{self._port + node}" for node in NODES]
+        self.urls = [f"http://127.0.0.1:{self._port + node}" for node in self._nodes]
 
     def start(self) -> None:
         self._work.mkdir(parents=True, exist_ok=True)
         secret = secrets.token_hex(32)
-        for node in NODES:
+        for node in self._nodes:
             self._config(node).write_text(self._settings(node, secret))
         for node, address in enumerate(self.restart()):
             self._order(0, "layout", "assign", "--zone", f"z{node}", "--capacity", "100G", address.partition("@")[0])
@@ -48,10 +48,10 @@ class Garage:
 
     def restart(self) -> list[str]:
         """Start the stopped nodes and connect them; return their addresses."""
-        for node in NODES:
+        for node in self._nodes:
             self._launch(node)
-        addresses = [self._order(node, "node", "id", "--quiet") for node in NODES]
-        for node, other in combinations(NODES, 2):
+        addresses = [self._order(node, "node", "id", "--quiet") for node in self._nodes]
+        for node, other in combinations(self._nodes, 2):
             self._order(node, "node", "connect", addresses[other])
         return addresses
 
@@ -59,10 +59,11 @@ class Garage:
         return self._work / f"{node}.toml"
 
     def _settings(self, node: int, secret: str) -> str:
-        rpc, is_synced = f"{self._places[node].address}:{self._port + len(NODES) + node}", str(self._is_synced).lower()
+        rpc = f"{self._places[node].address}:{self._port + len(self._nodes) + node}"
+        is_synced = str(self._is_synced).lower()
         return (
             f'metadata_dir = "{self.home(node)}/metadata"\ndata_dir = "{self.contents(node)}"\n'
-            f"replication_factor = 3\nmetadata_fsync = {is_synced}\ndata_fsync = {is_synced}\n"
+            f"replication_factor = {len(self._nodes)}\nmetadata_fsync = {is_synced}\ndata_fsync = {is_synced}\n"
             f'rpc_bind_addr = "{rpc}"\nrpc_public_addr = "{rpc}"\nrpc_secret = "{secret}"\n'
             f'[s3_api]\ns3_region = "{REGION}"\napi_bind_addr = "127.0.0.1:{self._port + node}"\n'
         )
@@ -90,11 +91,11 @@ class Garage:
     @property
     def last_contents(self) -> Path:
         """The folder with the last node's blocks."""
-        return self.contents(NODES[-1])
+        return self.contents(self._nodes[-1])
 
     def wipe_last(self) -> None:
         """Kill the last node and remove its blocks. It keeps its metadata, so it has less to repair than the others."""
-        process = self._running.pop(NODES[-1])
+        process = self._running.pop(self._nodes[-1])
         process.kill()
         process.wait()
         for folder in filter(Path.is_dir, list(self.last_contents.iterdir())):
@@ -102,13 +103,13 @@ class Garage:
 
     def repair_last(self) -> None:
         """Start the wiped node and order it to fetch its blocks."""
-        self._launch(NODES[-1])
+        self._launch(self._nodes[-1])
         # A block that it fails to fetch is not tried again for a minute.
-        for other in NODES[:-1]:
-            self._order(NODES[-1], "node", "connect", self._order(other, "node", "id", "--quiet"))
+        for other in self._nodes[:-1]:
+            self._order(self._nodes[-1], "node", "connect", self._order(other, "node", "id", "--quiet"))
         for variable, value in FAST_REPAIR.items():
-            self._order(NODES[-1], "worker", "set", variable, value)
-        self._order(NODES[-1], "repair", "--yes", "blocks")
+            self._order(self._nodes[-1], "worker", "set", variable, value)
+        self._order(self._nodes[-1], "repair", "--yes", "blocks")
 
     def processes(self) -> dict[str, int]:
         return {str(node): process.pid for node, process in self._running.items()}

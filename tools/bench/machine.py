@@ -7,6 +7,7 @@ import platform
 import sys
 import sysconfig
 from collections.abc import Iterable
+from contextlib import suppress
 from pathlib import Path
 
 KIB, MIB = 1 << 10, 1 << 20
@@ -21,6 +22,21 @@ def cpu_s(pids: Iterable[int]) -> float:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
         total += int(fields[11]) + int(fields[12])
     return total / TICKS_PER_S
+
+
+def main_thread_s(pids: Iterable[int]) -> float:
+    """Return the processor time of these processes' first threads, which in a node of dynafs run the event loop."""
+    return sum(int(Path(f"/proc/{pid}/task/{pid}/schedstat").read_text().split()[0]) for pid in pids) / 1e9
+
+
+def children_of(parent: int) -> list[int]:
+    """Return the processes that one has started."""
+    children = []
+    for path in Path("/proc").glob("[0-9]*/stat"):
+        with suppress(FileNotFoundError, ProcessLookupError):
+            if int(path.read_text().rpartition(")")[2].split()[1]) == parent:
+                children.append(int(path.parent.name))
+    return children
 
 
 def read_bytes(pids: Iterable[int]) -> int:

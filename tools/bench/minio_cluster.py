@@ -16,24 +16,42 @@ PEER_ADDRESS = f"{SUBNET}.1"
 LOOPBACK_SETUP = f"ip link set lo up && ip address add {PEER_ADDRESS}/32 dev lo"
 PORTS = (9000, 9001, 9002)
 SIGNER = Signer("bench", "a-secret-for-benchmarks-only")
-#: Set inside the namespace, to the path of the server.
-_PROGRAM = "DYNAFS_BENCH_MINIO"
+#: Set inside the namespaces.
+_IS_ISOLATED = "DYNAFS_BENCH_IS_ISOLATED"
 
 
 def isolate() -> None:
-    """Install MinIO if it is missing, then restart this script in namespaces that have only a loopback device.
+    """Install MinIO if it is missing, then `enter_namespaces`."""
+    server_program()
+    enter_namespaces()
+
+
+def enter_namespaces() -> None:
+    """Restart this script in namespaces that have only a loopback device.
 
     Call it before starting anything. Needs ip, unshare and permission to create user namespaces.
     """
-    if _PROGRAM not in os.environ:
+    if _IS_ISOLATED not in os.environ:
         setup = f'{LOOPBACK_SETUP} && exec "$@"'
         command = [*ISOLATED, "sh", "-c", setup, "-", sys.executable, *sys.orig_argv[1:]]
-        sys.exit(subprocess.call(command, env={**os.environ, _PROGRAM: server_program()}))
+        sys.exit(subprocess.call(command, env={**os.environ, _IS_ISOLATED: "1"}))
 
 
 def server_program() -> str:
     """Return the path of MinIO, which is installed if it is missing."""
     return conda_program("minio", "minio-server")
+
+
+def environment(home: Path) -> dict[str, str]:
+    """Return the variables of a server."""
+    return {
+        "HOME": str(home),
+        "MINIO_ROOT_USER": SIGNER.key_id,
+        "MINIO_ROOT_PASSWORD": SIGNER.secret,
+        "MINIO_UPDATE": "off",
+        "MINIO_BROWSER": "off",
+        "MINIO_CI_CD": "1",  # allows drives on the root file system
+    }
 
 
 class MinIO:
@@ -58,18 +76,9 @@ class MinIO:
 
     def _launch(self, port: int) -> None:
         drives = [f"http://{self._places[one].address}:{one}{self._work.absolute()}/{one}" for one in PORTS]
-        environment = {
-            "HOME": str(self._work),
-            "MINIO_ROOT_USER": SIGNER.key_id,
-            "MINIO_ROOT_PASSWORD": SIGNER.secret,
-            "MINIO_UPDATE": "off",
-            "MINIO_BROWSER": "off",
-            "MINIO_CI_CD": "1",  # allows drives on the root file system
-        }
-        program = os.environ.get(_PROGRAM) or server_program()
-        command = [*self._places[port].enter, program, "server", "--address", f":{port}", *drives]
+        command = [*self._places[port].enter, server_program(), "server", "--address", f":{port}", *drives]
         with (self._work / f"{port}.log").open("ab") as log:
-            self._running[str(port)] = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
+            self._running[str(port)] = subprocess.Popen(command, env=environment(self._work), stdout=log, stderr=log)
 
     def home(self, node: int) -> Path:
         """Return the folder with all that a node stores."""

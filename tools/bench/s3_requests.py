@@ -26,7 +26,7 @@ class Signer(NamedTuple):
         """Return the URL and the header fields of a request. url: of characters that need no encoding. digest: SHA-256
         of the body, in hexadecimal. fields: further header fields to sign, in lower case; the caller sends them."""
         base, _, parameters = url.partition("?")
-        host, _, path = base.removeprefix("http://").partition("/")
+        host, _, path = base.partition("://")[2].partition("/")
         time = datetime.now(UTC).strftime(DATE_FORMAT)
         scope = Scope(time, time[:8], REGION)
         credential, signed = f"{self.key_id}/{scope}", {"host": host, **(fields or {})}

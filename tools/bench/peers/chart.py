@@ -21,7 +21,11 @@ text { font: 13px system-ui, sans-serif; fill: #1f2328 } .title { font-size: 15p
   .even { stroke: #9198a1 } .ahead { fill: #4493f8 } .behind { fill: #f0883e }
 }
 """
-TITLE = "dynafs against the better of MinIO and Garage"
+#: {nodes of each system: title}
+TITLES = {
+    1: "One node of dynafs against the best of MinIO, Garage and SeaweedFS",
+    3: "dynafs against the better of MinIO and Garage",
+}
 
 
 def chart(results: Results) -> str | None:
@@ -33,13 +37,14 @@ def chart(results: Results) -> str | None:
     powers = [math.log2(score) for _, score, _ in bars]
     low, high = min(-1, math.floor(min(powers))), max(1, math.ceil(max(powers)))
     end = TOP + ROW * len(bars)
+    title = TITLES[results.nodes]
 
     def x_of(power: float) -> float:
         return LEFT + (RIGHT - LEFT) * (power - low) / (high - low)
 
     parts = [
         f'<rect class="page" x=".5" y=".5" width="{WIDTH - 1}" height="{end + BOTTOM - 1}" rx="6"/>',
-        _text(16, 26, TITLE, "title"),
+        _text(16, 26, title, "title"),
         _text(16, 46, "Right of 1x dynafs is faster, or uses less disk.", "muted"),
         _text(WIDTH - 16, 46, "best peer", "muted", "end"),
     ]
@@ -57,7 +62,7 @@ def chart(results: Results) -> str | None:
             _text(WIDTH - 16, line, NAMES[peer].partition(",")[0], "muted", "end"),
         ]
     size = f'width="{WIDTH}" height="{end + BOTTOM}" viewBox="0 0 {WIDTH} {end + BOTTOM}"'
-    head = f'<svg xmlns="http://www.w3.org/2000/svg" {size} role="img">\n<title>{TITLE}</title>\n<style>{STYLE}</style>'
+    head = f'<svg xmlns="http://www.w3.org/2000/svg" {size} role="img">\n<title>{title}</title>\n<style>{STYLE}</style>'
     return "\n".join([head, *parts, "</svg>\n"])
 
 

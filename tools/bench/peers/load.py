@@ -3,6 +3,7 @@
 import asyncio
 import json
 import random
+import ssl
 import tempfile
 import time
 import urllib.error
@@ -15,6 +16,10 @@ from tools.bench.peers.results import CaseFailed
 
 SCRIPT = Path(__file__).with_name("unique.lua")
 REQUEST_TIMEOUT_S = 120
+#: Like wrk, it accepts any certificate: all servers are the benchmark's own, on loopback.
+_TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+_TLS.check_hostname = False
+_TLS.verify_mode = ssl.CERT_NONE
 
 
 class Load(NamedTuple):
@@ -103,7 +108,7 @@ async def send(method: str, url: str, body: bytes | None = None, headers: Mappin
         fields = {"Content-Type": "application/octet-stream"} if body else {}
         request = urllib.request.Request(url, body, fields | dict(headers or {}), method=method)
         try:
-            with urllib.request.urlopen(request, timeout=REQUEST_TIMEOUT_S) as response:
+            with urllib.request.urlopen(request, timeout=REQUEST_TIMEOUT_S, context=_TLS) as response:
                 return bytes(response.read())
         except urllib.error.HTTPError as error:
             with error:

@@ -9,7 +9,7 @@ import time
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
 
-from tools.bench.machine import KIB, MIB, cpu_s, disk_read_bytes, peak_resident_bytes
+from tools.bench.machine import KIB, MIB, cpu_s, disk_read_bytes, main_thread_s, peak_resident_bytes
 from tools.bench.peers.load import Load, request_once, run_for, send
 from tools.bench.peers.options import Options
 from tools.bench.peers.results import PEERS, CaseFailed, Results, Sample
@@ -30,6 +30,8 @@ LOADS = {
 LISTINGS = {"list": "", "folders": "&delimiter=/"}
 #: range_cold comes first, while a store has few files to evict.
 REQUEST_CASES = ("range_cold", *LOADS, *LISTINGS, "delete")
+#: The default of --one.
+ONE_NODE_CASES = ("put_4k", "get_4k", "put_1m", "get_1m", "put_16m", "get_16m", "range_16k", "list")
 #: In clusters of their own, because the last one kills a node.
 UNCACHED_CASES = ("get_cold", "get_down")
 #: Time for the others to notice that.
@@ -42,7 +44,7 @@ UPLOAD_BYTES = 6 * MIB
 COLD_STEP_BYTES = 4 * MIB
 #: {size: files that GETs choose from}
 GET_FILES = {4 * KIB: 500, 128 * KIB: 300, MIB: 100, 16 * MIB: 16}
-#: New names for a second of PUTs through one node: more than any system takes. A faster one would overwrite files.
+#: New names for a second of one client's PUTs. Each node of a cluster has one client, and a single node has three.
 PUTS_PER_S, PUT_BYTES_PER_S = 1500, 256 * MIB
 TINY_FILES = Load("PUT", 64, 6)
 #: A DeleteObjects that takes longer than this is not repeated: such a peer is far from the best.
@@ -71,7 +73,7 @@ async def measure_without_peers(cases: Sequence[str], systems: Systems, options:
         clients = []
         for name in systems.sources:
             with results.attempt(name, *cases):
-                store = systems.dynafs(name, is_sealed=cases[0] in SEALED_CASES)
+                store = systems.dynafs(name, is_sealed=True) if cases[0] in SEALED_CASES else systems.any(name)
                 clients.append(Client(await stack.enter_async_context(running(store)), options))
         await _take_turns(cases, clients, options, results)
 
@@ -96,12 +98,26 @@ def _deletes_slowly(system: str, case: str, results: Results) -> bool:
     return case == "delete" and results.summary(case).get(system, {}).get("p99_ms", 0) > 1000 * SLOW_DELETE_S
 
 
+class Meter:
+    """Counts the processor time of a store from now on."""
+
+    def __init__(self, store: Store) -> None:
+        self._pids, self._loops = store.pids(), store.loop_pids()
+        self._cpu_s, self._loop_s = cpu_s(self._pids), main_thread_s(self._loops)
+
+    def per(self, requests: int) -> Sample:
+        """Return the milliseconds of a request in all threads, and for dynafs those on its event loops."""
+        used_s = {"cpu_ms": cpu_s(self._pids) - self._cpu_s}
+        if self._loops:
+            used_s["loop_ms"] = main_thread_s(self._loops) - self._loop_s
+        return {field: 1000 * seconds / max(requests, 1) for field, seconds in used_s.items()}
+
+
 async def measure_load(store: Store, seconds: int, load: Load, urls: Sequence[Sequence[str]]) -> Sample:
     """Return the figures of one turn. urls: a list for each node."""
-    before_s = cpu_s(store.pids())
+    meter = Meter(store)
     served = await run_for(seconds, load, urls)
-    cpu_ms = 1000 * (cpu_s(store.pids()) - before_s) / max(served.requests, 1)
-    return {"rate": served.rate, "p99_ms": served.p99_ms, "cpu_ms": cpu_ms, "failed": served.failed}
+    return {"rate": served.rate, "p99_ms": served.p99_ms, **meter.per(served.requests), "failed": served.failed}
 
 
 class Client:
@@ -136,7 +152,11 @@ class Client:
     async def _load(self, load: Load) -> Sample:
         # Few large PUTs end within a turn, and those that are cut off do not count.
         seconds = self._options.seconds * (2 if load.method == "PUT" and load.size_bytes > MIB else 1)
-        return await measure_load(self.store, seconds, load, await self.prepare(load, seconds))
+        urls = await self.prepare(load, seconds)
+        sample = await measure_load(self.store, seconds, load, urls)
+        if load.method == "PUT" and sample["rate"] * seconds > sum(map(len, urls)):
+            raise CaseFailed("PUTs ran out of new names and overwrote files; raise PUTS_PER_S or PUT_BYTES_PER_S")
+        return sample
 
     async def prepare(self, load: Load, seconds: int) -> list[list[str]]:
         """Return each node's URLs for a turn of this length: of new files for PUTs, of warm ones for GETs."""
@@ -150,7 +170,10 @@ class Client:
         urls = [[store.url(load.method, f"/{key}", node) for key in own] for node, own in enumerate(keys)]
         if load.method == "GET" and load not in self._warmed:
             # Otherwise the first turns would measure the disk for one store, and the page cache for another.
-            await run_for(2 * seconds, load, urls)
+            if store.has_one_address:
+                await request_once(load._replace(range_bytes=0), urls[:1], self._options.limit_seconds)
+            else:
+                await run_for(2 * seconds, load, urls)
             self._warmed.add(load)
         return urls
 
@@ -177,7 +200,7 @@ class Client:
         """Read whole files from disk, each through one node."""
         store, keys = self.store, await self._files_to_get(load.size_bytes)
         nodes = len(store.urls) - is_node_down
-        if len(store.pids()) > nodes:
+        if is_node_down and len(store.pids()) > nodes:
             await store.lose_last_node()
             await asyncio.sleep(NOTICE_S)
         urls = [[store.url("GET", f"/{key}", node) for key in keys[node::nodes]] for node in range(nodes)]
@@ -186,7 +209,7 @@ class Client:
     async def _cold_passes(self, load: Load, urls: Sequence[Sequence[str]]) -> Sample:
         """Request each URL once per pass, emptying the page cache before each, for half a turn."""
         store = self.store
-        before_s, before_bytes = cpu_s(store.pids()), disk_read_bytes(store.pids())
+        meter, before_bytes = Meter(store), disk_read_bytes(store.pids())
         passes, until_s = list[tuple[int, float]](), time.monotonic() + self._options.seconds / 2
         while not passes or time.monotonic() < until_s:
             store.evict()
@@ -194,7 +217,7 @@ class Client:
         sent, served = len(passes) * sum(map(len, urls)), sum(count for count, _ in passes)
         return {
             "rate": served / sum(took_s for _, took_s in passes),
-            "cpu_ms": 1000 * (cpu_s(store.pids()) - before_s) / sent,
+            **meter.per(sent),
             "disk_kib": (disk_read_bytes(store.pids()) - before_bytes) / KIB / sent,
             "failed": sent - served,
         }
@@ -203,11 +226,11 @@ class Client:
         """Send uploads through one node, all at once. The rate is in MiB."""
         store, count, folder = self.store, self._options.uploads, f"many-{secrets.token_hex(4)}"
         urls = [store.url("PUT", f"/{folder}/{number}") for number in range(count)]
-        before_s = cpu_s(store.pids())
+        meter = Meter(store)
         served, took_s = await request_once(Load("PUT", UPLOAD_BYTES, count), [urls], self._options.limit_seconds)
         return {
             "rate": served * UPLOAD_BYTES / MIB / took_s,
-            "cpu_ms": 1000 * (cpu_s(store.pids()) - before_s) / count,
+            **meter.per(count),
             "peak_mib": max(map(peak_resident_bytes, store.pids())) / MIB,
             "failed": count - served,
             "files": count,
@@ -218,15 +241,14 @@ class Client:
         store, count = self.store, self._options.page_files
         await self._provide(TINY_FILES, [f"list/{folder}/{file}" for folder in range(count) for file in range(2)])
         url = store.url("GET", f"?list-type=2&prefix=list/&max-keys={count}{query}")
-        took_s, failed, before_s = list[float](), 0, cpu_s(store.pids())
+        took_s, failed, meter = list[float](), 0, Meter(store)
         while sum(took_s) < self._options.seconds / 2:
             began_s = time.monotonic()
             page = await send("GET", url)
             took_s.append(time.monotonic() - began_s)
             failed += page.count(b"<CommonPrefixes>" if query else b"<Contents>") != count
-        cpu_ms = 1000 * (cpu_s(store.pids()) - before_s) / len(took_s)
         rate, p99_ms = len(took_s) / sum(took_s), 1000 * sorted(took_s)[int(0.99 * len(took_s))]
-        return {"rate": rate, "p99_ms": p99_ms, "cpu_ms": cpu_ms, "failed": failed, "files": count}
+        return {"rate": rate, "p99_ms": p99_ms, **meter.per(len(took_s)), "failed": failed, "files": count}
 
     async def _delete(self) -> Sample:
         """Delete new files with one request. The rate is in files."""
@@ -236,10 +258,10 @@ class Client:
         objects = "".join(f"<Object><Key>{key}</Key></Object>" for key in keys)
         body = f"<Delete><Quiet>true</Quiet>{objects}</Delete>".encode()
         headers = {"Content-MD5": base64.b64encode(hashlib.md5(body).digest()).decode()}
-        before_s, began_s = cpu_s(store.pids()), time.monotonic()
+        meter, began_s = Meter(store), time.monotonic()
         reply = await send("POST", store.url("POST", "?delete"), body, headers)
-        took_s, cpu_ms = time.monotonic() - began_s, 1000 * (cpu_s(store.pids()) - before_s)
+        took_s, used = time.monotonic() - began_s, meter.per(1)
         failed = reply.count(b"<Error>")
         if (await send("GET", store.url("GET", f"?list-type=2&prefix={folder}"))).count(b"<Contents>") > failed:
             raise CaseFailed("deleted files are still listed")
-        return {"rate": count / took_s, "p99_ms": 1000 * took_s, "cpu_ms": cpu_ms, "failed": failed, "files": count}
+        return {"rate": count / took_s, "p99_ms": 1000 * took_s, **used, "failed": failed, "files": count}

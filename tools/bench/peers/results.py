@@ -9,7 +9,7 @@ import msgspec
 
 #: The system that all ratios are about.
 DYNAFS = "dynafs"
-PEERS = ("minio", "garage", "garage-fsync")
+PEERS = ("minio", "garage", "garage-fsync", "seaweedfs")
 #: Most processor time of a request, relative to the commit that it is compared with.
 CPU_RATIO_MAX = 1.10
 
@@ -23,12 +23,14 @@ class CaseFailed(Exception):
 
 class Results(msgspec.Struct):
     """setup: lines on command, machine and versions. samples: {case: {system: its turns}}. errors: {case: {system: why
-    it has no figures}}. peak_mib: {system: peak resident memory of its largest node in the request cases}."""
+    it has no figures}}. peak_mib: {system: peak resident memory of its largest node in the request cases}.
+    nodes: of each system."""
 
     setup: list[str] = []
     samples: dict[str, dict[str, list[Sample]]] = {}
     errors: dict[str, dict[str, str]] = {}
     peak_mib: dict[str, int] = {}
+    nodes: int = 3
 
     def add(self, case: str, system: str, sample: Sample) -> None:
         """Keep the figures of a turn, and show them as progress."""
@@ -62,15 +64,16 @@ class Results(msgspec.Struct):
         """Return {case: ratio} where a request costs too much more processor time than it cost that revision."""
         return {case: ratio for case, ratio in self.cpu_ratios(revision).items() if ratio > CPU_RATIO_MAX}
 
-    def cpu_ratios(self, revision: str) -> dict[str, float]:
+    def cpu_ratios(self, revision: str, field: str = "cpu_ms") -> dict[str, float]:
         """Return {case: the processor time of a request to dynafs, divided by that of another build}.
 
         The ratio is the median of those within the rounds, because the machine's speed drifts between rounds.
+        field: "cpu_ms" for all threads, "loop_ms" for the event loop.
         """
         ratios = {}
         for case, turns in self.samples.items():
             pairs = zip(turns.get(DYNAFS, ()), turns.get(revision, ()), strict=False)
-            if rounds := [mine["cpu_ms"] / theirs["cpu_ms"] for mine, theirs in pairs if theirs.get("cpu_ms")]:
+            if rounds := [mine[field] / theirs[field] for mine, theirs in pairs if theirs.get(field)]:
                 ratios[case] = statistics.median(rounds)
         return ratios
 

@@ -59,6 +59,8 @@ ROWS = (
     Row("refill_load", "PUT p99 during a refill", "put_p99_ms", "ms", 2, "usual_put_p99_ms", is_cost=True),
     Row("census", "census of {files:,.0f} files", "seconds", "s", 7, "", is_cost=True),
 )
+#: A single node has one aim: not to be behind the best peer.
+ONE_NODE_ROWS = tuple(row._replace(aim=1.0 if row.versus == "peer" else None) for row in ROWS)
 CASES = tuple(dict.fromkeys(row.case for row in ROWS))
 
 
@@ -115,6 +117,6 @@ def outcomes(results: Results) -> list[Outcome]:
     """Return the rows whose case was run."""
     return [
         Outcome(row, results.summary(row.case), any(peer in results.errors.get(row.case, {}) for peer in PEERS))
-        for row in ROWS
+        for row in (ONE_NODE_ROWS if results.nodes == 1 else ROWS)
         if row.case in results.samples or row.case in results.errors
     ]

@@ -32,6 +32,9 @@ IDLE_SHARE, IDLE_S = 0.15, 0.2
 class Store(ABC):
     """A cluster with all its files below `folder`. urls: of the nodes' S3 API."""
 
+    #: Whether all `urls` lead to the same node or machine.
+    has_one_address = False
+
     def __init__(self, name: str, folder: Path, urls: list[str], signer: Signer) -> None:
         self.name, self.folder, self.urls = name, folder, urls
         self.signer = signer._replace(is_presigned=True)
@@ -44,6 +47,10 @@ class Store(ABC):
 
     @abstractmethod
     def pids(self) -> list[int]: ...
+
+    def loop_pids(self) -> list[int]:
+        """Return the processes whose first thread runs an event loop of dynafs."""
+        return []
 
     @abstractmethod
     async def lose_last_node(self) -> None: ...
@@ -119,6 +126,9 @@ class DynafsStore(Store):
     def pids(self) -> list[int]:
         return [process.pid for process in self.cluster.processes.values()]
 
+    def loop_pids(self) -> list[int]:
+        return self.pids()
+
     async def lose_last_node(self) -> None:
         await self.cluster.kill(self.cluster.names[-1])
 
@@ -132,7 +142,7 @@ class NativeStore(DynafsStore):
 
 
 class PeerStore(Store):
-    """One of `results.PEERS`."""
+    """Three nodes of MinIO or Garage."""
 
     def __init__(self, name: str, folder: Path) -> None:
         self.cluster: minio_cluster.MinIO | garage_cluster.Garage
@@ -157,11 +167,14 @@ class PeerStore(Store):
 
 
 class Build(NamedTuple):
-    """A checkout of dynafs, the interpreter that runs it, and whether its clusters use erasure coding."""
+    """A checkout of dynafs, the interpreter that runs it, and whether its clusters use erasure coding. The last two
+    fields apply to single nodes."""
 
     source: Path
     python: str = sys.executable
     is_coded: bool = False
+    nodes_per_disk: int = 1
+    has_tls: bool = False
 
 
 class Systems:

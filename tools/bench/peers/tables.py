@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from tools.bench.peers.results import DYNAFS, PEERS, Results, Sample
 from tools.bench.peers.rows import Outcome, outcomes
 
-NAMES = {"minio": "MinIO", "garage": "Garage", "garage-fsync": "Garage, fsync"}
+NAMES = {"minio": "MinIO", "garage": "Garage", "garage-fsync": "Garage, fsync", "seaweedfs": "SeaweedFS"}
 #: {what a row is divided by: its name in a table}
 BASES = {"write_rate": "the write rate of", "usual_get_p99_ms": "the usual", "usual_put_p99_ms": "the usual"}
 
@@ -28,7 +28,9 @@ def document(results: Results) -> str:
         _peer_table(compared, systems, results),
         _own_table([one for one in found if one.row.versus != "peer"], own, results),
         _cost_table(rates, systems, results),
-        _ratio_table(rates, own[1:], results),
+        _ratio_table("CPU per request", "cpu_ms", rates, own[1:], results),
+        _loop_table(rates, own),
+        _ratio_table("event loop's time per request", "loop_ms", rates, own[1:], results),
         "\n".join(f"- {line}" for line in _notes(found, results)),
     )
     return "\n\n".join(filter(None, parts)) + "\n"
@@ -73,14 +75,22 @@ def _cost_table(found: list[Outcome], systems: list[str], results: Results) -> s
     return table(["p99 ms / CPU ms per request", *(NAMES.get(system, system) for system in systems)], rows)
 
 
-def _ratio_table(found: list[Outcome], builds: list[str], results: Results) -> str:
-    ratios = [results.cpu_ratios(build) for build in builds]
+def _loop_table(found: list[Outcome], builds: list[str]) -> str:
+    def cell(sample: Sample) -> str:
+        return number(sample["loop_ms"]) if "loop_ms" in sample else ""
+
+    rows = [[one.label, *(cell(one.samples.get(build, {})) for build in builds)] for one in found]
+    return table(["event loop's ms per request", *builds], [row for row in rows if any(row[1:])])
+
+
+def _ratio_table(title: str, field: str, found: list[Outcome], builds: list[str], results: Results) -> str:
+    ratios = [results.cpu_ratios(build, field) for build in builds]
     rows = [
         [one.label, *(f"{each[one.row.case]:.2f}" if one.row.case in each else "" for each in ratios)]
         for one in found
         if any(one.row.case in each for each in ratios)
     ]
-    return table(["CPU per request, relative to", *builds], rows)
+    return table([f"{title}, relative to", *builds], rows)
 
 
 def _figure(one: Outcome, system: str, results: Results) -> str:
