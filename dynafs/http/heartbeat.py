@@ -94,4 +94,36 @@ class Heartbeat:
         return begun
 
 
+class PlainHeartbeat:
+    """The same for a plain write, which has a task of its own and is delayed only once it has its body."""
+
+    __slots__ = ("_connection", "_is_stopped", "_timer", "has_sent_interim")
+
+    def __init__(self, connection: web.RequestHandler) -> None:
+        self._connection = connection
+        self._timer: asyncio.TimerHandle | None = None
+        self._is_stopped = False
+        #: if so, the connection has to end with the response; see `Heartbeat.finish`
+        self.has_sent_interim = False
+        on_delay.set(self._start)
+
+    def _start(self) -> None:
+        if self._timer is None and not self._is_stopped:
+            self._timer = asyncio.get_running_loop().call_later(SILENCE_S_MAX, self._beat)
+
+    def _beat(self) -> None:
+        self._timer = None
+        if self._connection.transport is not None:
+            self.has_sent_interim = True
+            self._connection.transport.write(_INTERIM)
+            self._start()
+
+    def stop(self) -> None:
+        """Send no more heartbeats."""
+        self._is_stopped = True
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+
+
 HEARTBEAT = web.RequestKey("heartbeat", Heartbeat)

@@ -25,6 +25,7 @@ _UNPARSED_METHOD = "UNKNOWN"
 
 #: The kind of the requests that download, upload or delete one object, in any API.
 OBJECTS = "objects"
+CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 
 
 class ClientRequest(web.BaseRequest):
@@ -62,7 +63,7 @@ class ClientRequest(web.BaseRequest):
         self.get = self._state.get  # type: ignore[method-assign]
         self.request_id = request_id
         self.client = protocol
-        self._is_invited = "Expect" not in message.headers
+        self._is_invited = "Expect" not in message.headers or protocol.take_invitation()
         self._asks_for_upgrade = message.upgrade
         #: whether `server` has to check the form of the request first
         self.has_odd_form = not self._is_invited or protocol.has_large_headers or bool(self.foreign_version)
@@ -99,7 +100,7 @@ class ClientRequest(web.BaseRequest):
             return
         self._is_invited = True
         if self.version >= HttpVersion11 and self.expectation == "100-continue":
-            await self.writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")
+            await self.writer.write(CONTINUE)
             self.writer.output_size = 0  # what was sent is not part of the response
 
     async def _prepare_hook(self, response: web.StreamResponse) -> None:

@@ -11,9 +11,9 @@ from tools.bench.calls import count_calls
 CALLS = {
     "native-put": 942,
     "native-get": 260,
-    "s3-put": 1090,
+    "s3-put": 1015,
     "s3-get": 326,
-    "presigned-put": 1079,
+    "presigned-put": 1005,
     "presigned-get": 327,
 }
 #: For other versions of Python and aiohttp. It applies downwards too, so that a gain is kept.

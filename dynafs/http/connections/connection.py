@@ -291,6 +291,10 @@ class ClientConnection(web.RequestHandler):
             self._payload.set_exception(web.RequestPayloadError("the client ended the connection before the body"))
         return True
 
+    def take_invitation(self) -> bool:
+        """Return whether the request that aiohttp begins now has had its 100 Continue already."""
+        return False
+
     @property
     def has_left(self) -> bool:
         """Whether the client has closed the connection, or its side of it."""

@@ -21,10 +21,11 @@ from dynafs.http.errors import error_parts
 from dynafs.http.exchange import Exchange
 from dynafs.http.native.files import FileRoutes
 from dynafs.http.native.permissions import access_of
+from dynafs.http.plain.direct_connection import Respond
 from dynafs.http.plain.plain_reads import PlainRead, plain_read
 from dynafs.http.plain.plain_writes import PlainWrite, plain_write
 from dynafs.http.plain.ready import rendered
-from dynafs.http.plain.whole_files import FoundFile, Respond, WholeFiles, WholeResponse
+from dynafs.http.plain.whole_files import FoundFile, WholeFiles, WholeResponse
 from dynafs.http.routing.parameters import file_name
 from dynafs.services import Services
 

@@ -3,11 +3,12 @@ aiohttp.
 
 Rule: a request is taken here only when every byte before it belongs to a complete request, so that aiohttp's parser has
 nothing under way, and when no other request waits for its response. Data that arrives meanwhile is parsed afterwards:
-responses keep the order of their requests.
+responses keep the order of their requests. The body of a plain write may be among it, and stays there until the write
+has its response, so that aiohttp can still be given the whole request.
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 from aiohttp import web
@@ -15,27 +16,36 @@ from aiohttp.http import StreamWriter
 
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outflow import Data
-from dynafs.http.plain.whole_files import Respond, WholeResponse
+from dynafs.http.plain.whole_files import WholeResponse
+from dynafs.http.request import CONTINUE
 
 #: After a plain request that had to go the general way, such as one for a file of more pieces, this many are left to
 #: aiohttp: the next ones are likely to be of its kind, and each try costs a read.
 LEFT_COUNT = 16
 _HEAD_END = b"\r\n\r\n"
 
+#: Responds to a plain request on its connection; returns None when the request has to go the general way.
+Respond = Callable[["DirectConnection"], Awaitable[WholeResponse | None]]
+
 
 class DirectConnection(ClientConnection):
     """One accepted connection."""
 
     __slots__ = (
+        "_arrival",
+        "_body_size_bytes",
         "_direct",
+        "_has_invited",
         "_idle_since_s",
         "_idle_timer",
         "_is_between_requests",
         "_is_closing",
+        "_is_reading_paused",
         "_last_bytes",
         "_left_count",
         "_take",
         "_unparsed",
+        "_wanted_bytes",
     )
 
     def __init__(self, server: web.Server, take: Callable[[bytes], Respond | None], **options: Any) -> None:
@@ -47,10 +57,16 @@ class DirectConnection(ClientConnection):
         self._direct: asyncio.Task[None] | None = None
         #: what arrived since it began
         self._unparsed = b""
+        #: how much of that it waits for, what wakes it then, and how much is known to be its body
+        self._wanted_bytes = 0
+        self._arrival: asyncio.Future[None] | None = None
+        self._body_size_bytes = 0
+        self._has_invited = False
         self._is_between_requests = True
         #: of what was parsed last: the end of a head can come in two pieces
         self._last_bytes = b""
         self._is_closing = False
+        self._is_reading_paused = False
         self._left_count = 0
         self._idle_timer: asyncio.TimerHandle | None = None
         self._idle_since_s = 0.0
@@ -59,7 +75,10 @@ class DirectConnection(ClientConnection):
         """Begin a plain request, or let aiohttp parse."""
         if self._direct is not None:
             self._unparsed += data
-            if self.transport is not None:
+            if len(self._unparsed) >= self._wanted_bytes and self._arrival is not None and not self._arrival.done():
+                self._arrival.set_result(None)
+            if len(self._unparsed) > self._wanted_bytes and self.transport is not None:
+                self._is_reading_paused = True
                 self.transport.pause_reading()
             return
         if self._is_between_requests and not (self._is_busy or self._is_cut or self._is_closing or self._is_ending):
@@ -72,6 +91,29 @@ class DirectConnection(ClientConnection):
                     return
                 self._left_count -= 1
         self._parse(data)
+
+    def invite_body(self) -> None:
+        """Send 100 Continue for the plain request under way."""
+        self._has_invited = self._write(CONTINUE)
+
+    def take_invitation(self) -> bool:
+        """Return whether the request that aiohttp begins now has had its 100 Continue already."""
+        has_invited, self._has_invited = self._has_invited, False
+        return has_invited
+
+    async def following(self, size_bytes: int) -> bytes:
+        """Return what has arrived since the plain request under way began, once that has at least this size. The caller
+        limits the wait."""
+        self._wanted_bytes = size_bytes
+        while len(self._unparsed) < size_bytes:
+            self._read_on()
+            self._arrival = self._loop.create_future()
+            await self._arrival
+        return self._unparsed
+
+    def end_body(self, size_bytes: int) -> None:
+        """Note that so much of `following` is a part of the plain request, unless that is left to aiohttp."""
+        self._body_size_bytes = size_bytes
 
     def _parse(self, data: bytes) -> None:
         """Let aiohttp parse data, and find out whether it ends where a request ends."""
@@ -101,14 +143,27 @@ class DirectConnection(ClientConnection):
             return
         self._direct = None
         self._become_idle()
+        body_size_bytes = self._body_size_bytes
+        self._body_size_bytes = self._wanted_bytes = 0
         if response is None:
-            self._left_count = LEFT_COUNT
-            self._parse(data)
-        elif self._is_closing or (self._is_half_closed and not self._unparsed):
+            self._leave(data)
+            return
+        self._has_invited = False
+        self._unparsed = self._unparsed[body_size_bytes:]
+        if self._is_closing or (self._is_half_closed and not self._unparsed):
             self.force_close()
         else:
             self._watch_idle()
+        if self._unparsed or self._is_reading_paused:
+            self._resume()
+
+    def _leave(self, data: bytes) -> None:
+        """Let aiohttp parse a plain request and what arrived since, and tell it if the client has ended its side."""
+        self._left_count = LEFT_COUNT
+        self._parse(data)
         self._resume()
+        if self._is_half_closed:
+            self.eof_received()
 
     async def _send(self, response: WholeResponse) -> bool:
         """Send a response, and wait while the client takes too little; return whether the client is still there."""
@@ -137,9 +192,14 @@ class DirectConnection(ClientConnection):
     def _resume(self) -> None:
         """Go on with what arrived since the last plain request began."""
         data, self._unparsed = self._unparsed, b""
+        self._read_on()
         if data and self.transport is not None:
-            self.transport.resume_reading()
             self.data_received(data)
+
+    def _read_on(self) -> None:
+        if self._is_reading_paused and self.transport is not None:
+            self._is_reading_paused = False
+            self.transport.resume_reading()
 
     def _watch_idle(self) -> None:
         self._idle_since_s = self._loop.time()

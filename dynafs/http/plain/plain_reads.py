@@ -19,6 +19,8 @@ from multidict import CIMultiDict, CIMultiDictProxy
 
 #: No limit of the settings for a line or a header section can be lower.
 SIZE_BYTES_MAX = 1024
+#: Half of what aiohttp's parser takes.
+FIELDS_MAX = 64
 #: Header sections kept.
 SECTIONS_MAX = 1024
 #: Header lines whose values are printable and have no space at either end, and the empty line.
@@ -27,7 +29,9 @@ _FIELD = re.compile(r"([^:]+): ([^\r]+)\r\n")
 #: The target and the rest of a request line for a file.
 FILE_LINE = rb"(/v1/files/[A-Za-z0-9._-]+/[A-Za-z0-9._~!$&'()*+,;=:@%/-]+) HTTP/1\.1\r\n"
 _LINE = re.compile(rb"(GET|HEAD) " + FILE_LINE)
-_S3_LINE = re.compile(rb"(GET|HEAD) (/[A-Za-z0-9._~!$&'()*+,;=:@%/?-]+) HTTP/1\.1\r\n")
+#: The same for a request of an S3 client, which may have a query.
+S3_LINE = rb"(/[A-Za-z0-9._~!$&'()*+,;=:@%/?-]+) HTTP/1\.1\r\n"
+_S3_LINE = re.compile(rb"(GET|HEAD) " + S3_LINE)
 #: Fields that change nothing about the response to a plain read, or that only decide whether it is allowed.
 PLAIN_FIELDS = frozenset({
     "accept", "accept-encoding", "accept-language", "authorization", "cache-control", "connection", "host", "pragma",
@@ -83,14 +87,17 @@ def _link_fields(lines: bytes) -> CIMultiDictProxy[str] | None:
     return fields_in(lines, _S3_FIELDS)
 
 
-def fields_in(lines: bytes, allowed: frozenset[str]) -> CIMultiDictProxy[str] | None:
-    """Return the fields of header lines and the empty line behind them; None unless all are allowed. allowed: in lower
-    case."""
+def fields_in(lines: bytes, allowed: frozenset[str], prefixes: tuple[str, ...] = ()) -> CIMultiDictProxy[str] | None:
+    """Return the fields of header lines and the empty line behind them; None unless all are allowed, or begin with one
+    of the prefixes. Both are in lower case."""
     if not _SECTION.fullmatch(lines):
         return None
     headers: CIMultiDict[str] = CIMultiDict(_FIELD.findall(lines.decode()))
     names = set(map(str.lower, headers))
-    if len(names) < len(headers) or not names <= allowed:
+    if len(names) < len(headers) or len(names) > FIELDS_MAX:
         return None
+    for name in names - allowed:
+        if not name.startswith(prefixes):
+            return None
     is_kept = headers.get("Connection", "keep-alive").lower() == "keep-alive"
     return CIMultiDictProxy(headers) if is_kept and "Host" in headers else None

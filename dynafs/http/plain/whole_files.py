@@ -44,10 +44,6 @@ class WholeResponse(msgspec.Struct, frozen=True):
     chunk: Chunk | None = None
 
 
-#: Responds to a plain request on its connection; returns None when the request has to go the general way.
-Respond = Callable[[ClientConnection], Awaitable[WholeResponse | None]]
-
-
 class FoundFile(NamedTuple):
     """The file of a plain read. fields: of the response, without its length. whole_fields: further ones, unless the
     response has only a part of the file."""
@@ -70,7 +66,7 @@ class PlainApi(Protocol):
         """Return the file, None when the request's headers matter for the response. Raises DynafsError."""
         ...
 
-    def refusal(self, error: DynafsError, read: PlainRead, request_id: str) -> tuple[int, dict[str, str], bytes]:
+    def refusal(self, error: DynafsError, read: PlainRead, request_id: str, /) -> tuple[int, dict[str, str], bytes]:
         """Return status, fields and body of the response for an error."""
         ...
 
@@ -86,7 +82,7 @@ class WholeFiles:
         self._files, self._settings = services.gateway, services.settings.http
         self._api, self._requests = api, requests
 
-    def take(self, data: bytes) -> Respond | None:
+    def take(self, data: bytes) -> Callable[[ClientConnection], Awaitable[WholeResponse | None]] | None:
         """Return what responds to the plain read that these bytes are, None when they are anything else."""
         read = self._api.parse(data)
         return None if read is None else partial(self.respond, read)

@@ -61,15 +61,14 @@ def check_payload_kind(kind: str) -> None:
         raise S3Error("InvalidArgument", f"X-Amz-Content-Sha256 must be {UNSIGNED}, STREAMING-... or a SHA-256 in hex")
 
 
-class S3Body:
-    """The body of one request."""
+class AnnouncedBody:
+    """What the head of a request says about its body, and the checks of that."""
 
     def __init__(
         self,
-        request: ClientRequest,
+        content_length: int | None,
         headers: Headers,
         payload: Payload,
-        pace: Pace,
         metadata: dict[str, str],
         *,
         has_checksum: bool = True,
@@ -78,8 +77,8 @@ class S3Body:
         """headers: with those in the URL. metadata: gets the checksum once the body is complete, since that may come
         last. has_checksum: whether X-Amz-Checksum-* is that of the body. declared: algorithm that the body's checksum
         must have, in lower case. Raises S3Error for header fields that contradict each other."""
-        self._request, self._headers, self._payload, self._pace = request, headers, payload, pace
-        self.size_bytes = _size_bytes(request, headers, payload)
+        self._headers, self._payload = headers, payload
+        self.size_bytes = _size_bytes(content_length, headers, payload)
         self._given = _given_checksum(headers) if has_checksum else None
         trailer = headers.get("X-Amz-Trailer", "").strip().lower() if payload.is_framed else ""
         if trailer and not trailer.startswith(_PREFIX):
@@ -107,26 +106,24 @@ class S3Body:
             found.append(ExpectedDigest("X-Amz-Content-Sha256", "sha-256", bytes.fromhex(kind)))
         return tuple(found)
 
-    async def pieces(self) -> AsyncIterator[bytes]:
-        """Yield the contents. Raises S3Error for a wrong checksum, and what `http.bodies.body_of` raises."""
-        source = body_of(self._request, self._pace)
+    def contents_of(self, data: bytes) -> bytes:
+        """Return the contents of a body that has arrived whole. Raises like `S3Body.pieces`."""
         trailers: dict[str, str] = {}
         if self._payload.is_framed:
             decoder = ChunkedDecoder(self._payload.signer)
-            size_bytes = 0
-            async for data in source:
-                for piece in decoder.feed(data):
-                    size_bytes += len(piece)
-                    self._add(piece)
-                    yield piece
-            trailers = decoder.finish(needs_signature=FRAMINGS[self._payload.kind][1])
-            if self.size_bytes is not None and size_bytes != self.size_bytes:
-                raise BodyIncomplete(f"the body has {size_bytes} bytes, {self.size_bytes} were announced")
-        else:
-            async for piece in source:
-                self._add(piece)
-                yield piece
-        self._finish(trailers)
+            data = b"".join(decoder.feed(data))
+            trailers = self._trailers(decoder, len(data))
+        if self._checksum is not None:
+            self._add(data)
+            self._finish(trailers)
+        return data
+
+    def _trailers(self, decoder: ChunkedDecoder, size_bytes: int) -> dict[str, str]:
+        """Return the trailers of an aws-chunked body that has ended. size_bytes: of its contents."""
+        trailers = decoder.finish(needs_signature=FRAMINGS[self._payload.kind][1])
+        if self.size_bytes is not None and size_bytes != self.size_bytes:
+            raise BodyIncomplete(f"the body has {size_bytes} bytes, {self.size_bytes} were announced")
+        return trailers
 
     def _add(self, piece: bytes) -> None:
         if self._checksum is not None:
@@ -144,6 +141,46 @@ class S3Body:
                 )
             given = _decoded(text, len(self._checksum.digest()), "InvalidRequest")
         _keep(self._metadata, self._algorithm, self._checksum.digest(), given)
+
+
+class S3Body(AnnouncedBody):
+    """The body of one request, as it arrives."""
+
+    def __init__(
+        self,
+        request: ClientRequest,
+        headers: Headers,
+        payload: Payload,
+        pace: Pace,
+        metadata: dict[str, str],
+        *,
+        has_checksum: bool = True,
+        declared: str = "",
+    ) -> None:
+        """Parameters and errors are those of `AnnouncedBody`."""
+        super().__init__(
+            request.content_length, headers, payload, metadata, has_checksum=has_checksum, declared=declared
+        )
+        self._request, self._pace = request, pace
+
+    async def pieces(self) -> AsyncIterator[bytes]:
+        """Yield the contents. Raises S3Error for a wrong checksum, and what `http.bodies.body_of` raises."""
+        source = body_of(self._request, self._pace)
+        trailers: dict[str, str] = {}
+        if self._payload.is_framed:
+            decoder = ChunkedDecoder(self._payload.signer)
+            size_bytes = 0
+            async for data in source:
+                for piece in decoder.feed(data):
+                    size_bytes += len(piece)
+                    self._add(piece)
+                    yield piece
+            trailers = self._trailers(decoder, size_bytes)
+        else:
+            async for piece in source:
+                self._add(piece)
+                yield piece
+        self._finish(trailers)
 
     async def whole(self, memory: ByteBudget) -> bytes:
         """Return a small body, for XML. memory: for clients' bodies. Raises S3Error for one that is too large,
@@ -185,10 +222,10 @@ def _keep(metadata: dict[str, str], algorithm: str, actual: bytes, given: bytes 
     metadata[CHECKSUM_TYPE_FIELD] = "FULL_OBJECT"
 
 
-def _size_bytes(request: ClientRequest, headers: Headers, payload: Payload) -> int | None:
+def _size_bytes(content_length: int | None, headers: Headers, payload: Payload) -> int | None:
     text = headers.get("X-Amz-Decoded-Content-Length")
     if not payload.is_framed:
-        return request.content_length
+        return content_length
     if text is None:
         raise S3Error("MissingContentLength", "aws-chunked needs X-Amz-Decoded-Content-Length")
     if not (text.isascii() and text.isdigit() and len(text) < 16):

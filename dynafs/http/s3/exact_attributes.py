@@ -13,6 +13,7 @@ Alternatives: higher limits for headers would also let clients store more, and a
 from base64 import b64encode
 
 import msgspec
+from msgspec.structs import replace
 from multidict import CIMultiDict
 
 from dynafs.access import Action
@@ -62,7 +63,7 @@ async def attributes_in_body(call: S3Call, services: Services) -> tuple[S3Call, 
     access = call.access.given({**metadata_facts(attributes.metadata or {}), **tag_facts(tags.get(TAGS_FIELD, ""))})
     for action in (Action.PUT_FILE, Action.PUT_FILE_TAGS) if tags else (Action.PUT_FILE,):
         await access.deferring(*CHECKED_ELSEWHERE["CreateMultipartUpload"]).require(action, call.bucket, call.name.path)
-    return call._replace(access=access), attributes, tags
+    return replace(call, access=access), attributes, tags
 
 
 def _fields_in(body: bytes) -> Headers:

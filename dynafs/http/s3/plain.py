@@ -9,6 +9,7 @@ from dynafs.http.access.callers import Callers
 from dynafs.http.access.proxies import Peer
 from dynafs.http.exchange import Exchange
 from dynafs.http.plain.plain_reads import PlainRead, plain_s3_read
+from dynafs.http.plain.plain_writes import PlainWrite
 from dynafs.http.plain.whole_files import FoundFile
 from dynafs.http.responses import SANDBOX_FIELDS
 from dynafs.http.s3.authentication import Authenticator
@@ -41,11 +42,11 @@ class S3Reads:
         self._services, self._exchange = services, exchange
         self._objects, self._authenticator = ObjectOperations(services), Authenticator(callers)
         self._domains, http = services.settings.s3.domains, services.settings.http
-        self._size_bytes_max = min(SIZE_BYTES_MAX, http.header_size_bytes_max, http.headers_total_size_bytes_max)
+        self.head_size_bytes_max = min(SIZE_BYTES_MAX, http.header_size_bytes_max, http.headers_total_size_bytes_max)
 
     def parse(self, data: bytes) -> PlainRead | None:
         """See `plain_s3_read`."""
-        return plain_s3_read(data, self._size_bytes_max)
+        return plain_s3_read(data, self.head_size_bytes_max)
 
     async def find(self, read: PlainRead, peer: Peer) -> FoundFile | None:
         """Return the file if the sender may read it; None for what is no file, and while rates are limited. Raises
@@ -71,10 +72,13 @@ class S3Reads:
         checksums = checksums_of(version) if wants_checksum(parsed.headers) else {}
         return FoundFile(name, version, fields, sender.caller, checksums)
 
-    def refusal(self, error: DynafsError, read: PlainRead, request_id: str) -> tuple[int, dict[str, str], bytes]:
+    def refusal(
+        self, error: DynafsError, request: PlainRead | PlainWrite, request_id: str
+    ) -> tuple[int, dict[str, str], bytes]:
         """Return status, fields and body of the response for an error."""
-        status, fields, body = error_parts(error, read.path.partition("?")[0], request_id)
-        return status, fields | way_to_native(self._services.settings, read.path), body if read.method == "GET" else b""
+        path = request.path.partition("?")[0]
+        status, fields, body = error_parts(error, path, request_id)
+        return status, fields | way_to_native(self._services.settings, path), b"" if request.method == "HEAD" else body
 
     def completed(self, fields: Mapping[str, str], request_id: str) -> dict[str, str]:
         """Return the fields of a response with those that all of them have."""

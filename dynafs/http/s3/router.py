@@ -5,6 +5,7 @@ from functools import partial
 from typing import Any, NamedTuple, NoReturn
 
 from aiohttp import web
+from msgspec.structs import replace
 
 from dynafs.access import Action
 from dynafs.api.headers import ATTRIBUTES_IN_BODY
@@ -310,12 +311,12 @@ class S3Router:
             and (given := call.parsed.query.get("versionId")) is not None
         ):
             version_id = await named_version(self._services, call.bucket, given)
-            call = call._replace(version_id=version_id, access=call.access.on_version(version_id))
+            call = replace(call, version_id=version_id, access=call.access.on_version(version_id))
         try:
             operation = await check_request(call.access, route, call.parsed, call.version_id)
             settings = self._services.settings
             if call.parsed.names.amazon & KEY_HEADERS:
-                call = call._replace(customer_key=customer_key_in(call.headers, call.request, settings.http))
+                call = replace(call, customer_key=customer_key_in(call.headers, call.request, settings.http))
             if operation.name in EARLY_OPERATIONS and (heartbeat := call.request.get(HEARTBEAT)) is not None:
                 heartbeat.choose = partial(early_response, self._services, call)
                 heartbeat.fields = encryption_fields(settings.s3, None, call.customer_key)

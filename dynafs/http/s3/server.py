@@ -18,7 +18,7 @@ from dynafs.http.connections.connection_limits import ConnectionLimits
 from dynafs.http.connections.listener import Listener, connecting, request_factory
 from dynafs.http.exchange import Exchange
 from dynafs.http.fields import check_transfer_coding
-from dynafs.http.plain.direct_connection import DirectConnection
+from dynafs.http.plain.direct_connection import DirectConnection, Respond
 from dynafs.http.plain.whole_files import WholeFiles
 from dynafs.http.request import OBJECTS, ClientRequest
 from dynafs.http.responses import SANDBOX_FIELDS
@@ -31,6 +31,7 @@ from dynafs.http.s3.minio import check_is_s3
 from dynafs.http.s3.parsing import parse_request
 from dynafs.http.s3.permissions import access_of
 from dynafs.http.s3.plain import S3Reads, SandboxedS3Reads, completed
+from dynafs.http.s3.plain_put import S3Writes
 from dynafs.http.s3.probes import is_probe, probe_response
 from dynafs.http.s3.router import S3Router, route_of
 from dynafs.http.s3.subresources.cors import Pages
@@ -94,7 +95,9 @@ class S3Server:
         http, requests = services.settings.http, own.exchange.requests
         reads, request = (SandboxedS3Reads, _SandboxedRequest) if self._settings.sandbox else (S3Reads, _Request)
         plain = reads(services, own.exchange, own.callers)
-        direct = partial(_Connection, take=WholeFiles(services, plain, requests).take)
+        self._reads = WholeFiles(services, plain, requests)
+        self._writes = S3Writes(services, own.exchange, self._authenticator, plain)
+        direct = partial(_Connection, take=self._take)
         self._listener = Listener(
             self._handle,
             request_factory(request, requests),
@@ -115,6 +118,9 @@ class S3Server:
     def follow_readiness(self) -> None:
         """Join or leave the shared port now, if there is one."""
         self._listener.follow_readiness()
+
+    def _take(self, data: bytes) -> Respond | None:
+        return self._writes.take(data) if data.startswith(b"PUT ") else self._reads.take(data)
 
     async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
         return await self._exchange.respond(request, self._answer, self._refuse)
@@ -149,7 +155,7 @@ class S3Server:
         self._exchange.admit(request, sender.caller)
         access = access_of(self._services, sender.caller, request.client, parsed, subject.operation)
         request[PERMIT] = access.permit
-        return await self._router.dispatch(route, S3Call(request, parsed, sender, access))
+        return await self._router.dispatch(route, S3Call(parsed, sender, access, request=request))
 
     def _refuse(self, request: ClientRequest, error: DynafsError) -> web.StreamResponse:
         if sts.IS_STS in request:

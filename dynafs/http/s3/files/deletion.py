@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 import msgspec
 from aiohttp import web
+from msgspec.structs import replace
 
 from dynafs.access import Action
 from dynafs.contents.outcomes import RequestKey
@@ -182,7 +183,7 @@ class _Entry:
 
     async def admit(self) -> Write | Removal:
         services, element = self._services, self._element
-        call = self._call._replace(access=self._call.access.for_one_file())
+        call = replace(self._call, access=self._call.access.for_one_file())
         version_id = await named_version(services, call.bucket, self._given_id)
         access = call.access.on_version(version_id).given({IF_MATCH: present(element.get("ETag"))})
         await access.require(action_on(Action.DELETE_FILE, version_id), call.bucket, self.path)

@@ -1,9 +1,10 @@
 """Operations on single files: put, get, head, copy."""
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from functools import partial
 
+import msgspec
 from aiohttp import web
 
 from dynafs.access import Action
@@ -13,17 +14,20 @@ from dynafs.files.encoded_words import encoded
 from dynafs.files.ranges import ByteRange
 from dynafs.files.tags import tags_of
 from dynafs.files.version import CHECKSUM_TYPE_FIELD, REDIRECT_FIELD, S3_HEADER_FIELDS
-from dynafs.gateway import SSE_S3, UNCHANGED, Attributes, BodyInfo, CopySource
+from dynafs.gateway import SSE_S3, UNCHANGED, Attributes, BodyInfo, CopySource, Write
 from dynafs.http.access.permissions import Access
 from dynafs.http.acls import acl_of_copy
+from dynafs.http.connections.pace import Pace
 from dynafs.http.download import Sender, single_range
 from dynafs.http.fields import Headers
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.responses import http_date
 from dynafs.http.s3 import authentication
+from dynafs.http.s3.bodies import AnnouncedBody
 from dynafs.http.s3.call import (
     META_PREFIX,
     S3Call,
+    S3Head,
     attributes_of,
     check_source,
     checksum_elements,
@@ -69,6 +73,15 @@ _CHANGES = frozenset(
 )
 
 
+class Put(msgspec.Struct, frozen=True):
+    """A PutObject without its body. metadata: gets the checksum of the body."""
+
+    write: Write
+    content_type: str
+    metadata: dict[str, str]
+    customer_key: bytes | None
+
+
 class ObjectOperations:
     """Stores, reads and copies files."""
 
@@ -80,21 +93,31 @@ class ObjectOperations:
 
     async def put(self, call: S3Call) -> web.StreamResponse:
         """Store the body."""
-        services, name, headers = self._services, call.name, call.headers
-        metadata, lock, encryption = await put_options(services, call, name)
-        content_type, write = content_type_of(headers), write_of(call, lock=lock, encryption=encryption)
-        body, pace = call.body(services, metadata)
-        if body.size_bytes is None and "Transfer-Encoding" not in headers:
+        put = await self.asked_put(call)
+        body, pace = call.body(self._services, put.metadata)
+        if body.size_bytes is None and "Transfer-Encoding" not in call.headers:
             raise S3Error("MissingContentLength", "You must provide the Content-Length HTTP header.")
-        info = BodyInfo(body.size_bytes, content_type, metadata, body.expected, pace, has_md5_etag=True)
-        version = (await written(services.gateway.put(write, info, body.pieces()), name)).receipt.version
+        return ReadyResponse(200, await self.store(put, body, pace, body.pieces()))
+
+    async def asked_put(self, call: S3Head) -> Put:
+        """Return what a PutObject asks for besides its body. It changes nothing. Raises DynafsError."""
+        name = call.name
+        metadata, lock, encryption = await put_options(self._services, call, name)
+        content_type = content_type_of(call.parsed.headers)
+        return Put(write_of(call, lock=lock, encryption=encryption), content_type, metadata, call.customer_key)
+
+    async def store(
+        self, put: Put, body: AnnouncedBody, pace: Pace, contents: AsyncIterator[bytes] | bytes
+    ) -> dict[str, str]:
+        """Store a file; return the fields of the response. contents: see `FileGateway.put`."""
+        services, name = self._services, put.write.name
+        info = BodyInfo(body.size_bytes, put.content_type, put.metadata, body.expected, pace, has_md5_etag=True)
+        version = (await written(services.gateway.put(put.write, info, contents), name)).receipt.version
         fields = new_version_field(version.version_id) | await expiration_of(services, name, version)
         encrypted = self._of_plain_files
         if version.envelope is not None:
-            version, encrypted = self._unlocked(version, call.customer_key)
-        return ReadyResponse(
-            200, {"ETag": shown_etag(services, version), **checksums_of(version), **encrypted, **fields}
-        )
+            version, encrypted = self._unlocked(version, put.customer_key)
+        return {"ETag": shown_etag(services, version), **checksums_of(version), **encrypted, **fields}
 
     def _unlocked(self, version: Version, customer_key: bytes | None) -> tuple[Version, Mapping[str, str]]:
         """Check the key of a request; return the version with readable checksums, and the headers of its encryption."""

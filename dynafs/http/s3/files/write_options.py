@@ -3,7 +3,7 @@
 from dynafs.files import FileName
 from dynafs.files.history.locks import NO_LOCK, Lock
 from dynafs.gateway import Encryption
-from dynafs.http.s3.call import S3Call, attributes_of
+from dynafs.http.s3.call import S3Head, attributes_of
 from dynafs.http.s3.sse import asked_encryption
 from dynafs.http.s3.subresources.acl import acl_field, given_acl
 from dynafs.http.s3.subresources.locks import given_lock
@@ -14,7 +14,7 @@ from dynafs.services import Services
 
 
 async def put_options(
-    services: Services, call: S3Call, name: FileName
+    services: Services, call: S3Head, name: FileName
 ) -> tuple[dict[str, str], Lock, Encryption | None]:
     """Return the metadata, lock and encryption of the new file. Raises DynafsError for an invalid or forbidden one."""
     if not call.parsed.names.options:
