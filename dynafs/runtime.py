@@ -48,11 +48,13 @@ async def serve(
     on_started: Callable[[Services], Awaitable[None]] | None = None,
     alongside: Callable[[Services], Awaitable[None]] | None = None,
     first_copies: FirstCopies | None = None,
+    *,
+    watch: Callable[[Services], Awaitable[None]] | None = None,
 ) -> bool:
     """Run a node until `stopped` is set or an operator orders a restart; return whether it should start again.
 
     on_started: runs in the background once the node listens; the node is not ready before it ends.
-    alongside: runs from then until the node stops. first_copies: of the node's machine.
+    alongside, watch: run from then until the node stops. first_copies: of the node's machine.
     """
     restarted = asyncio.Event()
     node = Node(settings, restart=restarted.set, check_restart=check_restart)
@@ -78,6 +80,8 @@ async def serve(
             waits.append(asyncio.create_task(_finish_start(node, on_started)))
         if alongside is not None:
             waits.append(supervised("work for the machine", lambda: alongside(node.services)))
+        if watch is not None:
+            waits.append(supervised("watch of the event loop", lambda: watch(node.services)))
         waits.append(asyncio.create_task(report_rest(node.store.is_resting)))
         tame_garbage_collector()
         certificate = node.http.certificate

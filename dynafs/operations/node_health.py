@@ -42,6 +42,14 @@ class Directory(msgspec.Struct, frozen=True):
         return bool(self.problem) and not self.cure
 
 
+class MoreNodes(msgspec.Struct, frozen=True):
+    """How a machine gets the further nodes that its load calls for. nodes_per_disk: 0 if it cannot take that option.
+    settings_file: has to leave the data directory first, else empty."""
+
+    nodes_per_disk: int
+    settings_file: str = ""
+
+
 class NodeHealth(msgspec.Struct, frozen=True):
     """directories: of the node, and of the others of its machine, which cannot speak for a dead disk.
     is_failed: its disk is gone. watermark: see `Store.reached_mark`. jobs: those that are at work.
@@ -49,7 +57,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
     refused: the peers that try to connect with a key that it does not accept. behind: see `AntiEntropy`.
     blocked_rebuild: see `Rebuilds.blocked`; None from wire version 7. failing, missed_ago_s: see `Failures`.
     compared_ago_s: see `AntiEntropy`; 0 from wire version 7, which does not tell.
-    clock_jump_ms: see `ClockJumps.doubted_ms`. future: see `FutureFiles`.
+    clock_jump_ms: see `ClockJumps.doubted_ms`. future: see `FutureFiles`. more_nodes: see `LoopWatch`.
     error: why the node has not sent its health, if it can."""
 
     directories: dict[str, Directory] = {}
@@ -68,6 +76,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
     error: str = ""
     clock_jump_ms: int = 0
     future: FutureCount = FutureCount()
+    more_nodes: MoreNodes | None = None
 
 
 class Survey(NamedTuple):
@@ -155,6 +164,7 @@ class OwnHealth(NamedTuple):
     compared_ago_s: Callable[[], float]
     clock_jump_ms: Callable[[], int]
     future: Callable[[], FutureCount]
+    more_nodes: Callable[[], MoreNodes | None]
 
 
 class HealthSurvey:
@@ -190,6 +200,7 @@ class HealthSurvey:
             own.compared_ago_s(),
             clock_jump_ms=own.clock_jump_ms(),
             future=own.future(),
+            more_nodes=own.more_nodes(),
         )
         return Answer(Report(), msgspec.msgpack.encode(health))
 

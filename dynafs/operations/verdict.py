@@ -17,6 +17,7 @@ from dynafs.operations.code_status import code_status
 from dynafs.operations.data_sizes import by_file_system
 from dynafs.operations.disk_status import disk_problems, has_index_fault
 from dynafs.operations.failure_problems import failure_problems
+from dynafs.operations.loop_advice import loop_advice
 from dynafs.operations.node_health import Directory, Survey, newest_census
 from dynafs.operations.remedies import REVIEW_STAGED
 from dynafs.operations.ring_problems import ring_problems, room_problems
@@ -243,6 +244,9 @@ def _advice(survey: Survey, standards: Standards, waiting: Collection[str]) -> s
     if waiting and survey.view.is_stable:
         joins = ", ".join(f"`dynafs ring stage join {name}`" for name in sorted(waiting))
         return f"to store data on what has started outside the ring, run {joins}, then `dynafs ring commit`"
+    # The advice below holds for as long as it is not followed, and would hide this.
+    if advice := loop_advice(survey, _disks(survey)):
+        return advice
     if survey.view.ring.n == 1 and survey.view.is_stable:
         return f"to survive the loss of a disk, add disks or machines and run {RAISE_COPIES.format(n=3)}"
     if not standards.is_healing and standards.quorum.needed_at(survey.view.n) < survey.view.n:

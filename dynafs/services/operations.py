@@ -31,7 +31,7 @@ from dynafs.operations.local_nodes import LocalNodes
 from dynafs.operations.maintenance import Maintenance
 from dynafs.operations.master_keys import MasterKeys, master_key_status
 from dynafs.operations.newcomers import Newcomers
-from dynafs.operations.node_health import Directory, HealthSurvey, OwnHealth, assertion_problems
+from dynafs.operations.node_health import Directory, HealthSurvey, MoreNodes, OwnHealth, assertion_problems
 from dynafs.operations.node_reports import ActivitySurvey, AuditSurvey, KeyUsage, NodeJobs
 from dynafs.operations.node_status import StatusSurvey
 from dynafs.operations.node_trust import NodeTrust
@@ -181,6 +181,8 @@ class OperationServices(HealingServices):
 
     def _compose_health(self) -> None:
         """Create what watches the nodes."""
+        #: set by whoever has started the node, and knows its machine
+        self.more_nodes: MoreNodes | None = None
         own = OwnHealth(
             self._store,
             self.jobs,
@@ -194,6 +196,7 @@ class OperationServices(HealingServices):
             self.anti_entropy.compared_ago_s,
             clock_jump_ms=self.jumps.doubted_ms,
             future=self.future_files.found,
+            more_nodes=lambda: self.more_nodes,
         )
         self.health = HealthSurvey(self.cluster, self.clock, self.surveyor, self.inspector, own)
         self.changes = Changes(self.health, self.newcomers, self.node_jobs, self.activity.log, self.usage)

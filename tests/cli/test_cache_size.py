@@ -2,7 +2,7 @@
 
 import pytest
 
-from dynafs.cli.nodes import memory
+from dynafs.cli.nodes import cgroups, memory
 from dynafs.cli.nodes.launch import Launch
 from dynafs.observe.service_manager import SUPERVISED_VARIABLE
 
@@ -12,7 +12,7 @@ MIB, GIB = 1 << 20, 1 << 30
 @pytest.fixture
 def give_memory(monkeypatch, tmp_path):
     """Return a function that sets the memory of the machine, and the limit of its container."""
-    monkeypatch.setattr(memory, "CGROUPS", tmp_path)
+    monkeypatch.setattr(cgroups, "CGROUPS", tmp_path)
 
     def give(machine_bytes, limit="max"):
         sysconf = memory.os.sysconf

@@ -1,8 +1,11 @@
 """A scrape shows the current state of a node, also of an idle one."""
 
+import asyncio
+import hashlib
 import shutil
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 from prometheus_client.parser import text_string_to_metric_families
@@ -36,6 +39,21 @@ async def test_failure_counters_exist_before_the_first_failure(cluster, session)
     """Prometheus sees no increase in a series that starts at 1."""
     expected = {f"dynafs_quorum_lost_total {one}" for one in ("read", "write", "list", "chunk_write")}
     assert {*expected, "dynafs_internal_errors_total"} <= (await scrape(session, cluster.url())).keys()
+
+
+async def test_the_time_of_the_event_loop_grows_with_requests(cluster, session):
+    async def loop_s():
+        return (await scrape(session, cluster.url()))["dynafs_loop_cpu_seconds_total"]
+
+    # The nodes share this thread with the test.
+    began_s, before_s = time.thread_time(), await loop_s()
+    loaded_s = time.thread_time()
+    for _ in range(50):
+        async with session.get(f"{cluster.url()}/v1/files/demo/missing") as response:
+            assert response.status == 404
+    load_s = time.thread_time() - loaded_s
+    await asyncio.to_thread(hashlib.pbkdf2_hmac, "sha256", b"work of another thread", b"salt", 100_000)
+    assert 0 < load_s <= await loop_s() - before_s <= time.thread_time() - began_s
 
 
 async def test_filling_and_removed_disk(make_cluster, session):

@@ -33,6 +33,6 @@ def _families() -> Iterator[tuple[Metric, tuple[str, ...]]]:
     for found in vars(metrics).values():
         if isinstance(found, MetricWrapperBase):
             yield found.describe()[0], tuple(found._labelnames)  # noqa: SLF001
-        elif isinstance(found, metrics.HttpRequests | metrics.ScannedRows):
+        elif isinstance(found, metrics.HttpRequests | metrics.ScannedRows | metrics.LoopTime):
             for family in found.collect():
                 yield family, tuple(family._labelnames)  # type: ignore[attr-defined]  # noqa: SLF001

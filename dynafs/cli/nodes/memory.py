@@ -11,12 +11,13 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from dynafs.api.sizes import human_size
+from dynafs.cli.nodes.cgroups import own_groups
 from dynafs.config import Settings, split_address
 from dynafs.observe.events import get_logger
 from dynafs.observe.service_manager import supervised_count
 from dynafs.ring.names import is_address
 
-CGROUPS, OWN_CGROUPS = Path("/sys/fs/cgroup"), Path("/proc/self/cgroup")
+MEMORY_INFO = Path("/proc/meminfo")
 #: What a node needs beyond the budgets that settings give it: for the interpreter, repair and connections.
 FIXED_BYTES = 248 << 20
 #: The part of a node's spare memory that the index's cache takes. It is small, because the page cache holds the same
@@ -67,13 +68,23 @@ def warn_of_memory_limit(settings: Settings, nodes: int = 1) -> None:
         )
 
 
+def has_memory_for(settings: Settings, added: int) -> bool:
+    """Return whether so many further nodes with these settings fit beside those that were started with this one."""
+    node_bytes = _needed_bytes(settings)
+    is_allowed = all(limit >= (supervised_count() + added) * node_bytes for limit in _limits_bytes())
+    return is_allowed and _available_bytes() >= added * node_bytes
+
+
+def _available_bytes() -> int:
+    """Return what the machine can give to new processes without swapping, 0 if it does not tell."""
+    with suppress(OSError, ValueError, IndexError):
+        return int(MEMORY_INFO.read_text().partition("MemAvailable:")[2].split()[0]) << 10
+    return 0
+
+
 def _limits_bytes() -> Iterator[int]:
-    """Yield the limits of this process's cgroup and of those above it. A container may see its own as the root."""
-    groups = {}
-    with suppress(OSError, ValueError):
-        groups = dict(line.split(":", 2)[1:] for line in OWN_CGROUPS.read_text().splitlines())
+    """Yield the limits of this process's cgroup and of those above it."""
     for controller, file in (("", "memory.max"), ("memory", "memory.limit_in_bytes")):
-        group = Path(groups.get(controller, "").lstrip("/"))
-        for one in (group, *group.parents):
+        for group in own_groups(controller):
             with suppress(OSError, ValueError):  # "max" is no limit
-                yield int((CGROUPS / controller / one / file).read_text())
+                yield int((group / file).read_text())

@@ -16,6 +16,7 @@ from dynafs.cli.nodes.installed import InstalledVersion
 from dynafs.cli.nodes.interpreter import own_command, own_environment
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.login import greeting, login_command
+from dynafs.cli.nodes.loop_watch import LoopWatch
 from dynafs.cli.nodes.machine.copies import check_single
 from dynafs.cli.nodes.managed import ManagedDirectory
 from dynafs.cli.nodes.memory import warn_of_memory_limit
@@ -106,7 +107,8 @@ async def _serve(settings: Settings, launch: Launch) -> bool:
     alongside = SupervisorLink(stopped.set).admit_local_nodes if is_supervised() else None
     seat = seat_in(launch.data) if launch.data is not None and is_supervised() else None
     check, first_copies = InstalledVersion(launch, settings).check, seat.roster.first_copies if seat else None
-    return await serve_node(settings, stopped, check, on_started, alongside, first_copies)
+    watch = LoopWatch(launch, settings).run
+    return await serve_node(settings, stopped, check, on_started, alongside, first_copies, watch=watch)
 
 
 async def _welcome(managed: ManagedDirectory, services: Services, *, is_new: bool) -> None:
