@@ -25,6 +25,7 @@ from dynafs.causality import Context, Stamp
 from dynafs.causality.stamp import hybrid_time
 from dynafs.coordinator.decision import Decider, Goal
 from dynafs.coordinator.forwarding import CommitRequest, Receipt
+from dynafs.coordinator.only_owner import OwnWrite
 from dynafs.coordinator.quorum_write import store_record_at
 from dynafs.coordinator.ring_retry import with_current_ring
 from dynafs.errors import (
@@ -71,13 +72,13 @@ class BlindWriter:
 
     def can_skip_read(self, key: bytes, policy: QuorumPolicy) -> bool:
         """Return whether `write_at_once` can write the file now."""
-        cluster = self._cluster
+        cluster, view = self._cluster, self._cluster.view
         return (
             self._may_skip_read
-            and policy.at(cluster.view.n).is_least_majority
-            and cluster.view.is_stable
+            and policy.at(view.n).is_least_majority
+            and view.is_stable
             and self._stamps.is_checked
-            and all(map(cluster.is_up, owners := cluster.owners(file_hash(key))))
+            and all(map(cluster.is_up, owners := view.owners_of_key(key)))
             and cluster.membership.draining.isdisjoint(owners)
         )
 
@@ -90,7 +91,7 @@ class BlindWriter:
             return None
         stamp = await self._stamps.next(above=held.time_max)
         version = as_blind(self._stamps.dated(key, commit.draft, stamp) if held.context else commit.draft, stamp)
-        if not all(map(self._cluster.is_up, view.owners(file_hash(key)))):
+        if not all(map(self._cluster.is_up, view.owners_of_key(key))):
             return None  # one has stopped while the stamp waited for the disk
         data = encode_record(Record.of(held.context, [version]))
         request = StoreRecord(key, ring_version=view.version, is_newest=True)
@@ -147,11 +148,14 @@ class BlindWriter:
     ) -> WriteFold:
         """Send a request to the owners of a key, and return the fold at its verdict. Raises WriteQuorumLost if this
         node may no longer commit."""
+        cluster = self._cluster
+        if view.only_node == cluster.me and cluster.may_commit:
+            return await OwnWrite(cluster, request, data).decided
         place = file_hash(key)
         fold = WriteFold.of(policy, view.writers(place))
-        if not self._cluster.may_commit:
-            raise WriteQuorumLost(fold.w, [], {self._cluster.me: RingChanged.code})
-        return await store_record_at(self._cluster, request, data, fold, partial(view.fallbacks, place))
+        if not cluster.may_commit:
+            raise WriteQuorumLost(fold.w, [], {cluster.me: RingChanged.code})
+        return await store_record_at(cluster, request, data, fold, partial(view.fallbacks, place))
 
     async def _decide(self, commit: CommitRequest, version: Version, *, is_unread: bool = False) -> Receipt:
         """Complete a write that other writes were in the way of. version: as offered to the owners already. is_unread:

@@ -8,6 +8,7 @@ from dynafs.causality import Context
 from dynafs.causality.version_set import join
 from dynafs.coordinator.decision import Decider, Goal, keep
 from dynafs.coordinator.fast_read import FastRead, has_one_owner_set, may_read_fast
+from dynafs.coordinator.only_owner import read_alone
 from dynafs.coordinator.quorum_read import QuorumReader, ReadGoal
 from dynafs.coordinator.quorum_write import store_record_at
 from dynafs.coordinator.ring_retry import with_current_ring
@@ -66,10 +67,15 @@ class ReplicatedRecords:
         The context is None unless R >= W owners hold the same record and have checked the clock; then call
         `read_context`. wall_ms: 0 when nothing will be stamped.
         """
-        started_s, fast = self._cluster.loop.time(), None
-        quorum = policy.at(self._cluster.view.n)
-        if may_read_fast(self._cluster, quorum):
-            fast = FastRead(self._cluster, key, quorum.r, self._latency.hedge_s)
+        cluster, view = self._cluster, self._cluster.view
+        started_s, fast = cluster.loop.time(), None
+        if view.only_node == cluster.me and not policy.is_available:
+            record = await read_alone(cluster, ReadRecord(key, whole=True, wall_ms=wall_ms, ring_version=view.version))
+            if record is not None:
+                self._throttle.add("read", cluster.loop.time() - started_s)
+                return record, record.context if wall_ms else None
+        elif may_read_fast(cluster, quorum := policy.at(view.n)):
+            fast = FastRead(cluster, key, quorum.r, self._latency.hedge_s)
             record = await fast.read_record(wall_ms)
             if record is not None:
                 self._note_latency(started_s)

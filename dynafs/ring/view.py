@@ -1,7 +1,7 @@
 """An immutable view of one state of the ring. An operation uses the same view from start to end."""
 
 from dynafs.ring.fragments import SLOTS, Place, fragment_id, is_fragment, slot_of
-from dynafs.ring.keyspace import partition_of
+from dynafs.ring.keyspace import file_hash, partition_of
 from dynafs.ring.machines import nodes_by_machine
 from dynafs.ring.ring import Ring
 from dynafs.ring.transition import RingState
@@ -19,6 +19,8 @@ class RingView:
         self.nodes = state.nodes
         #: the members whose records are closed, and those of them that nothing waits for; see `ring.absence`
         self.away, self.out = frozenset(state.away), frozenset(state.out)
+        #: the node of a ring that names no other one and is not changing; empty for any other ring
+        self.only_node = self.nodes[0] if len(self.nodes) == self.n == 1 and self.is_stable and not self.away else ""
         self.returning = self.away - self.out
         #: the members that own nothing in the ring that serves reads, because they were out for long
         self.vacated = frozenset(state.reading_ring.vacated)
@@ -77,6 +79,10 @@ class RingView:
         if self._has_used_code and is_fragment(hash_bytes):
             return tuple(dict.fromkeys([table[partition][slot_of(hash_bytes)] for table in self._holders]))
         return self.state.ring.owners[partition] if self.is_stable else self.owners_of(partition)
+
+    def owners_of_key(self, key: bytes) -> tuple[str, ...]:
+        """Return all nodes that should store a record."""
+        return self.nodes if self.only_node else self.owners(file_hash(key))
 
     def holders_of(self, partition: int) -> tuple[str, ...]:
         """Return all nodes with a slot in a partition, in the current or the next ring."""

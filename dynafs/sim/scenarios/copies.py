@@ -11,7 +11,7 @@ from dynafs.files import BucketPolicy
 from dynafs.ring.change import Change
 from dynafs.ring.transition import Step
 from dynafs.sim.assembling import begin_upload, complete_upload, put_part
-from dynafs.sim.client import SimClient, Target
+from dynafs.sim.client import PATIENCE_S, SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.ring import CHANGE_MAX_S, change, see_all, settled
 from dynafs.sim.scenarios.stage import LARGE, MIDDLE, SMALL, Stage, expect, resume_jobs, scenario, stop_jobs
@@ -110,6 +110,47 @@ async def power_cut_in_every_step_of_raising_copies(stage: Stage) -> None:
     await settled(stage)
     await world.wait_connected()
     await see_all(stage, expected, "after the change")
+    resume_jobs(stage)
+
+
+@scenario(HOME)
+async def only_owner_grows_under_load(stage: Stage) -> None:
+    """A node that is alone gives up on a disk that hangs, and confirms only what a power cut cannot undo. Then it gets
+    two peers, with one copy or with three, while it is written to and loses power again. No write is lost."""
+    world, expected, is_over = stage.world, await fill(stage), False
+    rng, has_copies = random.Random(f"{world.options.seed} growth"), world.options.seed % 2 == 0  # noqa: S311
+
+    async def write() -> None:
+        for number in count():
+            if is_over:
+                return
+            if await stage.put("n1", f"g{number}", f"g{number}"):
+                expected[f"g{number}"] = f"g{number}"
+            await asyncio.sleep(0.03)
+
+    async def cut_power() -> None:
+        await asyncio.sleep(rng.uniform(0.05, 0.3))
+        world.cut_power("n1")
+        await asyncio.sleep(0.2)
+        world.start()
+
+    began_s = world.loop.time()
+    world.nodes["n1"].disk.resume_at_s = began_s + PATIENCE_S
+    expect(not await stage.put("n1", "hung", "hung"), "a write is confirmed while the only disk hangs")
+    expect(world.loop.time() < began_s + PATIENCE_S - 1, "a write waits for a hung disk without a deadline")
+    await asyncio.sleep(PATIENCE_S)
+    world.nodes["n1"].disk_conditions.slowness = 10.0
+    writing = asyncio.create_task(write())
+    await cut_power()
+    await (raise_copies(stage, 3) if has_copies else change(stage, Change("join", "n2"), Change("join", "n3")))
+    await cut_power()
+    await settled(stage)
+    is_over = True
+    await writing
+    await world.wait_connected()
+    if has_copies:
+        world.kill("n1")
+    await see_all(stage, expected, "after the node has grown")
     resume_jobs(stage)
 
 

@@ -3,12 +3,15 @@
 from dataclasses import astuple, replace
 
 from dynafs.catalog.buckets import Buckets
+from dynafs.coordinator.only_owner import OwnWrite
 from dynafs.healing.tree_pull import TreePull
 from dynafs.membership import RingRegister
 from dynafs.quorum import QuorumPolicy
 from dynafs.rebalance.rebalancer import Rebalancer
+from dynafs.ring.view import RingView
 
 _quorum, _quorums, _take_record = Buckets.quorum, Rebalancer._quorums, TreePull._take_record
+_view, _own_write = RingView.__init__, OwnWrite.__init__
 
 
 def _keep_numbers(self, n):
@@ -44,7 +47,23 @@ def _ignore_later_ring(self, me, by, version):
     """Answer for the founder's lost disk as a new cluster of one."""
 
 
+def _alone_until_the_end(self, state):
+    """Take the founder for the only owner until the change to several has ended."""
+    _view(self, state)
+    if len(state.ring.members) == 1:
+        self.only_node = state.ring.members[0].node
+
+
+def _confirm_at_once(self, cluster, request, body):
+    """Confirm the write of an only owner without waiting for its disk."""
+    _own_write(self, cluster, request, body)
+    self._decide("")
+
+
 COPIES_PLANTS = {
+    "alone-while-growing": [(RingView, "__init__", _alone_until_the_end)],
+    "own-write-not-awaited": [(OwnWrite, "__init__", _confirm_at_once)],
+    "own-write-without-deadline": [(OwnWrite, "expire", lambda self: None)],
     "empty-founder-answers": [(RingRegister, "note_later_ring", _ignore_later_ring)],
     "old-numbers-kept": [(QuorumPolicy, "at", _keep_numbers)],
     "numbers-fixed-at-start": [(Buckets, "quorum", _fix_at_start)],
