@@ -41,7 +41,7 @@ class ByteBudget:
     def __init__(self, name: str, size_bytes: int, timeout_s: float) -> None:
         self._name, self._size_bytes, self._timeout_s = name, size_bytes, timeout_s
         self.held_bytes = 0
-        self._gauge = metrics.bytes_in_flight.labels(name)
+        metrics.bytes_in_flight.labels(name).set_function(lambda: self.held_bytes)
         self._reservations: dict[Reservation, None] = {}
         #: {client address: reserved bytes}
         self._held_by: dict[str, int] = {}
@@ -154,7 +154,6 @@ class ByteBudget:
         if self._queues:
             self._release_count += 1
             self._serve()
-        self._gauge.set(self.held_bytes)
 
     def count_declared(self, declared_bytes: int, change: int) -> int:
         """Count a reservation of this declared size (change 1) or stop counting it (-1); return the size class."""
@@ -196,7 +195,6 @@ class ByteBudget:
         reservation.add(size_bytes)
         self.held_bytes += size_bytes
         self._held_by[reservation.address] = self._held_by.get(reservation.address, 0) + size_bytes
-        self._gauge.set(self.held_bytes)
 
     def _enqueue(self, waiter: "_Waiter") -> None:
         self._queues.setdefault(waiter.reservation.address, {})[waiter] = None

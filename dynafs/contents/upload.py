@@ -100,7 +100,8 @@ class Uploader:
         digests = plan.digests()
         await digests.add(body)
         await digests.check()
-        draft = plan.draft(upload_id, len(body), [chunk_id_of(body)], digests, inline=body)
+        chunk_ids = [] if plan.body.has_md5_etag else [chunk_id_of(body)]  # they only make the ETag
+        draft = plan.draft(upload_id, len(body), chunk_ids, digests, inline=body)
         if len(body) < COUNTED_SIZE_BYTES_MIN:
             return await self._publisher.publish(plan.target, draft)
         async with self._windows[plan.target.policy].room_for(len(body)):

@@ -11,6 +11,7 @@ Alternatives: a size beside each chunk id makes the longest lists longer, and re
 import itertools
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
+from functools import lru_cache
 from typing import NamedTuple
 
 #: (number of parts, size of each in bytes)
@@ -141,6 +142,12 @@ class Layout:
                 yield count, self.chunk_size_bytes
                 if rest:
                     yield 1, rest
+
+
+@lru_cache(maxsize=1024)
+def one_part(chunk_size_bytes: int, size_bytes: int) -> Layout:
+    """Return the layout of a file that was sent at once. Cached for the many ranges that are read of one file."""
+    return Layout(chunk_size_bytes, ((1, size_bytes),))
 
 
 def join_layouts(layouts: Iterable[Layout]) -> Layout:

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import msgspec
 
 from dynafs.errors import RemoteProtocolError
-from dynafs.files.layout import Layout, Run
+from dynafs.files.layout import Layout, Run, one_part
 
 CHUNK_ID_SIZE_BYTES = 32
 #: Maximum number of chunk ids in a manifest or page: 32 KiB of ids, small enough for a record.
@@ -31,7 +31,7 @@ class Manifest(msgspec.Struct, frozen=True, array_like=True):
 
     def layout(self, size_bytes: int) -> Layout:
         """Return where the chunks of the version begin. size_bytes: of the version."""
-        return Layout(self.chunk_size_bytes, self.runs or ((1, size_bytes),))
+        return Layout(self.chunk_size_bytes, self.runs) if self.runs else one_part(self.chunk_size_bytes, size_bytes)
 
     def listed(self) -> tuple[bytes, ...]:
         """Return the ids in the manifest, of chunks or of pages."""

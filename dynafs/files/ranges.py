@@ -11,6 +11,8 @@ _UNIT = "bytes="
 _SPEC = re.compile(r"([0-9]*)-([0-9]*)")
 #: Positions with more digits lie behind the end of every file.
 _DIGITS_MAX = 18
+#: One range with both ends, as nearly all clients send it.
+_USUAL = re.compile(r"bytes=([0-9]{1,18})-([0-9]{1,18})")
 
 
 class ByteRange(NamedTuple):
@@ -31,6 +33,9 @@ def parse_ranges(header: str | None, size_bytes: int) -> list[ByteRange] | None:
     So is a suffix of an empty file: it is satisfiable (section 14.1.2), but no Content-Range can express it.
     Overlapping and adjacent ranges are merged. Raises RangeNotSatisfiable if no range touches the file.
     """
+    usual = _USUAL.fullmatch(header or "")
+    if usual and (start := int(usual[1])) <= (end := int(usual[2])) < size_bytes:
+        return [ByteRange(start, end + 1)]
     if not header or header[: len(_UNIT)].lower() != _UNIT:
         return None
     specs = [spec for item in header[len(_UNIT) :].split(",") if (spec := item.strip(" \t"))]

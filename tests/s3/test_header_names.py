@@ -1,5 +1,6 @@
 """Routine headers skip the checks of options, so no check may concern one."""
 
+from msgspec.structs import replace
 from multidict import CIMultiDict
 
 from dynafs.http.s3.call import attributes_of
@@ -12,7 +13,7 @@ from dynafs.http.s3.unsupported import check_supported, check_write
 def test_routine_headers_are_neither_refused_nor_stored() -> None:
     request = parse_request("PUT", "/bucket/file", CIMultiDict(dict.fromkeys(ROUTINE, "x")), ())
     assert not request.options
-    as_options = request._replace(names=request.names._replace(options=tuple(ROUTINE)))
+    as_options = replace(request, names=request.names._replace(options=tuple(ROUTINE)))
     for operation in OPERATIONS.values():
         check_supported(as_options, operation.name, "")
     check_write(request.headers)

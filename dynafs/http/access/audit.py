@@ -141,12 +141,12 @@ class AuditLog:
             status,
             sent.size_bytes,
             "" if error is None else error.code,
-            _without_secrets(sent.details),
+            None if sent.details is None else _without_secrets(sent.details),
             suppressed,
             subject.operation,
             _loggable(subject.bucket),
             _loggable(subject.file),
-            _loggable(subject.source),
+            subject.source and _loggable(subject.source),
             subject.deleted,
         )
         if sent.caller is not None and isinstance(sent.caller.key, SessionKey):
@@ -172,6 +172,8 @@ class AuditLog:
 
 def _loggable(text: str) -> str:
     """Return a client's text with a bounded length, and without the surrogates that JSON encoders refuse."""
+    if text.isascii():
+        return text[:PATH_SIZE_MAX]
     return text[:PATH_SIZE_MAX].encode("utf-8", "backslashreplace").decode()
 
 

@@ -10,9 +10,10 @@ ID.TOKEN.
 
 import hmac
 from collections.abc import Mapping
-from typing import NamedTuple, Self
+from typing import Self
 from urllib.parse import unquote
 
+import msgspec
 from aiohttp import web
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, Credential, Right, SignedUrlClaims, read_credential
@@ -38,7 +39,7 @@ CONSOLE_HEADER = "X-Dynafs-Console"
 PURPOSE = b"dynafs: signatures by http.token, 1"
 
 
-class Caller(NamedTuple):
+class Caller(msgspec.Struct, frozen=True):
     """The sender of a request. secret: of the key, for signing. is_known: it has a credential, or needs none."""
 
     key: AccessKey
@@ -237,7 +238,7 @@ class Callers:
             return Caller(found.key, found.secret)
         if key_id == TOKEN_ID:
             return self._everything
-        known = await self._valid(key_id)
+        known = self._usable(self._keys.recent(key_id)) or await self._valid(key_id)
         return None if known is None else Caller(known.key, known.secret)
 
     async def _valid(self, key_id: str) -> KnownKey | None:

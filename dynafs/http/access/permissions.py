@@ -2,7 +2,8 @@
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
-from typing import NamedTuple
+
+import msgspec
 
 from dynafs.access import AccessKey, Action, Right
 from dynafs.access.policy import Decision, RequestContext
@@ -38,7 +39,7 @@ _BY_POLICY = ("key_policy", "bucket_policy")
 _READS = (Action.GET_FILE, Action.GET_FILE_METADATA)
 
 
-class Access(NamedTuple):
+class Access(msgspec.Struct, frozen=True):
     """The permissions of one request. Arguments and errors are those of `Authorizer.authorize`."""
 
     services: Services
@@ -158,7 +159,7 @@ class Access(NamedTuple):
             def context(name: str) -> Values:
                 return facts.get(name, ()) if name.startswith((METADATA, REQUEST_TAG, LOCK)) else others(name)
 
-            await self._replace(context=context).require(Action.PUT_FILE, session.bucket, session.path)
+            await Access(self.services, self.permit, context).require(Action.PUT_FILE, session.bucket, session.path)
 
     async def confirm(self, action: Action, name: FileName, *versions: Version) -> None:
         """Authorize a read again, for the versions that it has found. They need not be the one that was checked:

@@ -96,7 +96,8 @@ class ConnectionLimits:
         address = self._members.get(connection)
         if address is None:
             return
-        self._forget_pending(connection)
+        if self._pending:
+            self._forget_pending(connection)
         for group in self._groups(address):
             group.idle.pop(connection, None)
             group.fresh.pop(connection, None)

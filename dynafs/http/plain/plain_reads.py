@@ -13,8 +13,8 @@ and in two.
 
 import re
 from functools import lru_cache
-from typing import NamedTuple
 
+import msgspec
 from multidict import CIMultiDict, CIMultiDictProxy
 
 #: No limit of the settings for a line or a header section can be lower.
@@ -49,7 +49,7 @@ _S3_FIELDS = _READ_FIELDS | {
 }
 
 
-class PlainRead(NamedTuple):
+class PlainRead(msgspec.Struct, frozen=True):
     """A GET or HEAD of a file. path: the request target, still percent-encoded. Only S3 clients send a query."""
 
     method: str

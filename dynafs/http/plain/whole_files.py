@@ -44,7 +44,7 @@ class WholeResponse(msgspec.Struct, frozen=True):
     chunk: Chunk | None = None
 
 
-class FoundFile(NamedTuple):
+class FoundFile(msgspec.Struct, frozen=True):
     """The file of a plain read. fields: of the response, without its length. whole_fields: further ones, unless the
     response has only a part of the file."""
 
@@ -90,7 +90,7 @@ class WholeFiles:
     async def respond(self, read: PlainRead, connection: ClientConnection) -> WholeResponse | None:
         """Return the response; None when the request's headers matter for it, when it is refused, and when its body is
         longer than a chunk or in encrypted chunks."""
-        requests, (method, path, _) = self._requests, read
+        requests, method, path = self._requests, read.method, read.path
         began_s, request_id, is_head = time.monotonic(), requests.next_id(), method == "HEAD"
         try:
             found = await self._find(read, connection)
@@ -123,20 +123,22 @@ class WholeFiles:
         if found is None:
             return None
         name, version, fields = found.name, found.version, found.fields
-        status, wanted = 200, ByteRange(0, version.size_bytes)
+        status, wanted = 200, None
+        start, stop = 0, version.size_bytes
         if "Range" in read.headers:
-            if (only := _only_range(read, version.size_bytes)) is None:
+            if (wanted := _only_range(read, version.size_bytes)) is None:
                 return None
-            status, wanted, fields["Content-Range"] = 206, only, only.content_range(version.size_bytes)
-        if found.whole_fields and wanted == (0, version.size_bytes):
+            status, fields["Content-Range"] = 206, wanted.content_range(version.size_bytes)
+            start, stop = wanted
+        if found.whole_fields and stop - start == version.size_bytes:
             fields = {**found.whole_fields, **fields}
-        fields["Content-Length"] = str(wanted.stop - wanted.start)
+        fields["Content-Length"] = str(stop - start)
         if read.method == "HEAD":
             return status, fields, b""
         if version.inline is not None and version.envelope is None:
-            return status, fields, version.inline[wanted.start : wanted.stop]
+            return status, fields, version.inline[start:stop]
         if version.inline is not None:
-            download = await self._files.open(name, version, [wanted])
+            download = await self._files.open(name, version, [(start, stop)])
             return status, fields, b"".join([piece.data async for piece in download.pieces()])
         client = Outflow(connection, found.caller.share(connection.address), self._settings, name)
         loaded = await self._files.read_whole(name, version, client, wanted)

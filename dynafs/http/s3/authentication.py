@@ -43,7 +43,7 @@ class Authenticator:
             case Scheme.V4_HEADER:
                 return await self._signed(request, header_claim(headers), kind)
             case Scheme.V4_QUERY:
-                return await self._signed(request, query_claim(request.pairs), kind or UNSIGNED)
+                return await self._signed(request, query_claim(request), kind or UNSIGNED)
             case Scheme.V2_HEADER:
                 return await self._signed_by_old(request, OldClaim.in_headers(headers, time.time()))
             case Scheme.V2_QUERY:
@@ -54,7 +54,7 @@ class Authenticator:
     async def of_sts(self, request: S3Request, body_sha256: str) -> Caller:
         """Return the caller of an STS request, whose signature always covers its body. Raises like `find`."""
         is_link = request.scheme is Scheme.V4_QUERY
-        claim = query_claim(request.pairs, "sts") if is_link else header_claim(request.headers, "sts")
+        claim = query_claim(request, "sts") if is_link else header_claim(request.headers, "sts")
         return (await self._signed(request, claim, body_sha256)).caller
 
     async def _signed(self, request: S3Request, claim: SignatureV4, kind: str | None) -> Signer:

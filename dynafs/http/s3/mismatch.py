@@ -12,7 +12,7 @@ from dynafs.access.signature_v4 import SESSION_TOKEN, canonical_query, canonical
 from dynafs.http.s3.header_names import CUSTOMER, SOURCE_CUSTOMER
 from dynafs.http.s3.old_signature import OldClaim
 from dynafs.http.s3.parsing import S3Request
-from dynafs.http.s3.signature import SignatureV4, signed_headers, signed_pairs
+from dynafs.http.s3.signature import SignatureV4, signed_headers
 
 HIDDEN = "HIDDEN"
 _SECRETS = frozenset({SESSION_TOKEN, CUSTOMER.key, SOURCE_CUSTOMER.key})
@@ -26,7 +26,7 @@ _NO_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 
 def mismatch_of(claim: SignatureV4, request: S3Request, payload: str) -> dict[str, str]:
     """Return the elements of the error for a signature of version 4. payload: as for `is_signed`."""
-    pairs, fields = signed_pairs(request), signed_headers(claim, request)
+    pairs, fields = request.pairs, signed_headers(claim, request)
     query = canonical_query([(name, _shown_field(name, value, claim.key_id)) for name, value in pairs])
     shown = {name: _shown_header(name, value) for name, value in fields.items()}
     canonical = canonical_request(request.method, request.path, query, shown, payload)

@@ -7,11 +7,11 @@ change what it does. So every such choice is made here, and later stages see onl
 
 import re
 from collections.abc import Mapping, Sequence
-from enum import Enum, auto
+from enum import IntEnum, auto
 from functools import lru_cache
-from typing import NamedTuple
 from urllib.parse import unquote_to_bytes
 
+import msgspec
 from multidict import CIMultiDict
 
 from dynafs.access.signature_v4 import QUERY_FIELDS_CACHED_MAX
@@ -71,12 +71,14 @@ V4_QUERY_FIELDS = (
     "X-Amz-Signature",
 )
 _SIGNING = frozenset({*V4_QUERY_FIELDS, "AWSAccessKeyId", "Signature", "Expires"})
+#: Behind another field, and in a form that needs no decoding.
+_LINK_SIGNATURE = re.compile("&X-Amz-Signature=([0-9a-f]{64})(?=&|\\Z)")
 _SINGLE_VALUED = PARAMETERS | {"uploadId", "list-type"}
 _CONTENT_HEADERS = ("content-type", "content-md5")
 _CHECKSUM_PREFIXES = ("x-amz-checksum-", "x-amz-sdk-checksum-")
 
 
-class Scheme(Enum):
+class Scheme(IntEnum):
     """How a request is signed. Forms have NONE: their signature is in the body."""
 
     NONE = auto()
@@ -86,7 +88,10 @@ class Scheme(Enum):
     V2_QUERY = auto()
 
 
-class S3Request(NamedTuple):
+Pairs = tuple[tuple[str, str], ...]
+
+
+class S3Request(msgspec.Struct, frozen=True):
     """The head of a request."""
 
     method: str
@@ -100,8 +105,10 @@ class S3Request(NamedTuple):
     hosts: tuple[str, ...]
     #: subresources and parameters, without the signature and hoisted headers
     query: Mapping[str, str]
-    #: all fields of the query, for signatures
-    pairs: Sequence[tuple[str, str]]
+    #: the fields of the query that a signature covers: all but X-Amz-Signature
+    pairs: Pairs
+    #: the value of that one, None without it
+    link_signature: str | None
     #: including hoisted ones; each X-Amz-* header has one value
     headers: Headers
     #: lower-case names of the headers that the client has hoisted into the query
@@ -115,6 +122,16 @@ class S3Request(NamedTuple):
         return CIMultiDict([(name, value) for name in self.names.options for value in self.headers.getall(name)])
 
 
+class _Query(msgspec.Struct, frozen=True):
+    """What a query says; see `S3Request`. hoisted: {name: value}. Requests share it."""
+
+    scheme: Scheme
+    pairs: Pairs
+    signature: str | None
+    fields: Mapping[str, str]
+    hoisted: Mapping[str, str]
+
+
 def parse_request(method: str, target: str, headers: Headers, domains: tuple[str, ...]) -> S3Request:
     """Return what a request says. domains: whose subdomains are buckets. Raises S3Error, RequestInvalid."""
     names = sort_names(tuple(headers))
@@ -126,9 +143,8 @@ def parse_request(method: str, target: str, headers: Headers, domains: tuple[str
         authority, target = origin_form(target)
         hosts.insert(0, authority)
     path, _, raw_query = target.partition("?")
-    pairs = list(map(_query_pair, raw_query.split("&"))) if raw_query else []
-    scheme = _scheme_of(headers, pairs)
-    query, hoisted = _split_query(pairs, scheme) if pairs else ({}, {})
+    query, link_signature = _query_of(raw_query, headers.get("Authorization", ""))
+    scheme, hoisted = query.scheme, query.hoisted
     if hoisted and scheme not in (Scheme.V2_HEADER, Scheme.V2_QUERY) and "x-amz-copy-source" not in hoisted:
         # Ignored, as on Amazon: some SDKs presign the checksum of an empty body. Not so in version 2, whose signature
         # would let anyone move a checksum into the query to get rid of it.
@@ -139,7 +155,7 @@ def parse_request(method: str, target: str, headers: Headers, domains: tuple[str
 
     # Without a signature nothing vouches for a forwarded host, and a cache would keep the response under Host.
     is_cacheable = scheme is Scheme.NONE and method in ("GET", "HEAD")
-    forwarded = [] if is_cacheable else _forwarded_hosts(headers)
+    forwarded = [] if is_cacheable or "X-Forwarded-Host" not in headers else _forwarded_hosts(headers)
     host_bucket = _bucket_of(hosts[0], domains) or (_bucket_of(forwarded[0], domains) if forwarded else "")
     hosts += forwarded
     if len(hosts) > 1:
@@ -155,8 +171,9 @@ def parse_request(method: str, target: str, headers: Headers, domains: tuple[str
         _name_in(key),
         bool(host_bucket),
         tuple(hosts),
-        query,
-        pairs,
+        query.fields,
+        query.pairs,
+        link_signature,
         headers,
         frozenset(hoisted),
         scheme,
@@ -164,9 +181,29 @@ def parse_request(method: str, target: str, headers: Headers, domains: tuple[str
     )
 
 
-def _scheme_of(headers: Headers, pairs: Sequence[tuple[str, str]]) -> Scheme:
-    if authorization := headers.get("Authorization"):  # an empty one is none, as on Amazon
-        return Scheme.V2_HEADER if authorization.startswith(V2_PREFIX) else Scheme.V4_HEADER
+def _query_of(raw: str, authorization: str) -> tuple[_Query, str | None]:
+    """Return a query and its X-Amz-Signature. The rest is the same in all links that a key signs in a second."""
+    scheme = None
+    if authorization:  # an empty one is none, as on Amazon
+        scheme = Scheme.V2_HEADER if authorization.startswith(V2_PREFIX) else Scheme.V4_HEADER
+    if (signature := _LINK_SIGNATURE.search(raw, 1)) is not None:
+        rest = _parsed_query(raw[: signature.start()] + raw[signature.end() :], scheme or Scheme.V4_QUERY)
+        if rest.signature is None:
+            return rest, signature[1]
+    whole = _parsed_query(raw, scheme)
+    return whole, whole.signature
+
+
+@lru_cache(maxsize=QUERY_FIELDS_CACHED_MAX)
+def _parsed_query(raw: str, scheme: Scheme | None) -> _Query:
+    """scheme: None if only the query can tell."""
+    pairs = list(map(_query_pair, raw.split("&"))) if raw else []
+    scheme = scheme or _scheme_of(pairs)
+    signed = tuple(one for one in pairs if one[0] != "X-Amz-Signature")
+    return _Query(scheme, signed, dict(pairs).get("X-Amz-Signature"), *_split_query(pairs, scheme))
+
+
+def _scheme_of(pairs: Sequence[tuple[str, str]]) -> Scheme:
     names = dict(pairs).keys()
     if not names.isdisjoint(("X-Amz-Signature", "X-Amz-Algorithm", "X-Amz-Credential")):
         return Scheme.V4_QUERY
@@ -235,8 +272,6 @@ def _merged(headers: Headers, hoisted: Mapping[str, str], scheme: Scheme) -> Hea
 
 def _forwarded_hosts(headers: Headers) -> list[str]:
     """Return the host that the client used according to the first proxy, without and with the forwarded port."""
-    if "X-Forwarded-Host" not in headers:
-        return []
     host, port = (forwarded_part(headers, part) for part in ("Host", "Port"))
     return [host, f"{host}:{port}"] if port else [host]
 
@@ -253,6 +288,8 @@ def _bucket_of(host: str, domains: tuple[str, ...]) -> str:
 
 def _name_in(raw: str) -> str:
     """Return a percent-decoded name. Raises S3Error for one that is not UTF-8."""
+    if "%" not in raw and raw.isascii():
+        return raw
     try:
         return decoded(raw, "path")
     except NameInvalid:

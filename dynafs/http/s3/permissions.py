@@ -3,6 +3,8 @@
 import time
 from collections.abc import Mapping
 
+from msgspec.structs import replace
+
 from dynafs.access.policy.condition_keys import CREATES_FILE, SIGNATURE_AGE, TLS_VERSION
 from dynafs.access.signature_v4 import ALGORITHM, UNSIGNED
 from dynafs.http.access import conditions
@@ -73,7 +75,7 @@ def access_of(
             return conditions.client_values(services.settings.http, peer, request.headers, name)
         if name == SIGNATURE_AGE and is_link:
             return conditions.age_facts(dict(request.pairs).get("X-Amz-Date", ""), received_s)[name]
-        described = request if form is None else request._replace(headers=form, scheme=Scheme.NONE)
+        described = request if form is None else replace(request, headers=form, scheme=Scheme.NONE)
         return _facts_with(name, described, operation).get(name, ())
 
     return Access(services, Permit(services, caller), context)

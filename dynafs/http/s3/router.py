@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from typing import Any, NamedTuple, NoReturn
 
+import msgspec
 from aiohttp import web
 from msgspec.structs import replace
 
@@ -214,7 +215,7 @@ _LISTINGS = frozenset({"list-type", "versions", "events"})
 _BY_PREFIX = (Action.LIST_FILES, Action.LIST_VERSIONS, Action.LIST_UPLOADS, Action.LISTEN)
 
 
-class S3Route(NamedTuple):
+class S3Route(msgspec.Struct, frozen=True):
     """What a request asks for. kind: what its path names. operation: None if it is not supported."""
 
     kind: str
@@ -237,7 +238,7 @@ def route_of(request: S3Request) -> S3Route:
 async def check_request(access: Access, route: S3Route, request: S3Request, version_id: str | None = None) -> Operation:
     """Return the operation if the caller may run it, and all that the request asks for is supported. Raises
     DynafsError."""
-    kind, subresource, operation = route
+    kind, subresource, operation = route.kind, route.subresource, route.operation
     if operation is None and kind == "service":
         _refuse(request.method, kind, subresource)
     if subresource in _ONCE_OFF and operation is not None:

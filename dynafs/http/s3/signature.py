@@ -7,7 +7,7 @@ changes what a request does.
 
 import hmac
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from functools import lru_cache
@@ -34,7 +34,7 @@ from dynafs.access.signature_v4 import (
 from dynafs.http.fields import Headers
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.header_names import CUSTOMER, HOLDERS_KEY
-from dynafs.http.s3.parsing import V4_QUERY_FIELDS, S3Request
+from dynafs.http.s3.parsing import V4_QUERY_FIELDS, Pairs, S3Request
 
 LIFETIME_S_MAX = 7 * 24 * 3600
 #: Hash of an empty body.
@@ -46,6 +46,7 @@ _HARMLESS = ("x-amz-content-sha256", "x-amz-cf-id")
 _SPACES = re.compile(" +")
 #: What other signers turn into one space: most of them tabs too, and botocore and minio-go all spaces of Unicode.
 _MORE_SPACES = (re.compile("[ \t]+"), re.compile(r"(?<=\S)\s+(?=\S)"))
+_canonical_query = lru_cache(maxsize=QUERY_FIELDS_CACHED_MAX)(canonical_query)
 
 
 class SignatureV4(msgspec.Struct, frozen=True):
@@ -123,9 +124,18 @@ def _assignments(text: str) -> Mapping[str, str]:
     return dict(part.strip().partition("=")[::2] for part in text.split(","))
 
 
-def query_claim(query: Sequence[tuple[str, str]], service: str = "s3") -> SignatureV4:
+def query_claim(request: S3Request, service: str = "s3") -> SignatureV4:
     """Return the claim in the query of a URL presigned by version 4. Raises S3Error."""
-    fields, code = dict(query), "AuthorizationQueryParametersError"
+    claim = _link_claim(request.pairs, service, has_signature=request.link_signature is not None)
+    return msgspec.structs.replace(claim, signature=request.link_signature)
+
+
+@lru_cache(maxsize=QUERY_FIELDS_CACHED_MAX)
+def _link_claim(pairs: Pairs, service: str, *, has_signature: bool) -> SignatureV4:
+    """Return the claim of a link without its signature."""
+    fields, code = dict(pairs), "AuthorizationQueryParametersError"
+    if has_signature:
+        fields["X-Amz-Signature"] = ""
     if missing := [name for name in V4_QUERY_FIELDS if name not in fields]:
         raise S3Error(code, f"the query lacks {missing[0]}")
     if fields["X-Amz-Algorithm"] != ALGORITHM:
@@ -138,11 +148,6 @@ def query_claim(query: Sequence[tuple[str, str]], service: str = "s3") -> Signat
     return SignatureV4(key_id, scope, signed, fields["X-Amz-Signature"], int(lifetime))
 
 
-def signed_pairs(request: S3Request) -> list[tuple[str, str]]:
-    """Return the fields of the query that a signature covers."""
-    return [one for one in request.pairs if one[0] != "X-Amz-Signature"]
-
-
 def signed_headers(claim: SignatureV4, request: S3Request) -> dict[str, str]:
     """Return the headers that a signature covers, as they have arrived; a missing one is empty."""
     return {name: _canonical_value(request.headers, name) for name in claim.signed}
@@ -151,8 +156,8 @@ def signed_headers(claim: SignatureV4, request: S3Request) -> dict[str, str]:
 def is_signed(claim: SignatureV4, secret: str, request: S3Request, payload: str) -> bool:
     """Return whether the key's secret signed this request. payload: the value of X-Amz-Content-Sha256."""
     key = signing_key(secret, claim.scope.date, claim.scope.region, claim.scope.service)
-    pairs = signed_pairs(request)
-    query = canonical_query(pairs)
+    pairs = request.pairs
+    query = _canonical_query(pairs)
     sent = signed_headers(claim, request)
 
     def matches(path: str, fields: dict[str, str]) -> bool:

@@ -7,12 +7,13 @@ proxies and browsers add their own; for them there is a list of those that chang
 
 import re
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import NamedTuple
 
 from dynafs.errors import NotSupported
 from dynafs.http.fields import WRITE_METHODS, Headers
 from dynafs.http.s3.errors import S3Error
-from dynafs.http.s3.header_names import CUSTOMER, ENCRYPTION
+from dynafs.http.s3.header_names import CACHED_MAX, CUSTOMER, ENCRYPTION
 from dynafs.http.s3.parsing import S3Request
 
 LOCK_HEADERS = ("x-amz-object-lock-mode", "x-amz-object-lock-retain-until-date", "x-amz-object-lock-legal-hold")
@@ -82,11 +83,20 @@ def check_supported(request: S3Request, operation: str, subresource: str) -> Non
     """Raise S3Error or NotSupported if a request asks for more, or for something else, than its operation does."""
     if request.query and request.method in WRITE_METHODS:
         _check_write_query(request.query, operation, subresource)
-    for name in filter(_ANY_RULE.fullmatch, request.names.options):
-        for pattern, operations, instead in _RULES:
-            applies = (not operations or operation in operations) and re.fullmatch(pattern, name)
-            if applies and not _is_redundant(name, request):
-                raise NotSupported(f"{name} is not supported by {operation}; {instead}", field=name)
+    for name, instead in _refused(request.names.options, operation):
+        if not _is_redundant(name, request):
+            raise NotSupported(f"{name} is not supported by {operation}; {instead}", field=name)
+
+
+@lru_cache(maxsize=CACHED_MAX)
+def _refused(names: tuple[str, ...], operation: str) -> tuple[tuple[str, str], ...]:
+    """Return those of some headers that an operation refuses, each with what to do instead."""
+    return tuple(
+        (name, instead)
+        for name in filter(_ANY_RULE.fullmatch, names)
+        for pattern, operations, instead in _RULES
+        if (not operations or operation in operations) and re.fullmatch(pattern, name)
+    )
 
 
 def _check_write_query(query: Mapping[str, str], operation: str, subresource: str) -> None:

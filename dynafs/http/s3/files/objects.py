@@ -13,7 +13,7 @@ from dynafs.files import FileName, Version
 from dynafs.files.encoded_words import encoded
 from dynafs.files.ranges import ByteRange
 from dynafs.files.tags import tags_of
-from dynafs.files.version import CHECKSUM_TYPE_FIELD, REDIRECT_FIELD, S3_HEADER_FIELDS
+from dynafs.files.version import CHECKSUM_TYPE_FIELD, REDIRECT_FIELD, S3_HEADER_FIELDS, TAGS_FIELD
 from dynafs.gateway import SSE_S3, UNCHANGED, Attributes, BodyInfo, CopySource, Write
 from dynafs.http.access.permissions import Access
 from dynafs.http.acls import acl_of_copy
@@ -152,7 +152,7 @@ class ObjectOperations:
             version, encrypted = self._unlocked(version, customer_key)
         fields = self._fields(version, sender, query)
         fields |= encrypted
-        if sender.caller.is_known and (tags := tags_of(version)):
+        if TAGS_FIELD in version.metadata and sender.caller.is_known and (tags := tags_of(version)):
             counting = action_on(Action.GET_FILE_TAGS, version_id)
             if await access.includes(reading, counting, name.bucket, name.path, file=version):
                 fields[COUNT_HEADER] = str(len(tags))
