@@ -7,14 +7,16 @@ import pytest
 
 from tools.bench.calls import count_calls
 
-#: Of three nodes together, for 4 KiB.
+#: For 4 KiB, of three nodes together or of one that is alone.
 CALLS = {
-    "native-put": 942,
-    "native-get": 260,
-    "s3-put": 1015,
-    "s3-get": 326,
-    "presigned-put": 1005,
-    "presigned-get": 327,
+    "native-put": 927,
+    "native-get": 253,
+    "s3-put": 997,
+    "s3-get": 312,
+    "presigned-put": 983,
+    "presigned-get": 309,
+    "presigned-put-alone": 465,
+    "presigned-get-alone": 163,
 }
 #: For other versions of Python and aiohttp. It applies downwards too, so that a gain is kept.
 MARGIN = 0.04

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Count the Python calls that three nodes make for one small request.
+"""Count the Python calls that three nodes make for one small request, or a node that is alone.
 
     tools/dev bench calls [--functions CASE]
 
@@ -36,7 +36,9 @@ from tests.support.ports import free_port
 from tools.bench.s3_requests import BUCKET, Signer
 
 APIS, METHODS = ("native", "s3", "presigned"), ("put", "get")
-CASES = [f"{api}-{method}" for api in APIS for method in METHODS]
+CLUSTER_CASES = [f"{api}-{method}" for api in APIS for method in METHODS]
+ALONE_CASES = [f"presigned-{method}-alone" for method in METHODS]
+CASES = CLUSTER_CASES + ALONE_CASES
 REQUESTS, BODY = 15, bytes(range(256)) * 16
 #: Longer than free space and read orders are cached, so that a fast machine renews them as often as a slow one.
 PAUSE_S = 0.025
@@ -96,7 +98,7 @@ async def _read_response(reader: asyncio.StreamReader) -> None:
 
 
 async def _typical(cluster: LocalCluster, profiler: Profiler, case: str, base: str) -> Counter[CodeType]:
-    api, method = case.split("-")
+    api, method, *_ = case.split("-")
     reader, writer = await asyncio.open_connection("127.0.0.1", urlsplit(base).port)
     seen = []
     with closing(writer):
@@ -126,16 +128,23 @@ async def _finish(cluster: LocalCluster, profiler: Profiler, key: bytes) -> None
 async def count_calls(folder: Path) -> dict[str, Counter[CodeType]]:
     """Return {case: calls of each function}."""
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.ERROR))
-    cluster, profiler, s3_address = LocalCluster(folder), Profiler(), f"127.0.0.1:{free_port()}"
+    of_three = await _count(LocalCluster(folder / "three"), ("n2", "n3"), CLUSTER_CASES)
+    return of_three | await _count(LocalCluster(folder / "one", count=1, n=1, r=1, w=1), (), ALONE_CASES)
+
+
+async def _count(cluster: LocalCluster, peers: tuple[str, ...], cases: list[str]) -> dict[str, Counter[CodeType]]:
+    profiler, s3_address = Profiler(), f"127.0.0.1:{free_port()}"
     try:
         # Reports of the disk's position commit too, and would meet every request on a slow machine.
         with profiler.in_new_threads(), patch.object(rollback_watch, "BUSY_S", 3600):
             await cluster.launch("n1", s3={"listen": s3_address})
-            await cluster.start("n2", "n3")
+            if peers:
+                await cluster.start(*peers)
             key = AccessKey(id=SIGNER.key_id, grants={BUCKET: ("read", "write")})
             await cluster.nodes["n1"].services.access_keys.store(key, SIGNER.secret)
+            await cluster.nodes["n1"].services.buckets.find_or_make(BUCKET)
             native, s3 = f"{cluster.url()}/v1/files", f"http://{s3_address}"
-            return {case: await _typical(cluster, profiler, case, native if "native" in case else s3) for case in CASES}
+            return {case: await _typical(cluster, profiler, case, native if "native" in case else s3) for case in cases}
     finally:
         await cluster.stop()
 
