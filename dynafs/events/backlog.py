@@ -93,8 +93,9 @@ class BacklogKeeper:
         while not is_end:
             paths = PathRange("", "", after, PAGE_ROWS)
             (rows,) = await self._store.list_ranges(EVENTS_BUCKET, [paths], with_markers=False)
-            for path, data in rows.records:
-                after, row, before = path.encode(), stored_record(data).newest, self._found.get(path)
+            for one in rows.records:
+                path = one.path
+                after, row, before = path.encode(), stored_record(one.data).newest, self._found.get(path)
                 if row is not None and before is not None and before.row.stamp == row.stamp:
                     before.scans += 1
                     listed[path] = before

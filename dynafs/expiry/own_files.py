@@ -38,13 +38,13 @@ class OwnFiles:
         while not is_end:
             paths = PathRange(prefix, "", after, PAGE_FILES)
             (page,) = await self._store.list_ranges(bucket, [paths], with_markers=with_markers)
-            for path, data in page.records:
-                after = path.encode()
-                if not self.is_own(FileName(bucket, path)):
+            for row in page.records:
+                after = row.path.encode()
+                if not self.is_own(FileName(bucket, row.path)):
                     continue
-                newest = stored_record(data).newest
+                newest = stored_record(row.data).newest
                 if newest is not None and (newest.is_file or (with_markers and newest.is_marker)):
-                    yield path, newest
+                    yield row.path, newest
             is_end = page.is_end
             self._job.progress.advance(len(page.records))
             await self._job.step()

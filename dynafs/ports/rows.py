@@ -2,12 +2,14 @@
 
 from typing import NamedTuple
 
+import msgspec
+
 #: The contents of a chunk, or what follows a message.
 Body = bytes | bytearray | memoryview
 
 
-class ListedRecord(NamedTuple):
-    """A record or listing row in a listing page."""
+class ListedRecord(msgspec.Struct, frozen=True, order=True, array_like=True, gc=False):
+    """A record or listing row in a listing page. No NamedTuple, which takes a Python call to make."""
 
     path: str
     data: bytes

@@ -77,15 +77,25 @@ class Records(Protocol):
         ...
 
     async def list_records(
-        self, bucket: str, prefix: str, delimiter: str, after: bytes, limit: int, *, is_live: bool = False
+        self,
+        bucket: str,
+        prefix: str,
+        delimiter: str,
+        after: bytes,
+        limit: int,
+        *,
+        is_live: bool = False,
+        size_bytes_max: int = 0,
     ) -> RecordPage:
         """Return durable records in path order; with a delimiter, only the first file of each common prefix.
 
-        is_live: return the listing rows of records with files.
+        is_live: return the listing rows of records with files. size_bytes_max: as in ListRecords.
         """
         ...
 
-    async def list_ranges(self, bucket: str, ranges: Sequence[PathRange], *, with_markers: bool) -> list[RecordPage]:
+    async def list_ranges(
+        self, bucket: str, ranges: Sequence[PathRange], *, with_markers: bool, size_bytes_max: int = 0
+    ) -> list[RecordPage]:
         """Return a page of listing rows for each range. with_markers: include heads with a delete marker or a note."""
         ...
 

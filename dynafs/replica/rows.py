@@ -8,13 +8,14 @@ from dynafs.errors import RequestInvalid
 from dynafs.files import FileName, Record
 from dynafs.files.envelope import Envelope
 from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, RecordPage, Store
+from dynafs.ports import Answer, Store
 from dynafs.replica.fence import Fence
 from dynafs.storage.index.stored import stored_record
 from dynafs.wire.messages.bulk import ROWS_MAX
 from dynafs.wire.messages.listings import (
     COUNTED_BUCKETS_MAX,
     COUNTED_SLICES,
+    LOOK_AHEAD_ROWS,
     CountFiles,
     FileCounts,
     ListRanges,
@@ -49,12 +50,13 @@ class RowService:
         """Return a page of rows in path order. Raises ReplicaIncomplete, RingOutdated, RingBehind, StoreCorrupt."""
         self._fence.check_all_held()
         self._fence.check(request.ring_version)
-        paths = PathRange(request.prefix, request.delimiter, request.after, min(request.limit, self._rows_max))
+        limit = min(request.limit, self._rows_max + LOOK_AHEAD_ROWS)
+        paths = PathRange(request.prefix, request.delimiter, request.after, limit)
+        bucket, size_bytes = request.bucket, request.size_bytes_max
         if request.with_markers:
-            (page,) = await self._store.list_ranges(request.bucket, [paths], with_markers=True)
+            (page,) = await self._store.list_ranges(bucket, [paths], with_markers=True, size_bytes_max=size_bytes)
         else:
-            page = await self._store.list_records(request.bucket, *paths, is_live=True)
-        (page,) = _cut([page], request.size_bytes_max)
+            page = await self._store.list_records(bucket, *paths, is_live=True, size_bytes_max=size_bytes)
         return Answer(ListReply(page.is_end, is_live=True), msgspec.msgpack.encode(page.records))
 
     async def pages(self, request: ListRanges, body: bytes) -> Answer[RangePages]:
@@ -62,8 +64,10 @@ class RowService:
         self._fence.check_all_held()
         self._fence.check(request.ring_version)
         ranges = [one._replace(limit=min(one.limit, self._rows_max)) for one in _items("ranges", _ranges_decoder, body)]
-        pages = await self._store.list_ranges(request.bucket, ranges, with_markers=request.with_markers)
-        return Answer(RangePages(), msgspec.msgpack.encode(_cut(pages, request.size_bytes_max)))
+        pages = await self._store.list_ranges(
+            request.bucket, ranges, with_markers=request.with_markers, size_bytes_max=request.size_bytes_max
+        )
+        return Answer(RangePages(), msgspec.msgpack.encode(pages))
 
     def rows(self, request: ReadRows, body: bytes) -> Answer[RowsReply]:
         """Return the rows of the files whose paths are in the body. Raises RequestInvalid, ReplicaIncomplete,
@@ -90,18 +94,6 @@ class RowService:
 def keys_of(request: ReadRows, body: bytes) -> list[bytes]:
     """Return the keys of the files that a request names. Raises RequestInvalid."""
     return [FileName(request.bucket, path).key for path in _items("paths", _paths_decoder, body)]
-
-
-def _cut(pages: list[RecordPage], size_bytes_max: int) -> list[RecordPage]:
-    """Return pages without the rows after the one that reaches a size."""
-    room_bytes = size_bytes_max
-    for number, page in enumerate(pages if size_bytes_max else ()):
-        for count, (path, data) in enumerate(page.records):
-            if room_bytes <= 0:
-                rest = [RecordPage([], is_end=False)] * (len(pages) - number - 1)
-                return [*pages[:number], RecordPage(page.records[:count], is_end=False), *rest]
-            room_bytes -= len(path.encode()) + len(data)
-    return pages
 
 
 def _items(what: str, decoder: msgspec.msgpack.Decoder[list[T]], body: bytes) -> list[T]:

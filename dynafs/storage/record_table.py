@@ -415,25 +415,40 @@ class RecordTable:
         self._must_sync = False
 
     async def list_records(
-        self, bucket: str, prefix: str, delimiter: str, after: bytes, limit: int, *, is_live: bool = False
+        self,
+        bucket: str,
+        prefix: str,
+        delimiter: str,
+        after: bytes,
+        limit: int,
+        *,
+        is_live: bool = False,
+        size_bytes_max: int = 0,
     ) -> RecordPage:
         """Return durable records in path order; with a delimiter, only the first file of each common prefix.
 
-        is_live: return the listing rows of records with files.
+        is_live: return the listing rows of records with files. size_bytes_max: as in ListRecords.
         """
+        paths = PathRange(prefix, delimiter, after, limit)
+        read = partial(list_records, self._index, bucket, *paths, is_live=is_live, size_bytes_max=size_bytes_max)
         page = None
         if is_live and limit <= BRIEF_ROWS_MAX:
             # A look whether there are any files costs as little as a look at one of them, and no thread.
             with suppress(ScanTooLong):
-                page = list_records(self._index, bucket, prefix, delimiter, after, limit, is_live, is_brief=True)
+                page = read(is_brief=True)
         if page is None:
-            page = await self._disk.read(list_records, self._index, bucket, prefix, delimiter, after, limit, is_live)
+            page = await self._disk.read(read)
         await self._wait_durable(bucket, [prefix])
         return page
 
-    async def list_ranges(self, bucket: str, ranges: Sequence[PathRange], *, with_markers: bool) -> list[RecordPage]:
+    async def list_ranges(
+        self, bucket: str, ranges: Sequence[PathRange], *, with_markers: bool, size_bytes_max: int = 0
+    ) -> list[RecordPage]:
         """Return a page of listing rows for each range. with_markers: include heads with a delete marker or a note."""
-        pages = await self._disk.read(partial(list_ranges, self._index, bucket, ranges, with_markers=with_markers))
+        read = partial(
+            list_ranges, self._index, bucket, ranges, with_markers=with_markers, size_bytes_max=size_bytes_max
+        )
+        pages = await self._disk.read(read)
         await self._wait_durable(bucket, (one.prefix for one in ranges))
         return pages
 

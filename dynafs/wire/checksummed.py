@@ -4,11 +4,20 @@
 | format | crc32c   | payload
 """
 
+import struct
+from collections.abc import Sequence
+from itertools import repeat
+from operator import itemgetter
+
 from crc32c import crc32c
 
 from dynafs.errors import RemoteProtocolError
 
 PREFIX_SIZE_BYTES = 5
+_PREFIX = struct.Struct(">BI")
+_prefix_of = itemgetter(slice(PREFIX_SIZE_BYTES))
+#: Does not verify the checksum.
+payload_of = itemgetter(slice(PREFIX_SIZE_BYTES, None))
 
 
 def wrap(number: int, payload: bytes) -> bytes:
@@ -27,3 +36,11 @@ def unwrap(data: bytes | bytearray | memoryview, number: int, what: str, size_by
     if crc32c(payload) != int.from_bytes(view[1:PREFIX_SIZE_BYTES], "big"):
         raise RemoteProtocolError(f"a {what} fails its checksum")
     return payload
+
+
+def check_all(items: Sequence[bytes], number: int, what: str, size_bytes_max: int) -> None:
+    """Raise what `unwrap` would for any of many small items, without a Python call for each."""
+    expected = b"".join(map(_PREFIX.pack, repeat(number), map(crc32c, map(payload_of, items))))
+    if b"".join(map(_prefix_of, items)) != expected or max(map(len, items), default=0) > size_bytes_max:
+        for data in items:
+            unwrap(data, number, what, size_bytes_max)

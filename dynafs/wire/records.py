@@ -6,6 +6,7 @@
 The encoding is canonical (a VersionSet is), so equal records have equal bytes and can be compared by a digest.
 """
 
+from collections.abc import Sequence
 from operator import attrgetter, itemgetter
 from typing import TypeVar
 
@@ -17,7 +18,7 @@ from dynafs.errors import RemoteProtocolError
 from dynafs.files.history.changes import Add, Change
 from dynafs.files.history.fields import History
 from dynafs.files.version import EMPTY, Record, Version, VersionKind
-from dynafs.wire.checksummed import PREFIX_SIZE_BYTES, unwrap, wrap
+from dynafs.wire.checksummed import PREFIX_SIZE_BYTES, check_all, payload_of, unwrap, wrap
 
 RECORD_FORMAT = 1
 #: A record contains a few versions, each with at most an inline file or a manifest.
@@ -66,10 +67,18 @@ class _Outline(msgspec.Struct, array_like=True, gc=False):
     history: History | None = None
 
 
+class _Versions(msgspec.Struct, array_like=True, gc=False, forbid_unknown_fields=True):
+    """A record whose context is not decoded."""
+
+    context: msgspec.Raw
+    versions: tuple[Version, ...]
+
+
 _Plain = tuple[dict[str, int], list[Version]]
 _encoder = msgspec.msgpack.Encoder()
 _raw_decoder = msgspec.msgpack.Decoder(tuple[msgspec.Raw, list[list[msgspec.Raw]]])
 _record_decoder: msgspec.msgpack.Decoder[_Plain] = msgspec.msgpack.Decoder(_Plain)
+_versions_decoder = msgspec.msgpack.Decoder(_Versions)
 _sizes_decoder = msgspec.msgpack.Decoder(tuple[msgspec.Raw, list[_Size]])
 _outlines_decoder = msgspec.msgpack.Decoder(tuple[msgspec.Raw, list[_Outline]])
 _context_decoder = msgspec.msgpack.Decoder(dict[str, int])
@@ -112,6 +121,14 @@ def decode_record(data: bytes | bytearray | memoryview) -> Record:
         return EMPTY
     context, versions = _decode(_record_decoder, data)
     return Record(context, tuple(versions))
+
+
+def versions_of_each(rows: Sequence[bytes]) -> list[tuple[Version, ...]]:
+    """Return the versions in each of many listing rows that have passed `check_rows`. Raises RemoteProtocolError."""
+    try:
+        return [one.versions for one in map(_versions_decoder.decode, map(payload_of, rows))]
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise RemoteProtocolError(f"a record cannot be decoded: {error}") from None
 
 
 def encode_context(context: Context) -> bytes:
@@ -196,6 +213,11 @@ def may_need_upkeep(data: bytes) -> bool:
 def check_record(data: bytes) -> None:
     """Verify the checksum of a record. Raises RemoteProtocolError."""
     unwrap(data, RECORD_FORMAT, "record", RECORD_SIZE_BYTES_MAX)
+
+
+def check_rows(rows: Sequence[bytes]) -> None:
+    """Verify the checksums of many listing rows. Raises RemoteProtocolError."""
+    check_all(rows, RECORD_FORMAT, "record", RECORD_SIZE_BYTES_MAX)
 
 
 def encode_version(version: Version) -> bytes:

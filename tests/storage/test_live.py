@@ -12,7 +12,8 @@ from dynafs.sim.environment.medium import Platter, PlatterIndex
 from dynafs.storage.disk import Batch
 from dynafs.storage.index.family_scanner import BRIEF_MARKS_MAX
 from dynafs.storage.index.listing_rows import add_listing_row, build_listing_rows
-from dynafs.storage.index.scans import list_records
+from dynafs.storage.index.scans import list_ranges, list_records
+from dynafs.wire.messages.listings import PathRange
 from dynafs.wire.records import encode_record, listing_row
 
 FILE, TOMBSTONE = (
@@ -218,3 +219,17 @@ def test_tombstones_before_and_between_names_cost_a_few_rows_each() -> None:
         page = list_records(index, "bucket", prefix, delimiter, b"", 1000, is_live=True)
         assert len(page.records) == right
         assert index.rows_read <= 100
+
+
+@pytest.mark.parametrize("with_markers", [False, True])
+def test_a_page_reads_no_rows_beyond_its_size(with_markers: bool) -> None:
+    """In a large cluster, a node may send a small part of the rows that it is asked for."""
+    index = CountingIndex(Platter(random.Random(1)))
+    batch = index.batch()
+    for number in range(100):
+        add_listing_row(batch, b"bucket\0%03d" % number, FILE)
+    index.apply(batch)
+    ranges, size_bytes = [PathRange("", "", b"", 2), *[PathRange("", "", b"", 100)] * 2], 4 * (3 + len(ROW)) + 1
+    pages = list_ranges(index, "bucket", ranges, with_markers=with_markers, size_bytes_max=size_bytes)
+    assert [(len(page.records), page.is_end) for page in pages] == [(2, False), (3, False), (0, False)]
+    assert index.rows_read < 10

@@ -1,6 +1,7 @@
 """Scans of the index: pages of records, chunks, references and hints."""
 
 from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import suppress
 from functools import partial
 from itertools import islice, takewhile
 from operator import lt
@@ -12,7 +13,7 @@ from dynafs.storage.index.marker_rows import MARKED
 from dynafs.storage.index.row_codecs import decode_hint, decode_reference, hint_row, hints_start
 from dynafs.storage.index.stored import decode_stored, stored_record
 from dynafs.wire.messages.listings import PathRange
-from dynafs.wire.records import check_record
+from dynafs.wire.records import check_rows
 
 #: A page ends at this size even if it has fewer rows than allowed, because records can contain whole files.
 PAGE_SIZE_BYTES_MAX = 8 << 20
@@ -32,14 +33,15 @@ def list_records(
     delimiter: str,
     after: bytes,
     limit: int,
-    is_live: bool = False,  # noqa: FBT001, FBT002  handed to a thread by position
     *,
+    is_live: bool = False,
+    size_bytes_max: int = 0,
     is_brief: bool = False,
 ) -> RecordPage:
     """Return up to `limit` records of a bucket whose path starts with `prefix`, after `after`. Raises StoreCorrupt.
 
-    is_live: skip records without files, and return listing rows instead of whole records. is_brief: raise ScanTooLong
-    rather than take long.
+    is_live: skip records without files, and return listing rows instead of whole records. size_bytes_max: the page ends
+    with the row that reaches this size; 0 for PAGE_SIZE_BYTES_MAX. is_brief: raise ScanTooLong rather than take long.
 
     With a delimiter, the first file under each common prefix is returned as proof that the prefix is not empty, and the
     rest is skipped. Tombstones before it are returned as well, for the comparison with other replicas, except with
@@ -47,62 +49,78 @@ def list_records(
     """
     base, paths = bucket.encode() + b"\0", PathRange(prefix, delimiter, after, limit)
     scan = (index.scan_briefly if is_brief else index.scan)("live" if is_live else "records", base + paths.start)
-    return _page(scan, next(scan, None), base, paths, is_live=is_live)
+    return _page(scan, next(scan, None), base, paths, _room_bytes(size_bytes_max), is_live=is_live)
 
 
-def list_ranges(index: Index, bucket: str, ranges: Sequence[PathRange], *, with_markers: bool) -> list[RecordPage]:
-    """Return a page of listing rows for each range; once they add up to PAGE_SIZE_BYTES_MAX, the remaining pages are
-    empty and not at their end. with_markers: include `marker_rows`. Raises StoreCorrupt."""
+def list_ranges(
+    index: Index, bucket: str, ranges: Sequence[PathRange], *, with_markers: bool, size_bytes_max: int = 0
+) -> list[RecordPage]:
+    """Return a page of listing rows for each range; once they add up to size_bytes_max (see `list_records`), the
+    remaining pages are empty and not at their end. with_markers: include `marker_rows`. Raises StoreCorrupt."""
     pages: list[RecordPage] = []
-    room_bytes = PAGE_SIZE_BYTES_MAX
+    room_bytes = _room_bytes(size_bytes_max)
     for paths in ranges:
-        page = (
-            _with_markers(index, bucket, paths) if with_markers else list_records(index, bucket, *paths, is_live=True)
-        )
-        for count, row in enumerate(page.records):
-            if room_bytes <= 0:
-                pages.append(RecordPage(page.records[:count], is_end=False))
-                return pages + [RecordPage([], is_end=False)] * (len(ranges) - len(pages))
-            room_bytes -= len(row.path) + len(row.data)
+        if room_bytes <= 0:
+            page = RecordPage([], is_end=False)
+        elif with_markers:
+            page = _with_markers(index, bucket, paths, room_bytes)
+        else:
+            page = list_records(index, bucket, *paths, is_live=True, size_bytes_max=room_bytes)
+        room_bytes -= sum(map(_size_bytes, page.records))
         pages.append(page)
     return pages
 
 
-def _with_markers(index: Index, bucket: str, paths: PathRange) -> RecordPage:
+def _room_bytes(size_bytes_max: int) -> int:
+    return min(size_bytes_max or PAGE_SIZE_BYTES_MAX, PAGE_SIZE_BYTES_MAX)
+
+
+def _size_bytes(row: ListedRecord) -> int:
+    return len(row.path.encode()) + len(row.data)
+
+
+def _with_markers(index: Index, bucket: str, paths: PathRange, room_bytes: int) -> RecordPage:
     """Return a page of files and markers. One scan reads both: between two, a head could move from one to the other."""
     base = bucket.encode() + b"\0"
     scan = index.scan("live", MARKED + base + paths.start)
-    markers = _page(scan, next(scan, None), MARKED + base, paths, is_live=True)
-    files = _page(scan, _next_row(scan, base + paths.start), base, paths, is_live=True)
+    markers = _page(scan, next(scan, None), MARKED + base, paths, room_bytes, is_live=True)
+    files = _page(scan, _next_row(scan, base + paths.start), base, paths, room_bytes, is_live=True)
     first_of: dict[str, ListedRecord] = {}
     ends = {page.records[-1].path for page in (markers, files) if page.records and not page.is_end}
     for row in sorted(markers.records + files.records):
-        if len(first_of) >= paths.limit:
+        if len(first_of) >= paths.limit or room_bytes <= 0:
             return RecordPage(list(first_of.values()), is_end=False)
-        first_of.setdefault(common_prefix(row.path, paths.prefix, paths.delimiter) or row.path, row)
+        if first_of.setdefault(common_prefix(row.path, paths.prefix, paths.delimiter) or row.path, row) is row:
+            room_bytes -= _size_bytes(row)
         if row.path in ends:
             break
     return RecordPage(list(first_of.values()), markers.is_end and files.is_end)
 
 
-def _page(scan: _Scan, row: tuple[bytes, bytes] | None, base: bytes, paths: PathRange, *, is_live: bool) -> RecordPage:
+def _page(
+    scan: _Scan, row: tuple[bytes, bytes] | None, base: bytes, paths: PathRange, room_bytes: int, *, is_live: bool
+) -> RecordPage:
     """Return the page that begins with a scan's current row. base: what precedes the path in a key."""
     prefix, delimiter, _, limit = paths
     found: list[ListedRecord] = []
-    size_bytes, base_size, last = 0, len(base), base + prefix.encode() + LAST
-    while row is not None and row[0] <= last:
-        if len(found) >= limit or size_bytes >= PAGE_SIZE_BYTES_MAX:
-            return RecordPage(found, is_end=False)
-        key, data = row
-        if is_live:
-            decode_stored("record", check_record, data)
-        path = key[base_size:].decode()
-        found.append(ListedRecord(path, data))
-        size_bytes += len(data)
-        folded = common_prefix(path, prefix, delimiter) if delimiter else ""
-        is_proof = bool(folded) and (is_live or _is_file(data))
-        row = _next_row(scan, base + folded.encode() + LAST if is_proof else None)
-    return RecordPage(found, is_end=True)
+    base_size, last = len(base), base + prefix.encode() + LAST
+    is_end = True
+    with suppress(StopIteration):
+        while row is not None and row[0] <= last:
+            if len(found) >= limit or room_bytes <= 0:
+                is_end = False
+                break
+            key, data = row
+            path = key[base_size:].decode()
+            found.append(ListedRecord(path, data))
+            room_bytes -= len(key) - base_size + len(data)
+            if delimiter and (folded := common_prefix(path, prefix, delimiter)) and (is_live or _is_file(data)):
+                row = scan.send(base + folded.encode() + LAST)
+            else:
+                row = next(scan)
+    if is_live:
+        decode_stored("record", check_rows, [one.data for one in found])
+    return RecordPage(found, is_end)
 
 
 def _next_row(scan: _Scan, jump: bytes | None) -> tuple[bytes, bytes] | None:

@@ -17,12 +17,13 @@ from dynafs.wire.records import decode_record
 log = get_logger()
 
 T = TypeVar("T")
+Data = TypeVar("Data")
 
 #: Exceptions that decoders raise for damaged bytes.
 DAMAGE = (DynafsError, msgspec.MsgspecError, ValueError, TypeError, KeyError, struct.error)
 
 
-def decode_stored(what: str, decode: Callable[[bytes], T], data: bytes) -> T:
+def decode_stored(what: str, decode: Callable[[Data], T], data: Data) -> T:
     """Return the decoded bytes. what: short name of the data. Raises StoreCorrupt."""
     try:
         return decode(data)

@@ -4,6 +4,9 @@ from typing import ClassVar, NamedTuple
 
 from dynafs.wire.messages.message import Count, Message, Question
 
+#: S3 reads this much beyond a full page, to say whether more follows. A node sends it too, which saves a second round.
+LOOK_AHEAD_ROWS = 1
+
 
 class ListReply(Message, frozen=True):
     """Body: encoded rows. is_end: whether no further row exists. is_live: always set; released nodes read it."""
