@@ -8,7 +8,8 @@ that none of them lists does not exist. A name exists if R owners list it with t
 For any other name, the owners that do not list it are asked for their rows, many names per request; if fewer than W
 have the newest version, the file is read with repair. Only rows from owners of the name's partition count.
 
-While every node owns every file, all usually send the same bytes. Such a round is decided without a merge.
+While every node owns every file, all usually send the same bytes. Such a round is decided without a merge, and so
+is that of a node that is the only member, in eventually consistent buckets too.
 
 A round waits only for enough nodes (`page_round`), and asks each for its share of the names (`page_shares`). A page is
 complete up to its horizon: its last row, or the end of a common prefix that it skipped. A name is decided when every
@@ -38,7 +39,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
 from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
-from dynafs.wire.messages.listings import ListRecords, PathRange
+from dynafs.wire.messages.listings import LOOK_AHEAD_ROWS, ListRecords, PathRange
 
 #: Ranges that are merged concurrently; those whose replicas differ wait for further reads.
 MERGES_AT_ONCE = 32
@@ -113,8 +114,9 @@ class ListingReader:
         marker or a note count as files. hears_all: wait for every node, so that writes that were never acknowledged
         are found, too. Raises ReadQuorumLost if fewer than R owners of any partition reply."""
         draft = Draft(bucket, PathRange(prefix, delimiter, after, limit), limit + 1, with_markers=with_markers)
+        rows_max = limit if limit == self.rows_max + LOOK_AHEAD_ROWS else self.rows_max
         while not draft.is_done:
-            wanted = draft.wanted(self.rows_max)
+            wanted = draft.wanted(rows_max)
             ask = partial(self._source.replies, wanted, policy, hears_all=hears_all)
             replies = await with_current_ring(self._cluster, ask)
             if not _take_same_rows(replies, draft):
@@ -246,11 +248,13 @@ class ListingReader:
 
 def _take_same_rows(replies: Replies, draft: Draft) -> bool:
     """Add a round to the draft if its nodes sent the same bytes and that decides it; return whether it did."""
-    if not _is_everywhere(replies.view, replies.policy, frozenset(replies.answers)):
+    view, policy = replies.view, replies.policy
+    is_alone = view.is_stable and len(view.nodes) == 1
+    if not is_alone and not _is_everywhere(view, policy, frozenset(replies.answers)):
         return False
     try:
         same = same_rows(replies)
-        return same is not None and draft.take(same[0], is_end=same[1])
+        return same is not None and draft.take(same[0], is_end=same[1], may_have_siblings=policy.is_available)
     except RemoteProtocolError:
         return False  # the merge blames the nodes
 

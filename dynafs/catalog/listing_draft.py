@@ -1,16 +1,19 @@
 """A page of a listing while its rounds fill it."""
 
 from collections.abc import Sequence
+from operator import itemgetter
 from typing import NamedTuple
 
 from dynafs.catalog.row_pages import BEHIND, Wanted
 from dynafs.files import Version
 from dynafs.files.name import common_prefix
+from dynafs.files.version import VersionKind
 from dynafs.wire.messages.listings import ListRecords, PathRange
-from dynafs.wire.records import decode_record
+from dynafs.wire.records import versions_of_each
 
 #: Factor by which the page size grows after a round without results.
 GROWTH = 8
+_name_of = itemgetter(0)
 
 
 class Listing(NamedTuple):
@@ -82,31 +85,51 @@ class Draft:
         if len(files) > 1:
             self.siblings[path] = len(files) - 1
 
-    def take(self, rows: Sequence[tuple[str, bytes]], *, is_end: bool) -> bool:
-        """Add rows that need no comparison, as far as there is room, and move on. Return False, with nothing changed,
-        if there are none or one is no file. The row that shows a prefix is not decoded. Raises RemoteProtocolError."""
-        files: list[tuple[str, Version]] = []
-        prefixes: list[str] = []
-        room, last, group = self.room, "", ""
-        for path, data in rows:
-            folded = self.fold(path)
-            if folded and folded == group:
-                continue
-            if not room:
-                is_end = False
-                break
-            if folded:
-                prefixes.append(folded)
-            elif (newest := decode_record(data).newest) is not None and newest.is_file:
-                files.append((path, newest))
-            else:
-                return False
-            room, last, group = room - 1, path, folded
-        if not last:
+    def take(self, rows: Sequence[tuple[str, bytes]], *, is_end: bool, may_have_siblings: bool) -> bool:
+        """Add verified rows that need no comparison, as far as there is room, and move on. Return False, with nothing
+        changed, if there are none, or one is no file or has siblings. Raises RemoteProtocolError."""
+        entries, folded = self._entries(rows)
+        shown = entries[: self.room]
+        # Resolving siblings may leave no file. Without them, the row that shows a prefix need not be decoded.
+        decoded = [one for one in shown if one[0] not in folded] if folded and not may_have_siblings else shown
+        newest = _newest_files(decoded, may_have_siblings=may_have_siblings)
+        if not shown or newest is None:
             return False
-        self.files += files
-        self.prefixes += prefixes
-        self.position = None if is_end else group.encode() + BEHIND if group else last.encode()
+        files = zip(map(_name_of, decoded), newest, strict=True)
+        if folded:
+            self.files += [one for one in files if one[0] not in folded]
+            self.prefixes += [name for name, _ in shown if name in folded]
+        else:
+            self.files += files
+        last = shown[-1][0]
+        if is_end and len(shown) == len(entries):
+            self.position = None
+        else:
+            self.position = last.encode() + BEHIND if last in folded else last.encode()
         self.size_next(len(rows))
         self.is_skipping = True
         return True
+
+    def _entries(self, rows: Sequence[tuple[str, bytes]]) -> tuple[Sequence[tuple[str, bytes]], set[str]]:
+        """Return (path or common prefix, its first row) for each entry, and the common prefixes."""
+        if not self._delimiter:
+            return rows, set()
+        entries: list[tuple[str, bytes]] = []
+        folded: set[str] = set()
+        for path, data in rows:
+            group = common_prefix(path, self._prefix, self._delimiter)
+            if not group:
+                entries.append((path, data))
+            elif group not in folded:
+                entries.append((group, data))
+                folded.add(group)
+        return entries, folded
+
+
+def _newest_files(rows: Sequence[tuple[str, bytes]], *, may_have_siblings: bool) -> list[Version] | None:
+    """Return the newest version of each row; None if one is no file, or has siblings."""
+    records = versions_of_each([data for _, data in rows])
+    if not all(records) or (may_have_siblings and sum(map(len, records)) > len(records)):
+        return None
+    newest = [versions[0] for versions in records]
+    return newest if {one.kind for one in newest} <= {VersionKind.FILE} else None

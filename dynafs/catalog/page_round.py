@@ -74,6 +74,11 @@ class Replies:
         """The nodes that the round did not ask, or did not wait for."""
         return [node for node in self.view.nodes if node not in self.answers and node not in self.failures]
 
+    @property
+    def has_own(self) -> bool:
+        """Whether one of the answers is this node's."""
+        return self._cluster.me in self.answers
+
     async def collect_enough(self) -> None:
         """Return when the replies are enough, or all that can be had. Raises like `check`."""
         if self.policy.is_available:

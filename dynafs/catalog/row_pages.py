@@ -19,7 +19,7 @@ from dynafs.ring.view import RingView
 from dynafs.wire.messages.bulk import ROWS_MAX
 from dynafs.wire.messages.listings import ListRanges, ListRecords, ListReply, PathRange, ReadRows
 from dynafs.wire.messages.message import Message
-from dynafs.wire.records import decode_record
+from dynafs.wire.records import check_rows, decode_record
 
 #: Appended to a prefix, it sorts after every path with that prefix; never part of UTF-8.
 BEHIND = b"\xff"
@@ -72,12 +72,16 @@ def pages_in(replies: Replies, request: ListRecords) -> Awaitable[list[Page]]:
 
 
 def same_rows(replies: Replies) -> tuple[list[tuple[str, bytes]], bool] | None:
-    """Return the (path, encoded row) of files that the nodes have sent, and whether they are the last ones; None unless
-    the replies are the same. Raises RemoteProtocolError."""
+    """Return the (path, verified row) of files that the nodes have sent, and whether they are the last ones; None
+    unless the replies are the same. Raises RemoteProtocolError."""
     (reply, body), *others = replies.answers.values()
     if not isinstance(reply, ListReply) or any(one != (reply, body) for one in others):
         return None
-    return _decoded(_page_decoder, body), reply.is_end
+    rows = _decoded(_page_decoder, body)
+    # This node's store has verified what it returned.
+    if not replies.has_own:
+        check_rows([data for _, data in rows])
+    return rows, reply.is_end
 
 
 class RowSource:

@@ -113,21 +113,18 @@ _NO_METADATA: dict[str, str] = {}
 
 def listed_file(path: str, version: Version, siblings: int) -> ListedFile:
     """Return a file as listings show it. siblings: count of the concurrent versions beside this one."""
-    has_metadata = bool(version.metadata)
+    # The usual case: no metadata, or only what S3 uploads store about the contents.
+    has_only_headers = version.envelope is None and RESPONSE_FIELDS.issuperset(version.metadata)
     return ListedFile(
         path,
         version.client_stamp,
-        version.kind.value,
+        version.kind,
         version.size_bytes,
         version.etag,
         version.content_type,
         version.modified_ms,
-        version.user_metadata if has_metadata else _NO_METADATA,
-        shown_headers(version)
-        if version.envelope is not None
-        else version.header_fields
-        if has_metadata
-        else _NO_METADATA,
+        _NO_METADATA if has_only_headers else version.user_metadata,
+        version.metadata if has_only_headers else shown_headers(version),
         siblings,
         version.version_id,
     )

@@ -7,9 +7,11 @@ import random
 import pytest
 from aiohttp import ClientSession
 
+from dynafs.causality import Stamp
 from dynafs.errors import PeerRefused
-from dynafs.files import FileName
+from dynafs.files import FileName, Record, Version, VersionKind
 from dynafs.wire.messages.records import StoreRecord
+from dynafs.wire.records import encode_record
 from tests.support.local_cluster import REQUEST_S
 
 ALPHABET = ["a", "b", "/", "é", "\U0010ffff"]
@@ -79,6 +81,26 @@ async def test_listing_of_equal_replicas_equals_the_model(cluster, session: Clie
     for prefix, delimiter, limit in itertools.product(["", "a"], ["", "/"], [1, 3, 1000]):
         found = await list_all(session, cluster, "n1", prefix, delimiter, limit)
         assert found == expected(list({"a/a", "a/b", "b/a", *paths}), prefix, delimiter), (prefix, delimiter, limit)
+
+
+async def test_single_node_shows_and_resolves_siblings(make_cluster, session: ClientSession) -> None:
+    """It merges no replies, but a row with concurrent versions still has to be resolved."""
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    async with session.put(f"{cluster.url()}/v1/buckets/demo", json={"consistency": "available"}) as response:
+        assert response.status == 201
+
+    def file(time: int, *, keeps_both: bool) -> Version:
+        return Version(Stamp(time, f"a{time}"), VersionKind.FILE, etag=str(time), inline=b"", keeps_both=keeps_both)
+
+    deleted = [file(1, keeps_both=False), Version(Stamp(2, "b"), VersionKind.TOMBSTONE)]
+    held = {"both": [file(1, keeps_both=True), file(2, keeps_both=True)], "gone/a": deleted, "one/a": deleted[:1]}
+    for path, versions in held.items():
+        await cluster.nodes["n1"].store.put_record(FileName("demo", path).key, encode_record(Record.of({}, versions)))
+    async with session.get(cluster.file_url("demo"), params={"prefix": "both"}) as response:
+        assert [(one["etag"], one["siblings"]) for one in (await response.json())["files"]] == [("2", 1)]
+    assert await list_all(session, cluster, "n1", "gone", "/", 10) == ([], [])
+    assert await list_all(session, cluster, "n1", "", "/", 1) == (["both"], ["one/"])
 
 
 async def test_listing_matches_the_metadata_of_each_file(cluster, session: ClientSession) -> None:

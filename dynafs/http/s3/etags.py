@@ -6,6 +6,7 @@ is removed from requests. No multipart upload has zero parts, so the suffix is n
 """
 
 import re
+from collections.abc import Sequence
 
 from dynafs.files import Version
 from dynafs.files.conditions import NOT_MD5, unmarked
@@ -23,9 +24,18 @@ def shown_etag(services: Services, version: Version) -> str:
 
 def marked_etag(services: Services, etag: str, *, is_md5: bool) -> str:
     """Return a stored ETag for a response, in quotes."""
+    return f'"{etag}"' if is_md5 or "-" in etag else f'"{etag}{_suffix(services)}"'
+
+
+def listed_etags(services: Services, versions: Sequence[Version]) -> list[str]:
+    """Return the `shown_etag` of many files, without quotes."""
+    suffix = _suffix(services)
+    return [one.etag if ETAG_DIGEST in one.metadata or "-" in one.etag else one.etag + suffix for one in versions]
+
+
+def _suffix(services: Services) -> str:
     # Older nodes would fail a condition with the suffix, and a load balancer may send the next request to one of them.
-    is_unchanged = is_md5 or "-" in etag or not services.cluster.all_support(features.ETAG_SUFFIX, unknown="new")
-    return f'"{etag}"' if is_unchanged else f'"{etag}{NOT_MD5}"'
+    return NOT_MD5 if services.cluster.all_support(features.ETAG_SUFFIX, unknown="new") else ""
 
 
 def stored_etag(given: str) -> str:

@@ -19,10 +19,10 @@ from dynafs.files import FileName, Version
 from dynafs.files.acls import acl_of
 from dynafs.files.name import PATH_SIZE_BYTES_MAX, common_prefix
 from dynafs.http.acls import visible_acl
-from dynafs.http.s3.call import OWNER, S3Call, iso_time, xml_response
+from dynafs.http.s3.call import OWNER, S3Call, iso_times, xml_response
 from dynafs.http.s3.documents import Markup, escaped, rendered
 from dynafs.http.s3.errors import S3Error
-from dynafs.http.s3.etags import shown_etag
+from dynafs.http.s3.etags import listed_etags
 from dynafs.http.s3.minio import listed_metadata
 from dynafs.http.s3.versions import action_on
 from dynafs.services import Services
@@ -31,6 +31,8 @@ KEYS_MAX = 1000
 OWNER_ELEMENT = rendered({"Owner": OWNER})
 #: What XML cannot have.
 _CONTROL = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f]")
+#: What neither XML nor URL encoding changes.
+_PLAIN = re.compile(r"[A-Za-z0-9_.~/-]*")
 
 
 class ListingQuery(NamedTuple):
@@ -60,6 +62,13 @@ class ListingQuery(NamedTuple):
         is_prefix = bool(marker) and common_prefix(marker, self.prefix, self.delimiter) == marker
         return marker.encode() + (BEHIND if is_prefix else b"")
 
+    def shown(self, keys: list[str]) -> list[str]:
+        """Return keys as they stand in XML."""
+        if _PLAIN.fullmatch("".join(keys)):
+            return keys
+        # Encoded keys have nothing that XML has to escape.
+        return list(map(escaped if self.encoding is None else self.encode, keys))
+
     def heading(self, bucket: str, *, is_truncated: bool) -> Mapping[str, Any]:
         """Return the elements that every page of files or versions has."""
         return {
@@ -73,16 +82,16 @@ class ListingQuery(NamedTuple):
 
 
 class _Page(NamedTuple):
-    """Entries in their order: files, and common prefixes without a version. described: {key: XML of `_describe`}."""
+    """Files and common prefixes, each in their order."""
 
-    entries: list[tuple[str, Version | None]]
+    files: list[tuple[str, Version]]
+    prefixes: list[str]
     is_truncated: bool
-    described: Mapping[str, str]
 
     @property
     def last(self) -> str:
         """The last entry."""
-        return self.entries[-1][0]
+        return max([key for key, _ in self.files[-1:]] + self.prefixes[-1:])
 
 
 class ListingOperations:
@@ -105,7 +114,7 @@ class ListingOperations:
                 "Prefix": prefix,
                 "Marker": query.encode(marker),
                 "NextMarker": query.encode(page.last) if has_next else None,
-                **_contents(query, page, has_owner=True),
+                **await self._contents(call, query, page, has_owner=True),
             },
         )
 
@@ -122,11 +131,11 @@ class ListingOperations:
             "ListBucketResult",
             {
                 **query.heading(call.bucket, is_truncated=page.is_truncated),
-                "KeyCount": len(page.entries),
+                "KeyCount": len(page.files) + len(page.prefixes),
                 "ContinuationToken": token,
                 "NextContinuationToken": token_after,
                 "StartAfter": query.encode(start) if start else None,
-                **_contents(query, page, has_owner=fields.get("fetch-owner") == "true"),
+                **await self._contents(call, query, page, has_owner=fields.get("fetch-owner") == "true"),
             },
         )
 
@@ -134,19 +143,29 @@ class ListingOperations:
         services = self._services
         if not query.keys_max:
             await services.buckets.find(call.bucket)
-            return _Page([], is_truncated=False, described={})
+            return _Page([], [], is_truncated=False)
         found = await services.gateway.list(call.bucket, query.prefix, query.delimiter, after, query.keys_max + 1)
-        entries = sorted([*found.files, *((prefix, None) for prefix in found.prefixes)], key=lambda one: one[0])
-        return _Page(entries[: query.keys_max], len(entries) > query.keys_max, await self._describe(call, found.files))
+        page = _Page(found.files, found.prefixes, len(found.files) + len(found.prefixes) > query.keys_max)
+        if page.is_truncated:
+            (page.prefixes if page.last in page.prefixes[-1:] else page.files).pop()
+        return page
 
-    async def _describe(self, call: S3Call, files: list[tuple[str, Version]]) -> dict[str, str]:
-        """Render the ETag of each file, and its metadata and tags if the caller asks and may read them."""
-        services = self._services
-        described = {key: f"<ETag>&quot;{shown_etag(services, one)[1:-1]}&quot;</ETag>" for key, one in files}
-        if wants_metadata(call):
-            for key, version in files:
-                described[key] += await metadata_of(call, key, version)
-        return described
+    async def _contents(self, call: S3Call, query: ListingQuery, page: _Page, *, has_owner: bool) -> dict[str, Markup]:
+        """Return an element for every entry. They are rendered here, a column at a time, since `document` would take
+        many times as long as everything else."""
+        versions = [version for _, version in page.files]
+        keys = query.shown([key for key, _ in page.files])
+        times = iso_times([one.modified_ms for one in versions])
+        etags = listed_etags(self._services, versions)
+        described = [await metadata_of(call, *one) for one in page.files] if wants_metadata(call) else [""] * len(keys)
+        end = f"</Size>{OWNER_ELEMENT if has_owner else ''}<StorageClass>STANDARD</StorageClass></Contents>"
+        files = [
+            f"<Contents><Key>{key}</Key><LastModified>{modified}</LastModified>"
+            f"<ETag>&quot;{etag}&quot;</ETag>{more}<Size>{version.size_bytes}{end}"
+            for key, modified, etag, more, version in zip(keys, times, etags, described, versions, strict=True)
+        ]
+        prefixes = [f"<CommonPrefixes><Prefix>{key}</Prefix></CommonPrefixes>" for key in query.shown(page.prefixes)]
+        return {"Contents": Markup("".join(files)), "CommonPrefixes": Markup("".join(prefixes))}
 
 
 def wants_metadata(call: S3Call) -> bool:
@@ -161,46 +180,6 @@ async def metadata_of(call: S3Call, key: str, version: Version, noncurrent_id: s
     has_tags = await call.access.allows(action_on(Action.GET_FILE_TAGS, noncurrent_id), call.bucket, key, file=version)
     acl = acl_of(version) and await visible_acl(call.access, FileName(call.bucket, key), noncurrent_id, version)
     return listed_metadata(version, has_tags=has_tags, acl=acl)
-
-
-def _contents(query: ListingQuery, page: _Page, *, has_owner: bool) -> Mapping[str, Any]:
-    files = _files(query, page, has_owner=has_owner)
-    return {"Contents": files, "CommonPrefixes": _prefixes(query, page)}
-
-
-def _prefixes(query: ListingQuery, page: _Page) -> Markup:
-    """Return an element for every common prefix, rendered here like `_files`."""
-    shown = escaped if query.encoding is None else query.encode
-    return Markup(
-        "".join(
-            [
-                f"<CommonPrefixes><Prefix>{shown(key)}</Prefix></CommonPrefixes>"
-                for key, version in page.entries
-                if version is None
-            ]
-        )
-    )
-
-
-def _files(query: ListingQuery, page: _Page, *, has_owner: bool) -> Markup:
-    """Return an element for every file.
-
-    They are rendered here, since `document` takes twice as long for a page as everything else.
-    """
-    # Encoded keys have nothing that XML has to escape.
-    shown = escaped if query.encoding is None else query.encode
-    owner = OWNER_ELEMENT if has_owner else ""
-    return Markup(
-        "".join(
-            [
-                f"<Contents><Key>{shown(key)}</Key><LastModified>{iso_time(version.modified_ms)}</LastModified>"
-                f"{page.described[key]}<Size>{version.size_bytes}</Size>{owner}"
-                "<StorageClass>STANDARD</StorageClass></Contents>"
-                for key, version in page.entries
-                if version is not None
-            ]
-        )
-    )
 
 
 def _token(position: bytes) -> str:
