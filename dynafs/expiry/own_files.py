@@ -37,7 +37,7 @@ class OwnFiles:
         after, is_end = b"", False
         while not is_end:
             paths = PathRange(prefix, "", after, PAGE_FILES)
-            (page,) = await self._store.list_ranges(bucket, [paths], with_markers=with_markers)
+            (page,) = await self._store.list_ranges(bucket, [paths], with_markers=with_markers, is_bulk=True)
             for row in page.records:
                 after = row.path.encode()
                 if not self.is_own(FileName(bucket, row.path)):

@@ -94,9 +94,16 @@ class Records(Protocol):
         ...
 
     async def list_ranges(
-        self, bucket: str, ranges: Sequence[PathRange], *, with_markers: bool, size_bytes_max: int = 0
+        self,
+        bucket: str,
+        ranges: Sequence[PathRange],
+        *,
+        with_markers: bool,
+        size_bytes_max: int = 0,
+        is_bulk: bool = False,
     ) -> list[RecordPage]:
-        """Return a page of listing rows for each range. with_markers: include heads with a delete marker or a note."""
+        """Return a page of listing rows for each range. with_markers: include heads with a delete marker or a note.
+        is_bulk: for a job that reads many pages, which are not cached."""
         ...
 
     async def scan_records(self, after: bytes, limit: int) -> RecordScan:

@@ -199,6 +199,11 @@ class Index(ABC):
     def scan(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
         """Yield (key, value) from `start` on, in key order. Send a key into the generator to skip to it."""
 
+    def scan_in_bulk(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
+        """Scan like `scan`, without filling the cache. For jobs that read many rows once: they would push out what
+        requests need, and make the cache take all of its memory."""
+        return self.scan(family, start)
+
     def scan_briefly(
         self,
         family: str,  # noqa: ARG002

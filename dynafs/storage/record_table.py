@@ -442,11 +442,24 @@ class RecordTable:
         return page
 
     async def list_ranges(
-        self, bucket: str, ranges: Sequence[PathRange], *, with_markers: bool, size_bytes_max: int = 0
+        self,
+        bucket: str,
+        ranges: Sequence[PathRange],
+        *,
+        with_markers: bool,
+        size_bytes_max: int = 0,
+        is_bulk: bool = False,
     ) -> list[RecordPage]:
-        """Return a page of listing rows for each range. with_markers: include heads with a delete marker or a note."""
+        """Return a page of listing rows for each range. with_markers: include heads with a delete marker or a note.
+        is_bulk: for a job that reads many pages, which are not cached."""
         read = partial(
-            list_ranges, self._index, bucket, ranges, with_markers=with_markers, size_bytes_max=size_bytes_max
+            list_ranges,
+            self._index,
+            bucket,
+            ranges,
+            with_markers=with_markers,
+            size_bytes_max=size_bytes_max,
+            is_bulk=is_bulk,
         )
         pages = await self._disk.read(read)
         await self._wait_durable(bucket, (one.prefix for one in ranges))

@@ -84,7 +84,7 @@ def drop_lost_entries(index: Index, segments: SegmentMedium) -> bool:
     if not short:
         return False
     batch, trees, is_lost = index.batch(), TreeWrites(index), False
-    for chunk_id, packed in index.scan("chunks", b""):
+    for chunk_id, packed in index.scan_in_bulk("chunks", b""):
         place = decode_place(packed)
         if place.segment in short and place.offset + place.size_bytes > short[place.segment]:
             batch.delete("chunks", chunk_id)
@@ -108,7 +108,7 @@ def forget_places(index: Index) -> None:
     stale: dict[str, Iterator[tuple[bytes, bytes]]] = {
         "node": chain(ends, samples, sums),
         "quarantine": index.scan("quarantine", b""),
-        "chunks": index.scan("chunks", b""),
+        "chunks": index.scan_in_bulk("chunks", b""),
     }
     for family, rows in stale.items():
         while page := list(islice(rows, _RECOVERY_BATCH)):

@@ -70,7 +70,7 @@ class SegmentLedger:
             self._start_over()
         if self._is_counted:
             return
-        rows = islice(self._index.scan("chunks", self._after + b"\0"), limit)
+        rows = islice(self._index.scan_in_bulk("chunks", self._after + b"\0"), limit)
         page = [(chunk_id, decode_place(packed)) for chunk_id, packed in rows]
         for chunk_id, place in page:
             self._add(chunk_id, place, 1)

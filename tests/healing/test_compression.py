@@ -119,7 +119,7 @@ async def test_later_runs_do_not_scan_the_index_and_sync_once_for_many_chunks(po
     bodies = await put(store, [text(8 * KIB) for _ in range(200)])
     index, families = posix_box.rows.index, []
     scan = index.scan
-    index.scan = lambda family, start: (families.append(family), scan(family, start))[1]
+    index.scan = index.scan_in_bulk = lambda family, start: (families.append(family), scan(family, start))[1]
     file_calls.clear()
     assert (await run_compaction(store)).items > 100
     assert "chunks" not in families

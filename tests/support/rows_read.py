@@ -42,6 +42,6 @@ def rows_read(*indexes: RocksIndex) -> Iterator[Counter[str]]:
     with pytest.MonkeyPatch.context() as patch:
         # Every single read begins here.
         patch.setattr(RocksIndex, "get_cached", counting_get(RocksIndex.get_cached))
-        for name in ("scan", "scan_briefly"):
+        for name in ("scan", "scan_briefly", "scan_in_bulk"):
             patch.setattr(RocksIndex, name, counting_scan(getattr(RocksIndex, name)))
         yield counts

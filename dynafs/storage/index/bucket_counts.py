@@ -106,7 +106,7 @@ def build_counts(index: Index, *, is_forced: bool = False) -> None:
         for key in page:
             batch.delete("node", key)
         index.apply(batch)
-    for _, rows in groupby(index.scan("live", b""), key=lambda row: row[0].partition(b"\0")[0]):
+    for _, rows in groupby(index.scan_in_bulk("live", b""), key=lambda row: row[0].partition(b"\0")[0]):
         batch = index.batch()
         for row_key, counts in _counted(rows).items():
             _put(batch, row_key, counts)

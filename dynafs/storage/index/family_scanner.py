@@ -25,18 +25,23 @@ class FamilyScanner:
         self._ahead = TableReadAhead(index, lambda: family().property_value("rocksdb.sstables"), self._load)
         self._brief = ReadOptions()
         self._brief.set_max_skippable_internal_keys(BRIEF_MARKS_MAX)
+        self._bulk = ReadOptions()
+        self._bulk.fill_cache(False)  # noqa: FBT003  rocksdict takes no keywords
 
     def _load(self, keys: list[bytes]) -> None:
         # The iterator reports the damage that concerns it.
         with suppress(Exception):
             self._family().get(keys)
 
-    def scan(self, start: bytes, *, may_wait: bool = True) -> Generator[tuple[bytes, bytes], bytes | None, None]:
-        """See `Index.scan`; without may_wait, `Index.scan_briefly`."""
+    def scan(
+        self, start: bytes, *, may_wait: bool = True, is_bulk: bool = False
+    ) -> Generator[tuple[bytes, bytes], bytes | None, None]:
+        """See `Index.scan`; without may_wait, `Index.scan_briefly`; with is_bulk, `Index.scan_in_bulk`."""
         version = self._family().property_int_value("rocksdb.current-super-version-number")
         window = self._ahead.begin(version, start, may_wait=may_wait)
         high = window.high
-        cursor = self._family().iter(None if may_wait else self._brief)
+        options = self._bulk if is_bulk else None
+        cursor = self._family().iter(options if may_wait else self._brief)
         rows = 0
         try:
             cursor.seek(start)

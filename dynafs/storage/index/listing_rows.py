@@ -58,7 +58,7 @@ def build_listing_rows(index: Index, *, is_forced: bool = False) -> None:
     batch.delete("node", _STATE_KEY)
     index.apply(batch)
     for family in ("live", "records"):
-        rows = index.scan(family, b"")
+        rows = index.scan_in_bulk(family, b"")
         while page := list(islice(rows, _BUILD_ROWS)):
             batch = index.batch()
             markers = MarkerWrites(index, batch)

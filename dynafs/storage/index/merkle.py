@@ -191,7 +191,7 @@ def build_trees(index: Index) -> None:
     if index.get("node", _STATE_KEY) == _STATE:
         return
     for family in ("by_partition", "trees"):
-        _apply(index, ((family, row, b"") for row, _ in index.scan(family, b"")))
+        _apply(index, ((family, row, b"") for row, _ in index.scan_in_bulk(family, b"")))
     for kind in (RECORDS, CHUNKS):
         _build(index, kind)
     _apply(index, [("node", _STATE_KEY, _STATE)])
@@ -202,7 +202,7 @@ def _build(index: Index, kind: str) -> None:
     """Build one tree. Nothing else writes at the same time."""
     sums: dict[bytes, int] = {}
     digests: list[tuple[str, bytes, bytes]] = []
-    for key, data in index.scan(kind, b""):
+    for key, data in index.scan_in_bulk(kind, b""):
         place = _place(kind, key)
         digest = record_digest(data) if kind == RECORDS else b""
         item = _item(kind, place, digest)

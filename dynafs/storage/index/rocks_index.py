@@ -203,6 +203,10 @@ class RocksIndex(Index):
             return scan_rows(rows, start)
         return self._scanners[family].scan(start)
 
+    def scan_in_bulk(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
+        """See `Index.scan_in_bulk`."""
+        return self._scanners[family].scan(start, is_bulk=True)
+
     def scan_briefly(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
         """Scan like `scan`. Raises ScanTooLong at many marks of removed rows, or if it may need the disk."""
         return self._scanners[family].scan(start, may_wait=False)

@@ -53,19 +53,28 @@ def list_records(
 
 
 def list_ranges(
-    index: Index, bucket: str, ranges: Sequence[PathRange], *, with_markers: bool, size_bytes_max: int = 0
+    index: Index,
+    bucket: str,
+    ranges: Sequence[PathRange],
+    *,
+    with_markers: bool,
+    size_bytes_max: int = 0,
+    is_bulk: bool = False,
 ) -> list[RecordPage]:
     """Return a page of listing rows for each range; once they add up to size_bytes_max (see `list_records`), the
-    remaining pages are empty and not at their end. with_markers: include `marker_rows`. Raises StoreCorrupt."""
+    remaining pages are empty and not at their end. with_markers: include `marker_rows`. is_bulk: see
+    `Index.scan_in_bulk`. Raises StoreCorrupt."""
     pages: list[RecordPage] = []
+    base, scan_from = bucket.encode() + b"\0", partial(index.scan_in_bulk if is_bulk else index.scan, "live")
     room_bytes = _room_bytes(size_bytes_max)
     for paths in ranges:
         if room_bytes <= 0:
             page = RecordPage([], is_end=False)
         elif with_markers:
-            page = _with_markers(index, bucket, paths, room_bytes)
+            page = _with_markers(scan_from(MARKED + base + paths.start), base, paths, room_bytes)
         else:
-            page = list_records(index, bucket, *paths, is_live=True, size_bytes_max=room_bytes)
+            scan = scan_from(base + paths.start)
+            page = _page(scan, next(scan, None), base, paths, room_bytes, is_live=True)
         room_bytes -= sum(map(_size_bytes, page.records))
         pages.append(page)
     return pages
@@ -79,10 +88,8 @@ def _size_bytes(row: ListedRecord) -> int:
     return len(row.path.encode()) + len(row.data)
 
 
-def _with_markers(index: Index, bucket: str, paths: PathRange, room_bytes: int) -> RecordPage:
+def _with_markers(scan: _Scan, base: bytes, paths: PathRange, room_bytes: int) -> RecordPage:
     """Return a page of files and markers. One scan reads both: between two, a head could move from one to the other."""
-    base = bucket.encode() + b"\0"
-    scan = index.scan("live", MARKED + base + paths.start)
     markers = _page(scan, next(scan, None), MARKED + base, paths, room_bytes, is_live=True)
     files = _page(scan, _next_row(scan, base + paths.start), base, paths, room_bytes, is_live=True)
     first_of: dict[str, ListedRecord] = {}
@@ -135,7 +142,7 @@ def scan_records(index: Index, after: bytes, limit: int) -> RecordScan:
     """Return up to `limit` records of all buckets after a key."""
     rows: list[tuple[bytes, bytes]] = []
     size_bytes = 0
-    for key, data in index.scan("records", after + b"\0" if after else b""):
+    for key, data in index.scan_in_bulk("records", after + b"\0" if after else b""):
         if len(rows) >= limit or size_bytes >= PAGE_SIZE_BYTES_MAX:
             return RecordScan(rows, rows[-1][0] if rows else after)
         rows.append((key, data))
@@ -149,7 +156,7 @@ def sift_records(
     """Return the wanted ones of up to `limit` records after a key, `wanted_max` at most."""
     rows: list[tuple[bytes, bytes]] = []
     count = size_bytes = 0
-    for key, data in index.scan("records", after + b"\0" if after else b""):
+    for key, data in index.scan_in_bulk("records", after + b"\0" if after else b""):
         if count >= limit or len(rows) >= wanted_max or size_bytes >= PAGE_SIZE_BYTES_MAX:
             return SiftedRecords(rows, after, count)
         if is_wanted(key, data):
@@ -165,7 +172,7 @@ def stored_keys(index: Index, keys: Sequence[bytes]) -> list[bytes]:
     records lie between them."""
     if keys and all(map(lt, keys, keys[1:])):
         last, limit = keys[-1], SCANNED_PER_KEY_MAX * len(keys)
-        rows = takewhile(lambda row: row[0] <= last, index.scan("records", keys[0]))
+        rows = takewhile(lambda row: row[0] <= last, index.scan_in_bulk("records", keys[0]))
         if len(found := [key for key, _ in islice(rows, limit)]) < limit:
             return found
     return [key for key in keys if index.get("records", key) is not None]
@@ -173,7 +180,7 @@ def stored_keys(index: Index, keys: Sequence[bytes]) -> list[bytes]:
 
 def scan_chunks(index: Index, after: bytes, limit: int, before: bytes = b"") -> list[StoredChunk]:
     """Return up to `limit` chunks after an id, and before another if one is given."""
-    rows: Iterator[tuple[bytes, bytes]] = islice(index.scan("chunks", after + b"\0" if after else b""), limit)
+    rows: Iterator[tuple[bytes, bytes]] = islice(index.scan_in_bulk("chunks", after + b"\0" if after else b""), limit)
     if before:
         rows = takewhile(lambda row: row[0] < before, rows)
     places = ((chunk_id, decode_place(packed)) for chunk_id, packed in rows)
@@ -187,7 +194,7 @@ def stored_chunk(chunk_id: bytes, place: ChunkPlace) -> StoredChunk:
 
 def scan_references(index: Index, after: bytes, limit: int) -> list[Reference]:
     """Return up to `limit` references after a pair of chunk and upload id."""
-    rows = islice(index.scan("references", after + b"\0" if after else b""), limit)
+    rows = islice(index.scan_in_bulk("references", after + b"\0" if after else b""), limit)
     return [decode_reference(row, value) for row, value in rows]
 
 
