@@ -131,7 +131,7 @@ class CallerConnection(FramedConnection):
     @property
     def is_usable(self) -> bool:
         """Whether a call can be made: the connection stands or is being opened, and its peer is not stopping."""
-        if self._is_over or self._is_dismissed:
+        if self._is_over or self._is_dismissed or self._is_closing:
             return False
         return self._transport is None or not self._transport.is_closing()
 

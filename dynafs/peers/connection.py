@@ -1,4 +1,8 @@
-"""What both ends of a connection share: frames in, frames out, sealed or not, flow control, signs of life."""
+"""What both ends of a connection share: frames in, frames out, sealed or not, flow control, signs of life.
+
+On a sealed connection, a thread may have the socket for one large body in each direction (`large_bodies`). Frames that
+are sent meanwhile stay corked, and the transport does not read.
+"""
 
 import asyncio
 from typing import cast
@@ -8,6 +12,7 @@ from dynafs.errors import DynafsError, RemoteProtocolError
 from dynafs.observe.assertions import note_bug
 from dynafs.observe.events import get_logger
 from dynafs.peers.inbox import Inbox
+from dynafs.peers.large_bodies import LENT_SIZE_BYTES_MIN, receive_in_thread, send_in_thread
 from dynafs.peers.link import PeerLink
 from dynafs.peers.outbox import Outbox, Outgoing
 from dynafs.ports import Body
@@ -15,7 +20,7 @@ from dynafs.wire import features
 from dynafs.wire.frames import RECEIPT_MODULUS, Frame, FrameDecoder, FrameKind, encode_frame
 from dynafs.wire.handshake import SessionCiphers
 from dynafs.wire.handshake_messages import HandshakeMessage, decode_handshake, encode_handshake
-from dynafs.wire.seal import BATCH_SIZE_BYTES_MAX, SealedDecoder, Sealer
+from dynafs.wire.seal import BATCH_SIZE_BYTES_MAX, RECORD_SIZE_BYTES_MAX, SealedDecoder, Sealer
 
 log = get_logger()
 
@@ -38,7 +43,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         self._loop, self._link = asyncio.get_running_loop(), link or PeerLink()
         self._decoder: FrameDecoder | SealedDecoder = FrameDecoder()
         self._sealer: Sealer | None = None
-        #: whether the transport holds as many unsent bytes as it should
+        #: whether the transport, or the thread that sends, holds as many unsent bytes as it should
         self.is_paused = False
         self._transport: asyncio.Transport | None = None
         self.address = "?"
@@ -48,6 +53,12 @@ class FramedConnection(asyncio.BufferedProtocol):
         #: frames of this round of the event loop; they go out together at its end, in one system call
         self._corked: list[Body] = []
         self._corked_bytes = 0
+        #: what a thread is sending, 0 if none is; and whether the connection closes after that
+        self._lent_bytes = 0
+        self._is_closing = False
+        #: whether this end wants to receive, and whether a thread is doing that
+        self._is_reading = True
+        self._is_read_by_thread = False
         #: None unless the peer sends receipts
         self._outbox: Outbox | None = None
         self._inbox = Inbox()
@@ -99,12 +110,50 @@ class FramedConnection(asyncio.BufferedProtocol):
                 self._plan_receipt()
             elif self._received_bytes - self._receipted_bytes >= RECEIPT_BYTES_MIN and not self._is_receipt_planned:
                 self._plan_receipt()
-        except RemoteProtocolError as error:
+            if nbytes >= RECORD_SIZE_BYTES_MAX:
+                self._lend_for_reading()
+        except Exception as error:  # noqa: BLE001  it ends the connection
+            self._on_error(error)
+
+    def _on_error(self, error: BaseException) -> None:
+        if isinstance(error, RemoteProtocolError):
             self.on_violation(error)
-        except Exception as error:
-            if note_bug(error):
-                log.exception("peer.connection_failed", address=self.address, error=repr(error))
-            self.on_bug()
+            return
+        if note_bug(error):
+            log.error("peer.connection_failed", address=self.address, error=repr(error), exc_info=error)
+        self.on_bug()
+
+    def _lend_for_reading(self) -> None:
+        assert self._transport is not None
+        if not self._is_reading or not isinstance(self._decoder, SealedDecoder):
+            return
+        if (job := receive_in_thread(self._transport, self._decoder)) is not None:
+            self._is_read_by_thread = True
+            self._transport.pause_reading()
+            job.add_done_callback(self._on_read)
+
+    def _on_read(self, job: "asyncio.Future[bool]") -> None:
+        self._is_read_by_thread = False
+        error = job.exception()
+        if self._transport is None or self._transport.is_closing():
+            return
+        if error is not None:
+            self._on_error(error)
+            return
+        self._switch_reading(on=self._is_reading)
+        if job.result() and (unfinished := self._decoder.unfinished):
+            self.note_life()
+            self.on_arriving(unfinished[0])
+            self._plan_receipt()
+
+    def _switch_reading(self, *, on: bool) -> None:
+        """Receive from now on, or do not. The transport goes on only when no thread reads."""
+        assert self._transport is not None
+        self._is_reading = on
+        if on and not self._is_read_by_thread:
+            self._transport.resume_reading()
+        else:
+            self._transport.pause_reading()
 
     def _flow_frame(self, frame: Frame) -> None:
         """Take a part or a receipt, or any frame while a body is unfinished."""
@@ -210,7 +259,7 @@ class FramedConnection(asyncio.BufferedProtocol):
 
         Raises FrameTooLarge, with nothing sent and the connection as it was.
         """
-        if self._transport is None or self._transport.is_closing():
+        if self._transport is None or self._transport.is_closing() or self._is_closing:
             return
         header, outbox = encode_frame(kind, request_id, head, len(body)), self._outbox
         if (
@@ -248,19 +297,52 @@ class FramedConnection(asyncio.BufferedProtocol):
                 self._uncork()
 
     def _uncork(self) -> None:
-        """Write what was corked."""
-        corked, self._corked, self._corked_bytes = self._corked, [], 0
+        """Write what was corked, unless a thread is still sending what came before."""
+        if self._lent_bytes:
+            self.is_paused = self._lent_bytes + self._corked_bytes > WRITE_BUFFER_SIZE_BYTES
+            return
+        corked, size_bytes = self._corked, self._corked_bytes
+        self._corked, self._corked_bytes = [], 0
         if not corked or self._transport is None or self._transport.is_closing():
             return
         if self._sealer is not None:
-            self._sealer.add(corked)
-            self._write_sealed()
+            if size_bytes < LENT_SIZE_BYTES_MIN or not self._lend_for_writing(corked, size_bytes):
+                self._sealer.add(corked)
+                self._write_sealed()
         elif len(corked) == 1:
             self._transport.write(corked[0])
         elif sum(map(len, corked)) <= JOINED_SIZE_BYTES:
             self._transport.write(b"".join(corked))
         else:
             self._transport.writelines(corked)
+
+    def _lend_for_writing(self, pieces: list[Body], size_bytes: int) -> bool:
+        """Return whether a thread has taken these pieces."""
+        assert self._transport is not None
+        assert self._sealer is not None
+        if self.is_paused or self._is_closing or (job := send_in_thread(self._transport, self._sealer, pieces)) is None:
+            return False
+        self._lent_bytes = size_bytes
+        self.is_paused = size_bytes > WRITE_BUFFER_SIZE_BYTES
+        job.add_done_callback(self._on_written)
+        return True
+
+    def _on_written(self, job: "asyncio.Future[memoryview]") -> None:
+        self._lent_bytes, self.is_paused = 0, False
+        error = job.exception()
+        if self._transport is None or self._transport.is_closing():
+            return
+        if error is not None:
+            self._on_error(error)
+            return
+        self._transport.write(job.result())
+        if self._is_closing:
+            self.close()
+            return
+        self._write_sealed()
+        self._uncork()
+        self._send_waiting()
+        self.on_room()
 
     def _write_sealed(self) -> None:
         """Seal what waits as far as there is room for it: unsent bytes exist once, sealed or not."""
@@ -294,7 +376,9 @@ class FramedConnection(asyncio.BufferedProtocol):
 
     @property
     def unsent_bytes(self) -> int:
-        """Bytes that the transport and the outbox hold because the peer did not take them yet."""
+        """Bytes that the transport, a thread and the outbox hold because the peer did not take them yet."""
+        if self._lent_bytes:
+            return self._lent_bytes + self._corked_bytes + sum(self.waiting_bytes)
         return (self._transport.get_write_buffer_size() if self._transport is not None else 0) + sum(self.waiting_bytes)
 
     @property
@@ -306,10 +390,13 @@ class FramedConnection(asyncio.BufferedProtocol):
     @property
     def is_open(self) -> bool:
         """Whether frames can be sent."""
-        return self._transport is not None and not self._transport.is_closing()
+        return self._transport is not None and not self._transport.is_closing() and not self._is_closing
 
     def close(self) -> None:
         """Close after sending what is queued."""
+        self._is_closing = True
+        if self._lent_bytes:
+            return
         self._uncork()
         if self._sealer is not None and self._transport is not None:
             self._transport.writelines(list(iter(self._sealer.take, b"")))

@@ -49,7 +49,7 @@ class ListenerConnection(FramedConnection):
         self._requests: RequestServer | None = None
         #: loop time from which `sweep` has something to do: the caller has until then to prove itself
         self.due_s = self._loop.time() + listener.timeouts.connect_s
-        self._is_gated, self._is_reading = False, True
+        self._is_gated = False
         #: loop time at which it last stopped reading
         self._stopped_s = 0.0
         #: unsent bytes at the last sweep
@@ -172,16 +172,14 @@ class ListenerConnection(FramedConnection):
         self.set_window(on=self._requests is None or not self._requests.is_held_by_replies)
         if is_reading is self._is_reading or self._transport is None or self._transport.is_closing():
             return
-        self._is_reading = is_reading
+        self._switch_reading(on=is_reading)
         if is_reading:
             self.excuse_silence()
-            self._transport.resume_reading()
         else:
             self._stopped_s = self._loop.time()
             # Before the proof, a sweep would refuse the caller.
             if self._requests is not None:
                 self.due_s = min(self.due_s, self._stopped_s + self._listener.timeouts.ping_interval_s)
-            self._transport.pause_reading()
 
     def check(self) -> None:
         """Close the connection if its caller must not be connected any more."""

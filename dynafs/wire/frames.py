@@ -127,6 +127,11 @@ class FrameDecoder:
         """The request id of the large body that is arriving, and the number of its bytes so far."""
         return None if self._pending is None else (self._pending[1], self._body_filled)
 
+    @property
+    def missing_bytes(self) -> int:
+        """How many bytes that body lacks, 0 without one."""
+        return 0 if self._body is None else len(self._body) - self._body_filled
+
     def take_rest(self) -> bytes:
         """Remove and return what is not decoded yet."""
         rest = bytes(self._view[self._start : self._end])

@@ -115,6 +115,11 @@ class SealedDecoder:
         """As in FrameDecoder; only bytes of whole records count."""
         return self._frames.unfinished
 
+    @property
+    def missing_bytes(self) -> int:
+        """How many bytes are sure to come before that body is whole. The overhead of its records is not counted."""
+        return max(self._frames.missing_bytes - (self._end - self._start), 0)
+
     def get_buffer(self) -> memoryview:
         """Return memory for the next received bytes; never empty."""
         if self._start == self._end:
