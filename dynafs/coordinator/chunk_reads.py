@@ -7,6 +7,8 @@ from dynafs.errors import ChunkMismatch, ChunkUnavailable, DynafsError, PeerTime
 from dynafs.jobs.tasks import note_failure
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Answer, Store
+from dynafs.ring.fragments import is_fragment
+from dynafs.threads.pool import compute
 from dynafs.wire.fragments import checked_id
 from dynafs.wire.messages.chunks import ChunkReply, ReadChunk
 
@@ -29,7 +31,8 @@ class HedgedChunkRead:
         spare = [node for node in cluster.fallbacks(chunk_id) if cluster.is_up(node)]
         self._untried = [*cluster.by_read_preference(cluster.owners(chunk_id)), *spare]
         self._running: dict[asyncio.Task[ChunkBytes], str] = {}
-        self._asked_s = 0.0
+        #: the node that was asked last, and when
+        self._asked, self._asked_s = "", 0.0
         #: {node: code}
         self.failures: dict[str, str] = {}
         #: the node whose copy was returned
@@ -53,23 +56,23 @@ class HedgedChunkRead:
             return True
         if self._untried[:1] == [self._cluster.me] and self._cluster.me in self._cluster.owners(self._chunk_id):
             return False
-        return any(self._cluster.is_replying(node, self._asked_s) for node in self._running.values())
+        return any(self._cluster.is_replying(node, self._asked_s) for node in self._running.values() or [self._asked])
 
     async def run(self) -> ChunkBytes:
         """Return the first good copy. Raises ChunkUnavailable."""
         self._cluster.hedges.count_read()
+        if len(self._untried) == 1:
+            return await self._read_only_copy()
         may_send = True
         try:
             while self._untried or self._running:
                 if self._untried and may_send:
-                    node, self._asked_s = self._untried.pop(0), self._cluster.loop.time()
+                    node = self._ask_next()
                     self._running[asyncio.create_task(self._read_at(node))] = node
                 running = len(self._running)
                 due_s = self._cluster.loop.time() + self._hedge_s
                 body = await self._wait_one()
                 if body is not None:
-                    if not self._cluster.membership.link(self.source).is_distant:
-                        self._cluster.disk_latency.add(self._cluster.loop.time() - self._asked_s)
                     return body
                 may_send = len(self._running) < running or (not self.is_moving and self._may_hedge(due_s))
         finally:
@@ -79,6 +82,26 @@ class HedgedChunkRead:
                     note_failure(task)
                 task.cancel()
         raise ChunkUnavailable(self._chunk_id.hex(), self.failures)
+
+    async def _read_only_copy(self) -> ChunkBytes:
+        """Read from the one node that may have the piece. Without a hedge, that needs no task and no timer."""
+        node = self._ask_next()
+        try:
+            body = await self._read_at(node)
+        except DynafsError as error:
+            self.failures[node] = failure_code(error)
+            raise ChunkUnavailable(self._chunk_id.hex(), self.failures) from None
+        self._note_source(node)
+        return body
+
+    def _ask_next(self) -> str:
+        self._asked, self._asked_s = self._untried.pop(0), self._cluster.loop.time()
+        return self._asked
+
+    def _note_source(self, node: str) -> None:
+        self.source = node
+        if not self._cluster.membership.link(node).is_distant:
+            self._cluster.disk_latency.add(self._cluster.loop.time() - self._asked_s)
 
     async def _wait_one(self) -> ChunkBytes | None:
         """Wait for a reply, or until it is time for a hedge. Return None when another owner should be tried."""
@@ -91,7 +114,7 @@ class HedgedChunkRead:
             except DynafsError as error:
                 self.failures[node] = failure_code(error)
             else:
-                self.source = node
+                self._note_source(node)
                 return body
         return None
 
@@ -104,7 +127,7 @@ class HedgedChunkRead:
     async def _read_at(self, node: str) -> ChunkBytes:
         if node == self._cluster.me:
             return await self._in_time(self._store.read_chunk(self._chunk_id))
-        return self._verified((await self._call(node, ReadChunk(self._chunk_id))).body)
+        return await self._verified((await self._call(node, ReadChunk(self._chunk_id))).body)
 
     async def _in_time(self, read: Awaitable[ChunkBytes]) -> ChunkBytes:
         """Wait for this node's disk as long as for that of a peer."""
@@ -122,8 +145,10 @@ class HedgedChunkRead:
             # This also counts a read that was cancelled because another owner was faster.
             self._cluster.latencies.add(node, self._cluster.loop.time() - sent_s)
 
-    def _verified(self, body: ChunkBytes) -> ChunkBytes:
-        if (actual := checked_id(self._chunk_id, body)) != self._chunk_id:
+    async def _verified(self, body: ChunkBytes) -> ChunkBytes:
+        # The CRC of a fragment costs no more than its hand-over would.
+        hashed_bytes = 0 if is_fragment(self._chunk_id) else len(body)
+        if (actual := await compute(hashed_bytes, checked_id, self._chunk_id, body)) != self._chunk_id:
             raise ChunkMismatch(self._chunk_id.hex(), actual.hex())
         return body
 
@@ -141,7 +166,7 @@ class HedgedRangeRead(HedgedChunkRead):
             return await self._in_time(self._store.read_range(request.chunk_id, request.start, request.stop))
         answer = await self._call(node, request)
         if answer.message.checksum is None:
-            return self._verified(answer.body)[request.start : request.stop]
+            return (await self._verified(answer.body))[request.start : request.stop]
         if answer.message.checksum == request.checksum_of(answer.body):
             return answer.body
         # The hash of the whole chunk decides whether a copy is damaged.

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from dynafs.coordinator.chunk_reads import ChunkBytes, HedgedChunkRead, HedgedRangeRead
 from dynafs.coordinator.prefetch import Prefetcher
+from dynafs.coordinator.stripes.coding import run_code
 from dynafs.coordinator.stripes.read import StripeReader
 from dynafs.errors import ChunkUnavailable, DynafsError
 from dynafs.membership.cluster import Cluster
@@ -16,7 +17,7 @@ from dynafs.ports import Store
 from dynafs.ring import leaf_of
 from dynafs.ring.fragments import Place, is_codable, slot_of, stripe_of
 from dynafs.timing.latency import HedgeDelay
-from dynafs.wire.erasure import encode
+from dynafs.wire.erasure import make_stripe
 from dynafs.wire.fragments import FragmentOrigin
 from dynafs.wire.messages.bulk import reply_rows
 from dynafs.wire.messages.chunks import ReadChunk
@@ -65,7 +66,7 @@ class ChunkSearch:
         if not self._cluster.view.has_holders or not is_codable(self._size_bytes):
             return False
         with suppress(DynafsError):
-            return self._store.chunk_state(self._chunk_id) != "present"
+            return not self._store.chunk_size_bytes(self._chunk_id)
         return True
 
     async def _find(self, *, is_stripe_first: bool) -> ChunkBytes:
@@ -124,12 +125,12 @@ async def make_fragment(sources: Sources, piece_id: bytes) -> ChunkBytes:
     with suppress(ChunkUnavailable):
         return await HedgedChunkRead(cluster, store, piece_id, sources.latency.hedge_s).run()
     try:
-        return encode(*await sources.stripes.decode(piece_id, []))[slot_of(piece_id)]
+        chunk_id, body = await sources.stripes.decode(piece_id, [])
     except ChunkUnavailable:
-        if (chunk_id := await _id_of_copy(cluster, stripe_of(piece_id))) is None:
+        if (copy_id := await _id_of_copy(cluster, stripe_of(piece_id))) is None:
             raise
-    body = await HedgedChunkRead(cluster, store, chunk_id, sources.latency.hedge_s).run()
-    return encode(chunk_id, body)[slot_of(piece_id)]
+        chunk_id, body = copy_id, await HedgedChunkRead(cluster, store, copy_id, sources.latency.hedge_s).run()
+    return (await run_code(len(body), make_stripe, chunk_id, body))[slot_of(piece_id)].body
 
 
 async def _id_of_copy(cluster: Cluster, stripe: bytes) -> bytes | None:

@@ -6,6 +6,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from dynafs.coordinator.stripes.coding import run_code
 from dynafs.errors import DynafsError, failure_code
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
@@ -46,7 +47,8 @@ async def repair_chunk(cluster: Cluster, node: str, request: StoreChunk, body: B
 
 async def repair_pieces(cluster: Cluster, request: StoreChunk, body: Body, places: Sequence[Place]) -> int:
     """Send a chunk, or its fragments, to places without a good piece; return how many took theirs."""
-    fragments = encode(request.chunk_id, body) if any(is_fragment(one.piece_id) for one in places) else []
+    is_stripe = any(is_fragment(one.piece_id) for one in places)
+    fragments = await run_code(len(body), encode, request.chunk_id, body) if is_stripe else []
 
     async def repair(node: str, piece_id: bytes) -> bool:
         piece = fragments[slot_of(piece_id)] if is_fragment(piece_id) else body

@@ -80,5 +80,5 @@ def _decoded(chunk_id: bytes, fragments: dict[int, list[bytes]]) -> bytes | None
     for choice in product(*fragments.values()):
         chunk = decode(dict(zip(fragments, choice, strict=True)))
         if chunk is not None and chunk.chunk_id == chunk_id:
-            return chunk.body
+            return bytes(chunk.body)
     return None

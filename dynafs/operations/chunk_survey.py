@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 
 from dynafs.contents.references import may_be_coded
+from dynafs.coordinator.stripes.coding import run_code
 from dynafs.errors import ChunkMismatch, ChunkMissing, DynafsError, failure_code
 from dynafs.files import Version
 from dynafs.files.manifest import PAGE_CHUNKS
@@ -97,7 +98,9 @@ class ChunkSurvey:
         bodies = {slot_of(one.piece_id): reply for one, reply in replies.items() if not isinstance(reply, str)}
         if len(bodies) < DATA_SLOTS:
             return bad
-        right = encode(*chunk) if (chunk := decode(bodies)) else None
+        size_bytes = sum(map(len, bodies.values()))
+        chunk = await run_code(size_bytes, decode, bodies)
+        right = await run_code(size_bytes, encode, *chunk) if chunk else None
         wrong = [one for one in places if right is None or replies[one] != right[slot_of(one.piece_id)]]
         return dict.fromkeys(wrong, ChunkMismatch.code) | bad
 

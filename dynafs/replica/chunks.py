@@ -12,6 +12,7 @@ from dynafs.ports import Answer, Hint, Store, Storing
 from dynafs.replica.fence import Fence
 from dynafs.replica.hints import HintBook
 from dynafs.ring.fragments import is_fragment
+from dynafs.threads.pool import compute
 from dynafs.wire.buffers import own_buffer
 from dynafs.wire.messages.bulk import checked_ids
 from dynafs.wire.messages.chunks import (
@@ -127,7 +128,7 @@ class ChunkService:
                 except StoreError as error:
                     state = error.code
                 else:
-                    hashes.append(chunk_id_of(body) if request.wants_hashes else b"")
+                    hashes.append(await compute(len(body), chunk_id_of, body) if request.wants_hashes else b"")
             states.append(state)
         return self._stat_reply(request, states, b"".join(hashes))
 

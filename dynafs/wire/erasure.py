@@ -14,7 +14,7 @@ from crc32c import crc32c
 from dynafs.errors import ChunkMismatch, StoreRefused
 from dynafs.ring.fragments import DATA_SLOTS, PARITY_SLOTS, SLOTS, fragment_id
 from dynafs.ring.transition import RingState
-from dynafs.wire.buffers import uncleared_buffer
+from dynafs.wire.buffers import copy_into, uncleared_buffer
 from dynafs.wire.crc import joined_crc
 from dynafs.wire.fragments import (
     TRAILER_SIZE_BYTES,
@@ -43,7 +43,7 @@ class Decoded(NamedTuple):
     """A chunk that matches its id."""
 
     chunk_id: bytes
-    body: bytes
+    body: bytes | bytearray
 
 
 @cache
@@ -104,9 +104,9 @@ def make_stripe(chunk_id: bytes, body: Buffer, checksum: int | None = None) -> l
     fragments, chunk_crc = [], 0
     for slot, fragment in enumerate(bodies):
         part = parts[slot] if slot < DATA_SLOTS else b""
-        crc = crc32c(part, gil_release_mode=0)
+        crc = crc32c(part)
         chunk_crc = joined_crc(chunk_crc, crc, len(part))
-        crc = crc32c(payload_of(fragment)[len(part) :], crc, gil_release_mode=0)
+        crc = crc32c(payload_of(fragment)[len(part) :], crc)
         fragment[-TRAILER_SIZE_BYTES:] = trailer = trailer_of(origin, slot, crc)
         fragments.append(
             EncodedFragment(fragment, transfer_checksum(fragment_id(chunk_id, slot), crc32c(trailer, crc)))
@@ -126,7 +126,7 @@ def _without_trailers(body: Buffer) -> list[bytearray]:
         return fragments
     for slot in range(DATA_SLOTS):
         quarter, payload = memoryview(body)[slot * step : (slot + 1) * step], payload_of(fragments[slot])
-        payload[: len(quarter)], payload[len(quarter) :] = quarter, bytes(step - len(quarter))
+        copy_into(payload, (quarter, bytes(step - len(quarter))))
     coder.fill(fragments, step)
     return fragments
 
@@ -152,8 +152,25 @@ def decode(fragments: Mapping[int, Buffer]) -> Decoded | None:
     return None
 
 
-def _assemble(fragments: Mapping[int, Buffer], size_bytes: int) -> bytes:
+def _assemble(fragments: Mapping[int, Buffer], size_bytes: int) -> bytes | bytearray:
     payloads = {slot: payload_of(body) for slot, body in fragments.items()}
+    if (coder := _coder()) is None:
+        return _assemble_by_driver(payloads, size_bytes)
+    step = payload_size_bytes(size_bytes)
+    body = uncleared_buffer(DATA_SLOTS * step)
+    _fill_quarters(coder, payloads, [memoryview(body)[slot * step : (slot + 1) * step] for slot in range(DATA_SLOTS)])
+    del body[size_bytes:]
+    return body
+
+
+def _fill_quarters(coder: ParityCoder, payloads: Mapping[int, memoryview], quarters: Sequence[memoryview]) -> None:
+    copies = {slot: quarter for slot, quarter in enumerate(quarters) if slot in payloads}
+    for slot, quarter in copies.items():
+        copy_into(quarter, [payloads[slot]])
+    coder.rebuild({**payloads, **copies}, quarters)
+
+
+def _assemble_by_driver(payloads: dict[int, memoryview], size_bytes: int) -> bytes:
     if missing := [slot for slot in range(DATA_SLOTS) if slot not in payloads]:
         payload_bytes = payload_size_bytes(size_bytes)
         known = [_headers(payload_bytes)[slot] + payload for slot, payload in payloads.items()]

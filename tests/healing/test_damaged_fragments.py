@@ -1,6 +1,8 @@
 """Damaged and lost fragments on real disks. Each is the only one of its kind, so it has to be decoded from others."""
 
+import gc
 import os
+import tracemalloc
 from contextlib import suppress
 from functools import partial
 
@@ -46,6 +48,31 @@ async def test_a_read_replaces_a_damaged_quarter_and_the_scrub_a_damaged_parity(
     await until(lambda: job.status.runs)
     assert job.status.mended == 1
     assert await is_intact(cluster, places[5])
+
+
+async def test_a_chunk_that_threads_code_leaves_no_garbage_and_outlives_two_damaged_quarters(make_cluster, session):
+    cluster = make_cluster(peers={"seal": "always"}, cluster={"chunk_size_bytes": 4 << 20})
+    await cluster.start()
+    await turn_code_on(cluster)
+    body, url = os.urandom((4 << 20) - 1), cluster.file_url("demo/f")
+    assert await put(session, url, body) == 201
+
+    async def is_read():
+        return await get(session, url) == (200, body)
+
+    gc.disable()
+    tracemalloc.start()
+    try:
+        assert await is_read()
+        slices = [tracemalloc.Filter(inclusive=True, filename_pattern="*/wire/buffers.py")]
+        await until(lambda: all(one.size < 1 << 20 for one in tracemalloc.take_snapshot().filter_traces(slices).traces))
+    finally:
+        tracemalloc.stop()
+        gc.enable()
+    places = cluster.nodes["n1"].services.cluster.view.slots(chunk_id_of(body))
+    for slot, fragment in list(enumerate(encode(chunk_id_of(body), body)))[1:3]:
+        flip(cluster.path / places[slot].node, "segments/*", fragment)
+    assert await is_read()
 
 
 async def test_a_holder_on_the_same_machine_is_not_far_away_because_it_was_busy(cluster, session, places):

@@ -29,10 +29,13 @@ def test_stored_format_does_not_change():
 
 
 @pytest.mark.parametrize("size_bytes", [1, 2, 5, 63, 64, 1001, (512 << 10) + 3])
-def test_any_four_decode_and_no_three(size_bytes):
+@pytest.mark.parametrize(("kind", "has_coder"), [(bytes, True), (bytearray, True), (bytearray, False)])
+def test_any_four_decode_and_no_three(size_bytes, kind, has_coder, monkeypatch):
+    if not has_coder:
+        monkeypatch.setattr(erasure, "_coder", lambda: None)
     body = random.Random(size_bytes).randbytes(size_bytes)
-    fragments = [(slot, bytearray(one)) for slot, one in enumerate(encode_proven(chunk_id_of(body), bytearray(body)))]
-    assert {decode(dict(some)) for some in combinations(fragments, 4)} == {(chunk_id_of(body), body)}
+    fragments = [(slot, kind(one)) for slot, one in enumerate(encode_proven(chunk_id_of(body), bytearray(body)))]
+    assert all(decode(dict(some)) == (chunk_id_of(body), body) for some in combinations(fragments, 4))
     assert {decode(dict(some)) for some in combinations(fragments, 3)} == {None}
 
 

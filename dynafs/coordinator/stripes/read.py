@@ -2,11 +2,12 @@
 
 import asyncio
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from weakref import WeakValueDictionary
 
 from dynafs.admission.budget import ByteBudget
 from dynafs.coordinator.chunk_reads import ChunkBytes, HedgedChunkRead, HedgedRangeRead
+from dynafs.coordinator.stripes.coding import run_code
 from dynafs.coordinator.stripes.suspects import Suspects
 from dynafs.errors import ChunkMismatch, ChunkUnavailable, DynafsError
 from dynafs.jobs.tasks import gather_bounded, note_failure
@@ -33,7 +34,7 @@ class StripeReader:
         self._cluster, self._store, self._latency, self._suspects = cluster, store, latency, Suspects(cluster)
         self._decoding = ByteBudget("decode", DECODING_BYTES_MAX, SLOTS * cluster.timeout_s)
         #: {chunk id: a lock that is held while it is decoded}, and the results, oldest first
-        self._locks, self._kept = WeakValueDictionary[bytes, asyncio.Lock](), dict[bytes, bytes]()
+        self._locks, self._kept = WeakValueDictionary[bytes, asyncio.Lock](), dict[bytes, ChunkBytes]()
 
     @property
     def _late_s(self) -> float:
@@ -44,6 +45,9 @@ class StripeReader:
         return all(node in self._suspects for node in self._cluster.owners(piece_id))
 
     def _must_decode(self, origin: FragmentOrigin, start: int, stop: int) -> bool:
+        view = self._cluster.view
+        if not any(node in self._suspects for node in view.holders_of(view.partition_of(origin.chunk_id))):
+            return False
         # A download would decode the chunk for another slice anyway, and so fetch this quarter twice.
         is_download = (stop - start) * DATA_SLOTS >= origin.size_bytes
         needed = quarters(origin, 0, origin.size_bytes) if is_download else quarters(origin, start, stop)
@@ -78,19 +82,17 @@ class StripeReader:
                 if (part := self._store.read_range_now(piece_id, request.start, request.stop)) is not None:
                     return part
         read, started_s = HedgedRangeRead(cluster, self._store, request, self._latency.hedge_s), cluster.loop.time()
-        task = asyncio.create_task(read.run())
         try:
-            while not (await asyncio.wait([task], timeout=self._late_s))[0]:
-                if not read.is_moving:
-                    self._suspects.add(cluster.owners(piece_id))
-                    raise TimeoutError
-            return memoryview(task.result())
+            async with asyncio.timeout(None) as deadline:
+                with closing(_Watch(read, deadline, self._late_s)):
+                    return memoryview(await read.run())
+        except TimeoutError:
+            self._suspects.add(cluster.owners(piece_id))
+            raise
         except ChunkUnavailable:
             lacking += [Place(node, piece_id) for node in read.lacking]
             raise
         finally:
-            task.add_done_callback(note_failure)
-            task.cancel()
             self._latency.add(cluster.loop.time() - started_s)
 
     async def decode_range(self, origin: FragmentOrigin, start: int, stop: int, lacking: list[Place]) -> ChunkBytes:
@@ -106,7 +108,7 @@ class StripeReader:
                 while sum(map(len, self._kept.values())) > KEPT_BYTES_MAX:
                     del self._kept[next(iter(self._kept))]
         # A copy: a view would keep more memory than the download has reserved.
-        return body[start:stop]
+        return body if stop - start == size_bytes else body[start:stop]
 
     def _by_cost(self, ids: Sequence[bytes]) -> list[int]:
         """Return the slots of a stripe in the order in which to fetch them."""
@@ -141,10 +143,31 @@ class StripeReader:
         failed = [slot for slot in order if slot not in fetch.found]
         lacking += [Place(node, ids[slot]) for slot in failed for node in fetch.reads[slot].lacking]
         if fetch.has_mismatch:
-            right = encode(*chunk)
+            right = await run_code(len(chunk.body), encode, *chunk)
             differing = [ids[slot] for slot, body in fetch.found.items() if body != right[slot]]
             lacking += [Place(node, piece_id) for piece_id in differing for node in cluster.owners(piece_id)]
         return chunk
+
+
+class _Watch:
+    """Lets a deadline expire when a read has taken `late_s`, or a multiple of that, and is not moving."""
+
+    def __init__(self, read: HedgedChunkRead, deadline: asyncio.Timeout, late_s: float) -> None:
+        self._read, self._deadline, self._late_s = read, deadline, late_s
+        self._loop = asyncio.get_running_loop()
+        self._timer = self._loop.call_later(late_s, self._look)
+
+    def _look(self) -> None:
+        if self._read.is_moving:
+            self._timer = self._loop.call_later(self._late_s, self._look)
+        else:
+            self._deadline.reschedule(self._loop.time())
+
+    def close(self) -> None:
+        """Stop watching."""
+        self._timer.cancel()
+        # The timer refers to this object, and that to the task with its result: a cycle would keep the bytes.
+        del self._timer
 
 
 class _Fetch:
@@ -172,7 +195,7 @@ class _Fetch:
                 self._running[slot] = asyncio.create_task(self.reads[slot].run())
             await self._wait(late_s)
             if len(self.found) >= self._needed:
-                if (chunk := decode(self.found)) is not None:
+                if (chunk := await run_code(sum(map(len, self.found.values())), decode, self.found)) is not None:
                     return chunk
                 self._needed = len(self.found) + 1
         return None

@@ -9,6 +9,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from dynafs.coordinator.copies import can_recall, send_copy
+from dynafs.coordinator.stripes.coding import run_code
 from dynafs.coordinator.stripes.suspects import Suspects
 from dynafs.errors import PeerTimeout, RingOutdated, WriteQuorumLost, failure_code
 from dynafs.membership.cluster import Cluster
@@ -18,7 +19,7 @@ from dynafs.quorum import WriteFold
 from dynafs.ring.fragments import PARITY_SLOTS, Place, is_smaller_whole, slot_of
 from dynafs.ring.view import RingView
 from dynafs.wire.compression import estimated_size_bytes
-from dynafs.wire.erasure import make_stripe
+from dynafs.wire.erasure import EncodedFragment, make_stripe
 from dynafs.wire.messages.chunks import StoreChunk
 
 #: The last holders are late after this multiple of the others' time. Whole copies double the work, so a cluster that is
@@ -46,7 +47,8 @@ class StripeWriter:
         calls: dict[Place, asyncio.Future[Any]] = {}
         try:
             if self._suits(view, request.chunk_id, body):
-                calls = self._send(view, request, body)
+                fragments = await run_code(len(body), make_stripe, request.chunk_id, body, request.checksum)
+                calls = self._send(view, request, fragments)
         finally:
             asyncio.gather(*calls.values(), return_exceptions=True).add_done_callback(lambda _: on_settled())
         try:
@@ -66,8 +68,9 @@ class StripeWriter:
             return False
         return True
 
-    def _send(self, view: RingView, request: StoreChunk, body: Body) -> "dict[Place, asyncio.Future[Any]]":
-        fragments = make_stripe(request.chunk_id, body, request.checksum)
+    def _send(
+        self, view: RingView, request: StoreChunk, fragments: Sequence[EncodedFragment]
+    ) -> "dict[Place, asyncio.Future[Any]]":
         store = partial(replace, request, ring_version=view.version)
         calls = {}
         for place in view.slots(request.chunk_id):

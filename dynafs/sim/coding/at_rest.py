@@ -20,7 +20,7 @@ def due_pieces(world: World, chunk_id: bytes) -> dict[Place, bytes | None]:
     body = next(filter(None, (body_at(world, one) for one in copies)), None)
     fragments = {slot: found for slot, one in enumerate(slots) if (found := body_at(world, one))}
     if body is None and (decoded := decode(fragments)) is not None:
-        body = decoded.body
+        body = bytes(decoded.body)
     if slots and body is not None and is_codable(len(body)):
         share = len(zlib.compress(body)) / len(body)
         if share > CODED_ABOVE or (share >= WHOLE_BELOW and fragments):
