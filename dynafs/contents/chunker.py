@@ -243,13 +243,15 @@ class Chunker:
         plan = self._plan
         if plan.body.size_bytes is not None and self._size_bytes != plan.body.size_bytes:
             raise size_mismatch(self._size_bytes, plan.body.size_bytes)
-        rest = self._buffer.take()
-        await self._digests.add(rest)
+        is_inline = self._buffer.size_bytes == self._size_bytes <= self._services.inline_limit_bytes
+        rest = self._buffer.take_pieces()
+        await self._digests.add(*rest)
         await self._digests.check()
-        if self._size_bytes <= self._services.inline_limit_bytes and len(rest) == self._size_bytes:
-            return plan.draft(self._upload_id, self._size_bytes, [chunk_id_of(rest)], self._digests, inline=rest)
+        if is_inline:
+            inline = b"".join(rest)
+            return plan.draft(self._upload_id, self._size_bytes, [chunk_id_of(inline)], self._digests, inline=inline)
         if rest or self._chunk.size_bytes:
-            await self._send([rest], is_final=True)
+            await self._send(rest, is_final=True)
         ids = tuple(self._ids)
         manifest = await self._manifest()
         while self._sends:

@@ -3,11 +3,12 @@
 from collections.abc import AsyncIterator, Sequence
 
 from dynafs.admission.reservation import Client
-from dynafs.contents.download import ChunkSource, Download, Piece
+from dynafs.contents.download import ChunkSource, Download, Piece, SendCached
 from dynafs.coordinator.prefetch import Prefetcher
 from dynafs.files import FileName, Version
 from dynafs.files.file_key import FileKey, RangeDecryptor
 from dynafs.files.layout import SLICE_SIZE_BYTES
+from dynafs.threads.pool import compute
 from dynafs.wire.buffers import uncleared_buffer
 
 
@@ -28,12 +29,13 @@ class DecryptingDownload(Download):
         super().__init__(source, name, version.as_stored, stored, client, prefetcher)
         self._decryptors = [RangeDecryptor(key, start, stop, uncleared_buffer) for start, stop in ranges]
 
-    async def pieces(self) -> AsyncIterator[Piece]:
-        """See `Download.pieces`. Also raises DecryptionFailed."""
+    async def pieces(self, send_cached: SendCached | None = None) -> AsyncIterator[Piece]:  # noqa: ARG002
+        """See `Download.pieces`. Stored blocks are never sent as they are. Also raises DecryptionFailed."""
         try:
             async for number, stored in super().pieces():
                 for start in range(0, len(stored), SLICE_SIZE_BYTES):
-                    if plain := self._decryptors[number].feed(stored[start : start + SLICE_SIZE_BYTES]):
+                    part = stored[start : start + SLICE_SIZE_BYTES]
+                    if plain := await compute(len(part), self._decryptors[number].feed, part):
                         yield Piece(number, plain)
             for decryptor in self._decryptors:
                 decryptor.finish()

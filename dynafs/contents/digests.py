@@ -12,10 +12,8 @@ from blake3 import blake3
 
 from dynafs.admission.chunk_buffer import Piece
 from dynafs.errors import DigestMismatch
+from dynafs.threads.pool import COMPUTING, HANDED_SIZE_BYTES_MIN
 from dynafs.wire.hashing import Hasher, feed
-
-#: Larger pieces are hashed in a thread. For a smaller one, the handover would be much of the cost.
-DIRECT_SIZE_BYTES_MAX = 256 << 10
 
 
 class ExpectedDigest(NamedTuple):
@@ -42,10 +40,10 @@ class BodyDigests:
         if not self._hashers:
             return
         await self._settle()
-        if sum(map(len, pieces)) <= DIRECT_SIZE_BYTES_MAX:
+        if sum(map(len, pieces)) < HANDED_SIZE_BYTES_MIN:
             self._update(*pieces)
         else:
-            self._running = asyncio.get_running_loop().run_in_executor(None, self._update, *pieces)
+            self._running = COMPUTING.run(self._update, *pieces)
 
     def _update(self, *pieces: Piece) -> None:
         for hasher in self._hashers.values():

@@ -3,18 +3,24 @@
 import asyncio
 import itertools
 from collections import deque
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from functools import partial
 from typing import NamedTuple, Protocol
 
 from dynafs.admission.reservation import Client, Reservation
+from dynafs.contents.cached_runs import CachedRuns
 from dynafs.contents.lookahead import Lookahead
 from dynafs.coordinator.prefetch import Prefetcher
 from dynafs.files import FileName, Version
 from dynafs.files.layout import SLICE_SIZE_BYTES, Span, read_size_bytes
 from dynafs.files.manifest import PAGE_CHUNKS
+from dynafs.ports import CachedRange
 
 #: A client that needs longer for one chunk gets no further chunks fetched ahead.
 SLOW_S = 1.0
+
+#: Sends the first bytes of some ranges to the client, and returns how many; 0 if it cannot.
+SendCached = Callable[[Sequence[CachedRange]], Awaitable[int]]
 
 
 class ChunkSource(Protocol):
@@ -36,6 +42,10 @@ class ChunkSource(Protocol):
 
     async def read_span(self, name: FileName, version: Version, chunk_id: bytes, span: Span) -> memoryview:
         """Return verified bytes of one chunk."""
+        ...
+
+    def cached_range(self, chunk_id: bytes, start: int, stop: int) -> CachedRange | None:
+        """Return a range of a chunk for a thread to read, if this node has it in the page cache."""
         ...
 
     async def take(self, size_bytes: int, client: Client | None = None, *, has_begun: bool = False) -> Reservation:
@@ -95,13 +105,18 @@ class Download:
         manifest = version.manifest
         self._ahead: Iterator[list[tuple[int, Span]]] = iter(())
         self._lookahead: Lookahead | None = None
+        self._runs: CachedRuns | None = None
         if manifest:
             keeps_whole = len(ranges) == 1 and source.prefers_whole_reads
             layout = manifest.layout(version.size_bytes)
-            self._ahead = layout.shared_spans(ranges, keeps_whole=keeps_whole)
+            self._spans_of = partial(layout.shared_spans, keeps_whole=keeps_whole)
+            self._ahead = self._spans_of(ranges)
             if prefetcher is not None and len(ranges) == 1 and ranges[0][1] - ranges[0][0] > SLICE_SIZE_BYTES:
                 self._lookahead = Lookahead(prefetcher, layout.spans(*ranges[0]), is_whole=keeps_whole)
+                self._runs = CachedRuns(source.cached_range, layout, ranges[0][1])
         self._next_spans = next(self._ahead, None)
+        #: where `_next_spans` begin in the file, if there is one range
+        self._next_start = ranges[0][0] if ranges else 0
         self._fetches: deque[_Fetch] = deque()
         #: chunk ids of the current manifest page, and the number of its first chunk
         self._ids: Sequence[bytes] = ()
@@ -123,8 +138,13 @@ class Download:
                 self.close()
                 raise
 
-    async def pieces(self) -> AsyncIterator[Piece]:
-        """Yield the bytes in order. Raises ChunkUnavailable; the caller must then abort the response."""
+    async def pieces(self, send_cached: SendCached | None = None) -> AsyncIterator[Piece]:
+        """Yield the bytes in order. Raises ChunkUnavailable; the caller must then abort the response.
+
+        send_cached: gets runs of chunks that this node has in the page cache; the bytes that it sends are not yielded.
+        """
+        if send_cached is None:
+            self._runs = None
         try:
             if (inline := self._version.inline) is not None:
                 for index, (start, stop) in enumerate(self._ranges):
@@ -133,7 +153,7 @@ class Download:
             while self._fetches:
                 await self._note_wait()
                 # Bytes from the page cache are best sent at once, while they are still in the processor's cache.
-                if self._has_waited:
+                if self._has_waited and not self._next_run():
                     await self._fetch_ahead()
                 fetch = self._fetches[0]
                 body = await asyncio.shield(fetch.body)
@@ -141,19 +161,42 @@ class Download:
                 for index, span in fetch.spans:
                     yield Piece(index, body[span.start - fetch.start : span.stop - fetch.start])
                 self._is_slow = self._waits_long()
-                self._fetches.popleft()
-                del body
-                await self._keep_one(fetch.reservation)
+                reservation = self._fetches.popleft().reservation
+                del body, fetch
+                if send_cached is not None and not self._fetches:
+                    await self._send_runs(send_cached, reservation)
+                await self._keep_one(reservation)
         finally:
             self.close()
+
+    def _next_run(self) -> Sequence[CachedRange]:
+        return () if self._runs is None else self._runs.at(self._next_start, self._ids, self._ids_first)
+
+    async def _send_runs(self, send: SendCached, reservation: Reservation) -> None:
+        """Send runs for as long as there are any. reservation: covers the block that a slow client leaves unread."""
+        try:
+            while self._next_spans is not None and not reservation.should_yield and (run := self._next_run()):
+                self._look_ahead(self._next_spans[0][1].number)
+                reservation.restart()
+                if not (size_bytes := await send(run)):
+                    return
+                self._next_start += size_bytes
+                self._ahead = self._spans_of([(self._next_start, self._ranges[0][1])])
+                self._next_spans = next(self._ahead, None)
+        except BaseException:
+            reservation.release()
+            raise
 
     async def _note_wait(self) -> None:
         if not self._has_waited:
             await asyncio.sleep(0)  # a read from the page cache ends in its first step
             self._has_waited = not self._fetches[0].body.done()
+        self._look_ahead(self._fetches[0].spans[0][1].number)
+
+    def _look_ahead(self, number: int) -> None:
         # What is loaded for a slow client may be evicted before it is sent.
         if self._has_waited and self._lookahead is not None and not self._is_slow:
-            self._lookahead.advance(self._fetches[0].spans[0][1].number, self._ids, self._ids_first)
+            self._lookahead.advance(number, self._ids, self._ids_first)
 
     async def _fetch_ahead(self) -> None:
         while not self._is_slow and self._next_spans is not None and len(self._fetches) <= self._source.chunks_ahead:
@@ -170,6 +213,7 @@ class Download:
         for fetch in dropped:
             self._fetches.pop()
             fetch.drop()
+            self._next_start -= _cover(fetch.spans).stop - fetch.start
         rest = [self._next_spans] if self._next_spans is not None else []
         self._ahead = itertools.chain([fetch.spans for fetch in dropped], rest, self._ahead)
         self._next_spans = next(self._ahead)
@@ -201,6 +245,7 @@ class Download:
             raise
         self._next_spans = next(self._ahead, None)
         cover = _cover(spans)
+        self._next_start += cover.stop - cover.start
         task = asyncio.ensure_future(self._source.read_span(self._name, self._version, chunk_id, cover))
         self._fetches.append(_Fetch(spans, task, cover.start, reservation))
 

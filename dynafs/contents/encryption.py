@@ -1,6 +1,7 @@
 """Encrypts the body of an upload as it arrives, so that chunks, records and the spool only ever see blocks."""
 
 from collections.abc import AsyncIterator, Iterator, Sequence
+from functools import partial
 from typing import cast
 
 import msgspec
@@ -8,11 +9,12 @@ from blake3 import blake3
 
 from dynafs.admission.chunk_buffer import ChunkBuffer, Piece
 from dynafs.contents.chunker import EncryptionPlan, UploadPlan, size_mismatch
-from dynafs.contents.digests import DIRECT_SIZE_BYTES_MAX, BodyDigests
+from dynafs.contents.digests import BodyDigests
 from dynafs.files import Version
 from dynafs.files.envelope import NONCE_SIZE_BYTES, OVERHEAD_BYTES, PLAIN_SIZE_BYTES, stored_size_bytes
 from dynafs.files.version import ETAG_DIGEST, etag_of
 from dynafs.ports import Clock
+from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN, compute
 from dynafs.wire.buffers import uncleared_buffer
 
 ETAG_SIZE_BYTES = 16
@@ -59,14 +61,14 @@ class BodyEncryptor:
 
     async def blocks(self, source: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
         """Yield the blocks of a body, several at a time. Raises BodyIncomplete, DigestMismatch."""
-        # Enough to be hashed in a thread. No budget covers it, like the buffers of the connection.
+        # Enough to be hashed and encrypted in a thread. No budget covers it, like the buffers of the connection.
         batch, announced_bytes = ChunkBuffer(), self._body.size_bytes
         async for piece in source:
             batch.add(piece)
             self._size_bytes += len(piece)
             if announced_bytes is not None and self._size_bytes > announced_bytes:
                 break
-            if batch.size_bytes > DIRECT_SIZE_BYTES_MAX:
+            if batch.size_bytes >= HANDED_SIZE_BYTES_MIN:
                 yield await self._encrypted(batch.take_pieces())
         if announced_bytes not in (None, self._size_bytes):
             raise size_mismatch(self._size_bytes, announced_bytes or 0)
@@ -75,17 +77,26 @@ class BodyEncryptor:
 
     async def _encrypted(self, pieces: Sequence[Piece], *, is_last: bool = False) -> bytes:
         await self._digests.add(*pieces)
+        size_bytes = len(self._rest) + sum(map(len, pieces))
+        if not is_last:
+            size_bytes -= size_bytes % PLAIN_SIZE_BYTES
+        # The clock is for the event loop alone.
+        nonces = [self._clock.random_bytes(NONCE_SIZE_BYTES) for _ in range(0, size_bytes, PLAIN_SIZE_BYTES)]
+        stored = uncleared_buffer(size_bytes + OVERHEAD_BYTES * len(nonces))
+        await compute(size_bytes, partial(self._encrypt, pieces, nonces, memoryview(stored), is_last=is_last))
+        # Nothing changes the buffer any more, so it can stand in for a copy.
+        return cast("bytes", stored)
+
+    def _encrypt(self, pieces: Sequence[Piece], nonces: Sequence[bytes], room: memoryview, *, is_last: bool) -> None:
+        """Fill `room` with the blocks that these pieces complete."""
         plain = [block for piece in pieces for block in self._cut(piece)]
         if is_last and self._rest:
             plain.append(self._rest)
-        stored = uncleared_buffer(sum(map(len, plain)) + OVERHEAD_BYTES * len(plain))
-        room, (key, part, _) = memoryview(stored), self._encryption
-        for block in plain:
-            size_bytes, nonce = len(block) + OVERHEAD_BYTES, self._clock.random_bytes(NONCE_SIZE_BYTES)
+        key, part, _ = self._encryption
+        for block, nonce in zip(plain, nonces, strict=True):
+            size_bytes = len(block) + OVERHEAD_BYTES
             key.encrypt_block(part, self._block_count, nonce, block, room[:size_bytes])
             room, self._block_count = room[size_bytes:], self._block_count + 1
-        # Nothing changes the buffer any more, so it can stand in for a copy.
-        return cast("bytes", stored)
 
     def _cut(self, piece: Piece) -> Iterator[Piece]:
         """Yield the plain blocks that a piece completes."""

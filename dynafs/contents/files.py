@@ -46,6 +46,7 @@ class FileReader:
         """budget: for the chunks of downloads. chunks_ahead: see the property."""
         self._records, self._committer, self._chunks = records, committer, chunks
         self._budget, self._chunks_ahead = budget, chunks_ahead
+        self.cached_range = chunks.cached_range
 
     async def newest(self, name: FileName, policy: QuorumPolicy) -> Version:
         """Return the file's newest version, which W owners have stored. Raises NotFound if R owners have none, and

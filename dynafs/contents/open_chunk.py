@@ -23,12 +23,33 @@ from dynafs.admission.reservation import Client, Reservation
 from dynafs.errors import Overloaded, StoreError
 from dynafs.files.layout import SLICE_SIZE_BYTES
 from dynafs.ports.spool import Spool
-from dynafs.wire.buffers import uncleared_buffer
+from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN, compute
+from dynafs.wire.buffers import copy_into, uncleared_buffer
 from dynafs.wire.segments import transfer_checksum
 
 #: Earlier slices stay in memory while no more than this share of the budget is in use. If the spool refuses them, as
 #: on a full disk, the upload is not failed before the second share is.
 KEPT_PERCENT_MAX, KEPT_WITHOUT_SPOOL_PERCENT_MAX = 25, 75
+
+
+class _Sums:
+    """The hash and the checksum of a chunk's bytes so far. A job may still use them when its upload has ended."""
+
+    def __init__(self) -> None:
+        self._hasher, self._crc = blake3(), 0
+
+    def add(self, pieces: Sequence[Piece]) -> None:
+        for piece in pieces:
+            # The CRC first: bytes that change between the two must not pass for the chunk.
+            self._crc = crc32c(piece, self._crc, gil_release_mode=int(len(piece) >= HANDED_SIZE_BYTES_MIN))
+            self._hasher.update(piece)
+
+    def finish(self, last: Sequence[Piece], room: memoryview, copied: Sequence[Piece]) -> tuple[bytes, int]:
+        """Add the last pieces, and copy some into `room`; return the chunk's id and its checksum for transfers."""
+        self.add(last)
+        copy_into(room, copied)
+        chunk_id = self._hasher.digest()
+        return chunk_id, transfer_checksum(chunk_id, self._crc)
 
 
 class OpenChunk:
@@ -39,11 +60,11 @@ class OpenChunk:
         #: the first slices, and those after them
         self._slots: list[int] = []
         self._kept: deque[tuple[Sequence[Piece], Reservation]] = deque()
-        self._hasher, self._crc, self.size_bytes = blake3(), 0, 0
+        self._sums, self.size_bytes = _Sums(), 0
 
     async def add(self, pieces: Sequence[Piece]) -> None:
         """Add a whole slice that is not the last. Raises Overloaded."""
-        self._hash(pieces)
+        await compute(SLICE_SIZE_BYTES, self._sums.add, pieces)
         self.size_bytes += SLICE_SIZE_BYTES
         if self._keep(pieces, KEPT_PERCENT_MAX):
             return
@@ -53,12 +74,6 @@ class OpenChunk:
         except Overloaded:
             if not self._keep(pieces, KEPT_WITHOUT_SPOOL_PERCENT_MAX):
                 raise
-
-    def _hash(self, pieces: Sequence[Piece]) -> None:
-        for piece in pieces:
-            # The CRC first: bytes that change between the two must not pass for the chunk.
-            self._crc = crc32c(piece, self._crc, gil_release_mode=0)
-            self._hasher.update(piece)
 
     def _keep(self, pieces: Sequence[Piece], percent_max: int) -> bool:
         seats = self._seats
@@ -85,22 +100,19 @@ class OpenChunk:
     async def finish(self, last: Sequence[Piece]) -> tuple[bytes, bytes | bytearray, int]:
         """Return the id, body and checksum of the chunk that ends with these pieces, and begin the next one. The caller
         has reserved memory for the body. Raises StoreError."""
-        self._hash(last)
-        in_memory = [*chain.from_iterable(pieces for pieces, _ in self._kept), *last] if self._kept else last
-        body = await self._after_spooled(in_memory) if self._slots else b"".join(in_memory)
-        chunk_id, crc = self._hasher.digest(), self._crc
+        size_bytes = self.size_bytes + sum(map(len, last))
+        spooled_bytes = len(self._slots) * SLICE_SIZE_BYTES
+        copied = [*chain.from_iterable(pieces for pieces, _ in self._kept), *last]
+        if (body := _only_buffer(copied, size_bytes)) is not None:
+            room, copied = memoryview(b""), []
+        else:
+            body = uncleared_buffer(size_bytes)
+            room = memoryview(body)[spooled_bytes:]
+        if self._slots:
+            await self._spool.read(self._slots, memoryview(body))
+        chunk_id, checksum = await compute(size_bytes, self._sums.finish, last, room, copied)
         self.clear()
-        return chunk_id, body, transfer_checksum(chunk_id, crc)
-
-    async def _after_spooled(self, pieces: Sequence[Piece]) -> bytearray:
-        filled = len(self._slots) * SLICE_SIZE_BYTES
-        body = uncleared_buffer(filled + sum(map(len, pieces)))
-        room = memoryview(body)
-        await self._spool.read(self._slots, room)
-        for piece in pieces:
-            room[filled : filled + len(piece)] = piece
-            filled += len(piece)
-        return body
+        return chunk_id, body, checksum
 
     def clear(self) -> None:
         """Drop all slices."""
@@ -108,5 +120,10 @@ class OpenChunk:
             self._kept.pop()[1].release()
         if self._slots:
             self._spool.release(self._slots)
-        self._hasher.reset()
-        self._slots, self._crc, self.size_bytes = [], 0, 0
+        self._slots, self._sums, self.size_bytes = [], _Sums(), 0
+
+
+def _only_buffer(pieces: Sequence[Piece], size_bytes: int) -> bytes | bytearray | None:
+    """Return the buffer that holds a whole chunk and nothing else, if the pieces are that."""
+    whole = memoryview(pieces[0]).obj if len(pieces) == 1 and len(pieces[0]) == size_bytes else None
+    return whole if isinstance(whole, bytes | bytearray) and len(whole) == size_bytes else None

@@ -18,7 +18,7 @@ from dynafs.errors import ChunkMissing, DynafsError, PeerTimeout, WriteQuorumLos
 from dynafs.jobs.tasks import BoundedTasks
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
-from dynafs.ports import Store
+from dynafs.ports import CachedRange, Store
 from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
 from dynafs.ring.fragments import Place, is_codable, is_fragment
 from dynafs.ring.view import RingView
@@ -168,6 +168,13 @@ class ReplicatedChunks:
         try:
             # Trying would make this node's disk load what a peer is loading.
             return None if chunk_id in self.prefetcher.chosen else self._store.read_chunk_now(chunk_id)
+        except DynafsError:
+            return None
+
+    def cached_range(self, chunk_id: bytes, start: int, stop: int) -> CachedRange | None:
+        """Return a range of a chunk for a thread to read, if this node has it in the page cache."""
+        try:
+            return None if chunk_id in self.prefetcher.chosen else self._store.cached_range(chunk_id, start, stop)
         except DynafsError:
             return None
 

@@ -4,7 +4,7 @@ import json
 import re
 from collections import Counter
 from collections.abc import AsyncIterator, Mapping
-from typing import TypeVar
+from typing import TypeVar, cast
 
 import msgspec
 from aiohttp import ClientConnectionError, StreamReader, web
@@ -15,6 +15,7 @@ from dynafs.config.user_files import without_bom
 from dynafs.errors import BodyIncomplete, RequestInvalid
 from dynafs.http.access.callers import share_of
 from dynafs.http.access.permit import recheck
+from dynafs.http.connections.intake import Intake
 from dynafs.http.connections.pace import Pace
 from dynafs.http.fields import check_plain_body
 from dynafs.http.request import ClientRequest
@@ -23,6 +24,8 @@ from dynafs.http.request import ClientRequest
 EXACT_NUMBER_MAX = 1 << 53
 #: Smaller pieces of a body are joined with those behind them: a copy then costs less than passing each one on.
 OWN_PIECE_SIZE_BYTES_MIN = 32 << 10
+#: The transport pauses when twice this waits of a body that only it can read.
+STREAM_SIZE_BYTES = 256 << 10
 
 T = TypeVar("T")
 
@@ -41,9 +44,13 @@ async def body_of(request: web.BaseRequest, pace: Pace) -> AsyncIterator[bytes]:
     BodyTooSlow, and what `recheck` raises."""
     content = request.content
     await invite_body(request)
+    intake = None if content.is_eof() else _intake_of(request)
     try:
         while not content.at_eof():
-            if content.total_bytes and (piece := _arrived(content)):
+            # Nothing changes the intake's buffer any more, so it can stand in for a copy.
+            if intake is not None and (piece := cast("bytes", await intake.receive())):
+                pace.move(len(piece))
+            elif content.total_bytes and (piece := _arrived(content)):
                 if pace.is_behind:
                     pace.move(len(piece))
             else:
@@ -51,6 +58,7 @@ async def body_of(request: web.BaseRequest, pace: Pace) -> AsyncIterator[bytes]:
             await recheck(request)
             if piece:
                 yield piece
+            del piece  # no budget covers it while the node waits for the client
     except (ClientConnectionError, HttpProcessingError, web.RequestPayloadError, ConnectionError) as error:
         raise BodyIncomplete(f"the body broke off: {error}") from None
     except RuntimeError:
@@ -58,6 +66,15 @@ async def body_of(request: web.BaseRequest, pace: Pace) -> AsyncIterator[bytes]:
         if request.transport is not None:
             raise
         raise BodyIncomplete("the client closed the connection") from None
+
+
+def _intake_of(request: web.BaseRequest) -> Intake | None:
+    """Return what receives a body in threads, None if its length is unknown or its connection is encrypted."""
+    size_bytes = request.content_length
+    if size_bytes and isinstance(request, ClientRequest) and not request.client.tls_version:
+        return Intake(request.client, request.content, size_bytes)
+    request.content.set_read_chunk_size(STREAM_SIZE_BYTES)
+    return None
 
 
 def _arrived(content: StreamReader) -> bytes:

@@ -2,18 +2,20 @@
 
 import time
 from collections.abc import AsyncIterator, Callable, Sequence
+from functools import partial
 from secrets import token_hex
 from typing import NamedTuple
 
 from aiohttp import web
 
 from dynafs.config import HttpSettings
-from dynafs.contents.download import Download
+from dynafs.contents.download import Download, SendCached
 from dynafs.files import FileName, Version
 from dynafs.files.conditions import Conditions, Validators, needs_contents, select_ranges
 from dynafs.files.ranges import ByteRange
 from dynafs.gateway import FileGateway
-from dynafs.http.connections.outflow import Data, Outflow
+from dynafs.http.connections.outflow import Outflow
+from dynafs.http.connections.outlet import Data
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.responses import not_modified_response, part_headers
 
@@ -92,19 +94,21 @@ class Sender:
         outflow = Outflow.of(request, self._settings, name)
         download = await self._files.open(name, version, ranges, outflow, customer_key)
         try:
-            return await outflow.send(request, response, _framed(download, frame), download)
+            send_cached = partial(outflow.send_cached, request) if frame is None and outflow.has_outlet else None
+            return await outflow.send(request, response, _framed(download, frame, send_cached), download)
         finally:
             download.close()
 
 
-async def _framed(download: Download, frame: _Multipart | None) -> AsyncIterator[Data]:
+async def _framed(download: Download, frame: _Multipart | None, send_cached: SendCached | None) -> AsyncIterator[Data]:
     """Yield the data of a download, in the multipart frame if there is one."""
     begun = -1
-    async for number, data in download.pieces():
+    async for number, data in download.pieces(send_cached):
         if frame is not None and number > begun:
             begun = number
             yield frame.heads[number]
         yield data
+        del data  # its reservation now covers other bytes
     if frame is not None:
         yield frame.tail
 

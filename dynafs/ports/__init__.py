@@ -7,6 +7,7 @@ from dynafs.ports.clock import Clock
 from dynafs.ports.peers import Answer, Membership, Peers, RequestHandler, Storing
 from dynafs.ports.rows import (
     Body,
+    CachedRange,
     Hint,
     ListedRecord,
     LiveChunks,
@@ -24,6 +25,7 @@ from dynafs.ports.store import Chunks, Facts, Hints, Records, References, Segmen
 __all__ = [
     "Answer",
     "Body",
+    "CachedRange",
     "Chunks",
     "Clock",
     "Facts",

@@ -1,5 +1,6 @@
 """What a store returns: pages of records, references, hints and chunks."""
 
+from collections.abc import Callable
 from typing import NamedTuple
 
 import msgspec
@@ -120,3 +121,15 @@ class SegmentUsage(NamedTuple):
     saving_bytes: int
     is_open: bool
     is_busy: bool
+
+
+class CachedRange(NamedTuple):
+    """The bytes of a chunk from start to stop (exclusive), which were in the page cache just now.
+
+    read: returns verified bytes between two offsets of the chunk; None if they are damaged, or would wait for the disk.
+    Any thread may call it, even when the chunk has moved or is gone.
+    """
+
+    read: Callable[[int, int], memoryview | None]
+    start: int
+    stop: int

@@ -9,6 +9,7 @@ from dynafs.config.obstacles import Obstacle
 from dynafs.ports.progress import Progress
 from dynafs.ports.rows import (
     Body,
+    CachedRange,
     Hint,
     LiveChunks,
     QueueEntry,
@@ -218,6 +219,10 @@ class Chunks(Protocol):
     def read_range_now(self, chunk_id: bytes, start: int, stop: int) -> memoryview | None:
         """Return a chunk's verified bytes from start to stop (exclusive) without reading all of it. None if that is not
         possible, or if they are damaged: then await `read_range`."""
+        ...
+
+    def cached_range(self, chunk_id: bytes, start: int, stop: int) -> CachedRange | None:
+        """Return a range for a thread to read, if `read_range_now` would probably return it. Raises StoreError."""
         ...
 
     async def prefetch(self, ranges: Sequence[PieceRange]) -> None:

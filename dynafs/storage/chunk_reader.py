@@ -9,6 +9,7 @@ from weakref import WeakValueDictionary
 from dynafs.errors import ChunkCorrupt, ChunkMissing, StoreError
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
+from dynafs.ports import CachedRange
 from dynafs.storage.chunk_batch import ChunkWrite, Move, MoveChunks, Quarantine
 from dynafs.storage.chunk_checksums import (
     BlockSums,
@@ -72,6 +73,19 @@ class ChunkReader:
 
     def read_range_now(self, chunk_id: bytes, start: int, stop: int) -> memoryview | None:
         """Return verified bytes of a chunk without reading all of it; None if that is not possible."""
+        found = self._verifiable_now(chunk_id)
+        return None if found is None else self._read_cached_blocks(*found, start, stop)
+
+    def cached_range(self, chunk_id: bytes, start: int, stop: int) -> CachedRange | None:
+        """See the port."""
+        if (found := self._verifiable_now(chunk_id)) is None:
+            return None
+        if not self._segments.is_cached(_part_of(found[0], start, stop)):
+            return None
+        return CachedRange(partial(self._read_cached_blocks, *found), start, stop)
+
+    def _verifiable_now(self, chunk_id: bytes) -> tuple[ChunkPlace, BlockSums] | None:
+        """Return the place and the checksums of a plain chunk, if both are at hand."""
         if self._loader.is_pending(chunk_id):
             # Even a read that does not wait sends the disk there, and for this range alone.
             return None
@@ -81,9 +95,11 @@ class ChunkReader:
             return None
         if place is None or place.is_compressed or (sums := self._sums_now(chunk_id, place)) is None:
             return None
+        return place, sums
 
+    def _read_cached_blocks(self, place: ChunkPlace, sums: BlockSums, start: int, stop: int) -> memoryview | None:
         def read(begin: int, end: int) -> bytearray | None:
-            return self._segments.read(ChunkPlace(place.segment, place.offset + begin, end - begin), cached_only=True)
+            return self._segments.read(_part_of(place, begin, end), cached_only=True)
 
         return sums.read_range(start, stop, read)
 
@@ -183,6 +199,10 @@ class ChunkReader:
         return ChunkCorrupt(
             f"this node's copy of chunk {chunk_id.hex()} is damaged and was quarantined", chunk=chunk_id.hex()
         )
+
+
+def _part_of(place: ChunkPlace, start: int, stop: int) -> ChunkPlace:
+    return ChunkPlace(place.segment, place.offset + start, stop - start)
 
 
 def _missing(chunk_id: bytes) -> ChunkMissing:

@@ -15,6 +15,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from dynafs.wire.buffers import copy_into
+
 #: Of offsets, sizes and memory; a multiple of the logical block size of nearly all devices.
 ALIGNMENT_BYTES = mmap.PAGESIZE
 #: Smallest body to write directly. The device is waited for once more than otherwise, which costs a smaller one more
@@ -42,10 +44,8 @@ class DirectWriter:
         refuses. Raises OSError."""
         if self._buffer is None:
             self._buffer = _aligned_buffer()
-        room, filled = memoryview(self._buffer), 0
-        for piece in first_bytes(buffers, BUFFER_SIZE_BYTES):
-            room[filled : filled + len(piece)] = piece
-            filled += len(piece)
+        room = memoryview(self._buffer)
+        filled = copy_into(room, first_bytes(buffers, BUFFER_SIZE_BYTES))
         try:
             return os.pwritev(self._fd, [room[: filled - filled % ALIGNMENT_BYTES]], offset)
         except OSError as error:

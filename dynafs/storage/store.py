@@ -107,6 +107,7 @@ class LocalStore:
         """Bind the table's methods for the ports Chunks and References."""
         self.put_chunk = chunks.put_chunk
         self.read_chunk_now, self.read_range_now = chunks.reader.read_chunk_now, chunks.reader.read_range_now
+        self.cached_range = chunks.reader.cached_range
         self._reader = chunks.reader
         self.prefetch, self.is_cold = chunks.loader.prefetch, chunks.loader.is_cold
         self.is_disk_slow = chunks.loader.is_disk_slow

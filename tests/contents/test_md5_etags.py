@@ -1,6 +1,5 @@
 """ETags that are the MD5 of the contents, for uploads that ask for them."""
 
-import asyncio
 import hashlib
 import random
 from pathlib import Path
@@ -19,6 +18,7 @@ from dynafs.contents.publish import WriteTarget
 from dynafs.errors import DigestMismatch
 from dynafs.files import BucketPolicy, FileName, Version
 from dynafs.http.download import whole
+from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN
 from tests.support.local_cluster import shares_cluster
 
 KIB = 1 << 10
@@ -72,18 +72,13 @@ async def test_wrong_digests_are_found_in_threads_too(cluster, own_bucket) -> No
         await store(cluster, own_bucket, "a", data[:-1] + b"\0", None, expected=right)
 
 
-async def test_large_pieces_are_hashed_beside_the_event_loop() -> None:
-    """In order, one at a time."""
-    pieces = [random.Random(number).randbytes(digests.DIRECT_SIZE_BYTES_MAX + number % 2) for number in range(20)]
-    body, threads = digests.BodyDigests((), has_md5=True), set()
-    loop = asyncio.get_running_loop()
-    run = loop.run_in_executor
-    loop.run_in_executor = lambda *arguments: threads.add(len(arguments[2])) or run(*arguments)
+async def test_pieces_are_hashed_in_order_whether_in_a_thread_or_not() -> None:
+    pieces = [random.Random(number).randbytes(HANDED_SIZE_BYTES_MIN - number % 2) for number in range(20)]
+    body = digests.BodyDigests((), has_md5=True)
     for piece in pieces:
         await body.add(piece)
     await body.check()
     assert body.md5 == hashlib.md5(b"".join(pieces)).digest()
-    assert threads == {digests.DIRECT_SIZE_BYTES_MAX + 1}
 
 
 @shares_cluster

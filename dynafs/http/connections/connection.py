@@ -1,6 +1,6 @@
 """One client connection: aiohttp's, with limits before a request is complete, half-closed clients, and our errors.
 
-`tests/http/test_connection.py` pins what is used of aiohttp's inside: the queue of parsed messages.
+`tests/http/test_connection.py` pins what is used of aiohttp's inside: the queue of parsed messages, and the parser.
 """
 
 import asyncio
@@ -13,7 +13,7 @@ from socket import IPPROTO_TCP
 from typing import Any, cast
 
 from aiohttp import EMPTY_PAYLOAD, StreamReader, web
-from aiohttp.http import RawRequestMessage
+from aiohttp.http import HttpRequestParser, RawRequestMessage
 from aiohttp.http_exceptions import HttpProcessingError, LineTooLong
 
 from dynafs.api.headers import REQUEST_ID, SCHEME
@@ -22,6 +22,7 @@ from dynafs.errors import DynafsError, HeadersTooLarge, Overloaded, RequestInval
 from dynafs.http.common_fields import COMMON_HEADERS, DEFAULT_CONTENT_SECURITY_POLICY
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
+from dynafs.http.connections.intake import Intake, Parsed
 from dynafs.http.errors import error_parts
 from dynafs.http.failures import count_overload
 from dynafs.http.request_log import redacted
@@ -278,6 +279,35 @@ class ClientConnection(web.RequestHandler):
             self._is_cut = True
             self._payload.set_exception(web.RequestPayloadError("the trailers are too large"))
 
+    @property
+    def busy_count(self) -> int:
+        """The node's connections that have a request."""
+        return self._limits.busy_count
+
+    def hold_reading(self, intake: Intake) -> None:
+        """Pause the transport, and let an intake stand in for the parser until the end of its body."""
+        self._parser = cast("HttpRequestParser", intake)
+        self._pause_reading_for_buffer()
+
+    def release_reading(self) -> None:
+        """Let the transport read again, unless the body's stream is full."""
+        self._resume_reading_for_buffer()
+
+    def parse_after_body(self, data: bytes) -> Parsed:
+        """Begin a new parser, with the bytes that follow the body of an intake."""
+        self._parser = HttpRequestParser(
+            self,
+            self._loop,
+            self._read_bufsize,
+            max_line_size=self.max_line_size,
+            max_field_size=self.max_field_size,
+            max_headers=self.max_headers,
+            payload_exception=web.RequestPayloadError,
+            auto_decompress=False,
+            max_msg_queue_size=self._max_msg_queue_size,
+        )
+        return self._parser.feed_data(data)
+
     def eof_received(self) -> bool | None:  # type: ignore[override]  # aiohttp narrows asyncio's type to None
         """Keep the connection of a client that has ended its side while it waits for responses.
 
@@ -306,6 +336,8 @@ class ClientConnection(web.RequestHandler):
         """Send a response; afterwards the connection is idle or ends."""
         if self._is_ending:
             resp.force_close()
+        if self._buffer_paused and isinstance(self._parser, Intake):
+            self._parser.release()  # the handler has left the rest of the body unread
         done = await super().finish_response(request, resp, start_time)
         if self._messages and resp.keep_alive:
             self._payload = self._messages[-1][1]

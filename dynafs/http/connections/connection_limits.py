@@ -70,6 +70,11 @@ class ConnectionLimits:
         """Open connections."""
         return self.total.count
 
+    @property
+    def busy_count(self) -> int:
+        """Connections with a request."""
+        return self.total.count - len(self.total.fresh) - len(self.total.idle)
+
     def admit(self, connection: Limited, host: str, descriptor: int, now_s: float) -> str:
         """Count a new connection; return "" or the limit that rejects it: connections, descriptors or address.
 

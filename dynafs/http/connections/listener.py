@@ -26,7 +26,8 @@ log = get_logger()
 
 #: How often a shared port follows the node's readiness.
 SHARE_CHECK_S = 0.25
-READ_BUFFER_SIZE_BYTES = 256 << 10
+#: The transport pauses when twice this waits for a handler, and so leaves the rest of a large body to the intake.
+READ_BUFFER_SIZE_BYTES = 64 << 10
 #: After an error the node reads the rest of a body for this long, so that the client gets the response and no reset.
 LINGER_S = 5.0
 

@@ -4,8 +4,8 @@ import asyncio
 import fcntl
 import sys
 import termios
-from collections.abc import AsyncIterator
-from typing import Self
+from collections.abc import AsyncIterator, Callable, Sequence
+from typing import Self, TypeVar
 
 from aiohttp import web
 from aiohttp.http import StreamWriter
@@ -16,17 +16,21 @@ from dynafs.errors import DynafsError
 from dynafs.files import FileName
 from dynafs.http.access.callers import share_of
 from dynafs.http.access.permit import recheck
+from dynafs.http.connections.outlet import Data, Sent, send_data, send_ranges
 from dynafs.http.connections.pace import Pace
 from dynafs.http.errors import status_of
 from dynafs.http.failures import note_failure
 from dynafs.observe.events import get_logger
+from dynafs.ports import CachedRange
+from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN
+from dynafs.threads.sockets import plain_descriptor
+
+T = TypeVar("T")
 
 log = get_logger()
 
 #: Interval of checks how much a client has read.
 LOOK_EVERY_S = 0.5
-
-Data = bytes | bytearray | memoryview
 
 
 def _unacknowledged_bytes(transport: asyncio.Transport) -> int:
@@ -78,7 +82,11 @@ class Outflow(Pace):
                 return response
             async for data in pieces:
                 await recheck(request)
-                await self._write(response, data)
+                if len(data) >= HANDED_SIZE_BYTES_MIN and response.content_length is not None and self.has_outlet:
+                    await self._send_large(request, response, data)
+                else:
+                    await self._write(response, data)
+                del data  # its reservation now covers other bytes
             await self._end(response)
         except DynafsError as error:
             note_failure(request, status_of(error), error)
@@ -93,6 +101,58 @@ class Outflow(Pace):
             if self._timer is not None:
                 self._timer.cancel()
         return response
+
+    @property
+    def has_outlet(self) -> bool:
+        """Whether threads can send to the client."""
+        transport = self._connection.transport
+        return transport is not None and plain_descriptor(transport) is not None
+
+    async def send_cached(self, request: web.BaseRequest, ranges: Sequence[CachedRange]) -> int:
+        """A `SendCached`, for use within `send`, in a response of known length. Raises like `recheck`, and
+        ConnectionError when the client is gone."""
+        await recheck(request)
+        return await self._send_in_thread(request, send_ranges, ranges)
+
+    async def _send_large(self, request: web.BaseRequest, response: web.StreamResponse, data: Data) -> None:
+        if not await self._send_in_thread(request, send_data, data):
+            await self._write(response, data)
+
+    async def _send_in_thread(
+        self, request: web.BaseRequest, begin: "Callable[[asyncio.Transport, T], asyncio.Future[Sent] | None]", what: T
+    ) -> int:
+        """Send through the outlet, behind all that was written; return how many bytes that has taken care of."""
+        transport = await self._flush()
+        if (job := begin(transport, what)) is None:
+            return 0
+        sent_bytes, rest = await job
+        self._offered_bytes += sent_bytes + len(rest)
+        request.writer.output_size += sent_bytes + len(rest)
+        if rest:
+            self._open_transport().write(rest)
+            await self._flush()
+        return sent_bytes + len(rest)
+
+    async def _flush(self) -> asyncio.Transport:
+        """Wait until the transport has sent all that it was given. Raises ConnectionError when the client is gone."""
+        transport = self._open_transport()
+        if transport.get_write_buffer_size():
+            low, high = transport.get_write_buffer_limits()
+            transport.set_write_buffer_limits(high=0)
+            self.begin_wait()
+            try:
+                await StreamWriter(self._connection, asyncio.get_running_loop()).drain()
+            finally:
+                self.end_wait()
+            self._open_transport().set_write_buffer_limits(high, low)
+        return transport
+
+    def _open_transport(self) -> asyncio.Transport:
+        self._check()
+        transport = self._connection.transport
+        if transport is None or transport.is_closing():
+            raise ConnectionResetError("the client closed the connection")
+        return transport
 
     async def drain(self, offered_bytes: int) -> bool:
         """Wait until the client has read most of what was written to its connection; return whether it is still there.

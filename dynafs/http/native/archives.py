@@ -17,7 +17,8 @@ from dynafs.http.access.conditions import (
     VERSION_ID,
 )
 from dynafs.http.access.permissions import Access
-from dynafs.http.connections.outflow import Data, Outflow
+from dynafs.http.connections.outflow import Outflow
+from dynafs.http.connections.outlet import Data
 from dynafs.http.native.history.past import time_of
 from dynafs.http.native.queries import ArchiveQuery
 from dynafs.http.native.zip_stream import ZipStream

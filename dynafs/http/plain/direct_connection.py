@@ -15,7 +15,8 @@ from aiohttp import web
 from aiohttp.http import StreamWriter
 
 from dynafs.http.connections.connection import ClientConnection
-from dynafs.http.connections.outflow import Data
+from dynafs.http.connections.intake import Parsed
+from dynafs.http.connections.outlet import Data
 from dynafs.http.plain.whole_files import WholeResponse
 from dynafs.http.request import CONTINUE
 
@@ -133,6 +134,11 @@ class DirectConnection(ClientConnection):
         self._last_bytes = data[-len(_HEAD_END) + 1 :]
         # An empty line that is not in a body ends a head, the trailers of a body, or precedes a request.
         self._is_between_requests = payload.is_eof() and (body_end == len(data) > 0 or data.endswith(_HEAD_END))
+
+    def parse_after_body(self, data: bytes) -> Parsed:
+        """Note that a body has ended, which `_parse` does not see when a thread has read its end."""
+        self._is_between_requests = not data
+        return super().parse_after_body(data)
 
     async def _respond(self, respond: Respond, data: bytes) -> None:
         """Send the response to a plain request, or let aiohttp parse it."""

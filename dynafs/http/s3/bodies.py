@@ -26,6 +26,7 @@ from dynafs.http.s3.checksums import SIZES_BYTES, new_checksum
 from dynafs.http.s3.chunked import ChunkedDecoder, ChunkSigner
 from dynafs.http.s3.documents import SIZE_BYTES_MAX
 from dynafs.http.s3.errors import S3Error
+from dynafs.threads.pool import compute
 
 SIGNED_CHUNKS = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"
 #: {value of X-Amz-Content-Sha256: (whether chunks are signed, whether trailers follow)}
@@ -118,6 +119,12 @@ class AnnouncedBody:
             self._finish(trailers)
         return data
 
+    def _unframe(self, decoder: ChunkedDecoder, data: bytes) -> bytes:
+        """Return the contents in the next bytes of an aws-chunked body, and add them to the checksum."""
+        contents = b"".join(decoder.feed(data))
+        self._add(contents)
+        return contents
+
     def _trailers(self, decoder: ChunkedDecoder, size_bytes: int) -> dict[str, str]:
         """Return the trailers of an aws-chunked body that has ended. size_bytes: of its contents."""
         trailers = decoder.finish(needs_signature=FRAMINGS[self._payload.kind][1])
@@ -171,14 +178,14 @@ class S3Body(AnnouncedBody):
             decoder = ChunkedDecoder(self._payload.signer)
             size_bytes = 0
             async for data in source:
-                for piece in decoder.feed(data):
+                if piece := await compute(len(data), self._unframe, decoder, data):
                     size_bytes += len(piece)
-                    self._add(piece)
                     yield piece
             trailers = self._trailers(decoder, size_bytes)
         else:
             async for piece in source:
-                self._add(piece)
+                if self._checksum is not None:
+                    await compute(len(piece), self._add, piece)
                 yield piece
         self._finish(trailers)
 

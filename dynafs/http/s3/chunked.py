@@ -31,7 +31,7 @@ class ChunkSigner:
         self._key, self._scope, self._before = key, scope, seed
         self._hash = sha256()
 
-    def update(self, data: bytes) -> None:
+    def update(self, data: memoryview) -> None:
         """Add data of the current chunk."""
         self._hash.update(data)
 
@@ -65,12 +65,12 @@ class ChunkedDecoder:
         #: what comes next: a chunk's "head", its "data", the "end" of its data, or "trailers"
         self._state = "head"
 
-    def feed(self, data: bytes) -> Iterator[bytes]:
+    def feed(self, data: bytes) -> Iterator[memoryview]:
         """Yield the contents in the next bytes of the body. Raises S3Error, SignatureRefused, BodyIncomplete."""
         position = 0
         while position < len(data):
             if self._state == "data":
-                piece = data[position : position + self._left_bytes]
+                piece = memoryview(data)[position : position + self._left_bytes]
                 position += len(piece)
                 yield self._take(piece)
                 continue
@@ -82,7 +82,7 @@ class ChunkedDecoder:
             if stop:
                 self._end_line()
 
-    def _take(self, piece: bytes) -> bytes:
+    def _take(self, piece: memoryview) -> memoryview:
         self._left_bytes -= len(piece)
         if self._signer is not None:
             self._signer.update(piece)

@@ -1,0 +1,38 @@
+"""Runs of chunks that a download finds in this node's page cache, and can leave to a thread."""
+
+from collections.abc import Callable, Sequence
+from itertools import islice
+
+from dynafs.files.layout import Layout
+from dynafs.ports import CachedRange
+
+#: Nothing is fetched ahead during a run, so the read behind it starts late. Shorter runs would not make up for that.
+RUN_SIZE_BYTES = 16 << 20
+#: The same for small chunks: each is looked up on the event loop.
+RUN_CHUNKS = 32
+
+
+class CachedRuns:
+    """Of one range of a file, which ends at `stop`."""
+
+    def __init__(self, find: Callable[[bytes, int, int], CachedRange | None], layout: Layout, stop: int) -> None:
+        """find: takes a chunk's id, and a start and a stop in it."""
+        self._find, self._layout, self._stop = find, layout, stop
+        #: the end of the last chunk that was not cached: no run begins before it
+        self._barred_until = 0
+
+    def at(self, start: int, ids: Sequence[bytes], ids_first: int) -> list[CachedRange]:
+        """Return the run that begins at a byte of the file; none unless all of it is cached. ids: those that are known,
+        from the chunk `ids_first` on."""
+        run: list[CachedRange] = []
+        if start < self._barred_until:
+            return run
+        for span in islice(self._layout.spans(start, min(start + RUN_SIZE_BYTES, self._stop)), RUN_CHUNKS):
+            if not 0 <= span.number - ids_first < len(ids):
+                break
+            start += span.stop - span.start
+            if (cached := self._find(ids[span.number - ids_first], span.start, span.stop)) is None:
+                self._barred_until = start
+                return []
+            run.append(cached)
+        return run

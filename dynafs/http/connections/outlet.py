@@ -1,0 +1,68 @@
+"""The outlet: sends the large parts of a response in a thread.
+
+Problem: the event loop spent nearly all of a large download on copying bytes from the page cache to the socket.
+
+Rule: while the transport has nothing left to send, a thread may write to its socket. Chunks in the page cache are read,
+verified and sent there block by block, and so take no memory beyond one block. When the client pauses, the thread
+returns, and the transport gets the unsent rest of the block. So a slow client holds no thread, and the transport's
+flow control says when to go on.
+
+Alternatives: sendfile(2) and splice(2) save a copy, but hand the kernel pages that it sends later. If a segment is
+damaged or truncated meanwhile, the client gets bytes that were never verified.
+
+With TLS, the transport has the only state that can encrypt, and so it sends everything.
+"""
+
+import asyncio
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from dynafs.ports import CachedRange
+from dynafs.threads.sockets import LentSocket, lend, plain_descriptor
+
+#: Fits the processor's cache, so that only the first of the three passes over a block waits for memory.
+BLOCK_SIZE_BYTES = 256 << 10
+
+Data = bytes | bytearray | memoryview
+
+
+class Sent(NamedTuple):
+    """What a thread has sent. rest: verified bytes that follow, for the transport."""
+
+    size_bytes: int
+    rest: Data = b""
+
+
+def send_ranges(transport: asyncio.Transport, ranges: Sequence[CachedRange]) -> "asyncio.Future[Sent] | None":
+    """Begin to send ranges of chunks, as far as they can be verified. None: the transport has to send them."""
+    descriptor = _free_descriptor(transport)
+    return None if descriptor is None else lend(descriptor, _send_ranges, ranges)
+
+
+def send_data(transport: asyncio.Transport, data: Data) -> "asyncio.Future[Sent] | None":
+    """Like `send_ranges`, for bytes in memory."""
+    descriptor = _free_descriptor(transport)
+    return None if descriptor is None else lend(descriptor, _send_data, memoryview(data))
+
+
+def _free_descriptor(transport: asyncio.Transport) -> int | None:
+    return None if transport.get_write_buffer_size() else plain_descriptor(transport)
+
+
+def _send_data(socket: LentSocket, data: memoryview) -> Sent:
+    sent_bytes = socket.send(data)
+    return Sent(sent_bytes, data[sent_bytes:])
+
+
+def _send_ranges(socket: LentSocket, ranges: Sequence[CachedRange]) -> Sent:
+    total_bytes = 0
+    for read, start, stop in ranges:
+        for first in range(start - start % BLOCK_SIZE_BYTES, stop, BLOCK_SIZE_BYTES):
+            block = read(max(first, start), min(first + BLOCK_SIZE_BYTES, stop))
+            if block is None:
+                return Sent(total_bytes)
+            sent_bytes, rest = _send_data(socket, block)
+            total_bytes += sent_bytes
+            if rest or socket.is_turn_over:
+                return Sent(total_bytes, rest)
+    return Sent(total_bytes)

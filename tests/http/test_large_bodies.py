@@ -1,0 +1,225 @@
+"""Bodies that threads receive and send: the stream of requests stays in step, and no wrong byte leaves a node.
+
+Clients are blocking sockets in threads of their own, so that bytes pile up while the node is busy. Nodes run on uvloop,
+as real ones do, and on asyncio's loop.
+"""
+
+import asyncio
+import http.client
+import io
+import os
+import socket
+import time
+from collections import Counter
+from contextlib import suppress
+from functools import wraps
+
+import pytest
+import uvloop
+
+from dynafs.http.connections import intake
+from dynafs.storage.posix_disk import PosixFile
+from dynafs.threads import sockets
+from dynafs.threads.sockets import LentSocket
+from tests.support.local_cluster import LocalCluster
+from tests.support.stored_files import flip
+from tests.support.waiting import WAIT_S_MAX, until
+
+MIB = 1 << 20
+DATA = os.urandom(9 * MIB + 12_345)
+#: Requests, if a node ever took a part of a body for the next request.
+DECOY = b"DELETE /v1/files/demo/kept HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n" * 60_000
+LOOPS = pytest.mark.parametrize("run", [uvloop.run, asyncio.run], ids=["uvloop", "asyncio"])
+
+
+@pytest.fixture
+def moved(monkeypatch):
+    """Live counts of the bytes that threads have received and sent."""
+    counts = Counter()
+
+    def counted(method):
+        @wraps(method)
+        def call(self, view):
+            size_bytes = method(self, view)
+            counts[method.__name__] += size_bytes
+            return size_bytes
+
+        return call
+
+    monkeypatch.setattr(LentSocket, "receive", counted(LentSocket.receive))
+    monkeypatch.setattr(LentSocket, "send", counted(LentSocket.send))
+    return counts
+
+
+def with_nodes(run, path, client, count=1):
+    """Call `client(cluster)` in a thread; afterwards no memory may be reserved."""
+
+    async def main():
+        cluster = LocalCluster(path, count=count, n=count, r=1, w=count)
+        try:
+            await cluster.start()
+            await asyncio.to_thread(client, cluster)
+            services = cluster.nodes["n1"].services
+            await until(lambda: not any(one.held_bytes for one in (services.seats, services.downloads)))
+        finally:
+            await cluster.stop()
+
+    run(main())
+
+
+def request(method, path, body=b"", *lines):
+    length = [f"Content-Length: {len(body)}"] if body else []
+    return "\r\n".join([f"{method} /v1/{path} HTTP/1.1", "Host: 127.0.0.1", *lines, *length, "\r\n"]).encode() + body
+
+
+class Connection:
+    """A connection whose responses are read one after the other."""
+
+    def __init__(self, cluster, receive_buffer_bytes=0):
+        self.socket = socket.socket()
+        if receive_buffer_bytes:
+            self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer_bytes)
+        self.socket.settimeout(WAIT_S_MAX)
+        self.socket.connect(("127.0.0.1", cluster.http_ports["n1"]))
+        self.file = self.socket.makefile("rb")
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.file.close()
+        self.socket.close()
+
+    def head(self):
+        """Return the status and the announced length of the next response."""
+        status = int(self.file.readline().split()[1])
+        return status, int(http.client.parse_headers(self.file).get("Content-Length", 0))
+
+    def response(self):
+        """Return the status and the body, as far as it comes."""
+        (status, size_bytes), body = self.head(), io.BytesIO()
+        with suppress(ConnectionError):
+            while piece := self.file.read1(min(size_bytes - body.tell(), MIB)):
+                body.write(piece)
+        return status, body.getvalue()
+
+    def ask(self, *words):
+        self.socket.sendall(request(*words))
+        return self.response()
+
+
+def store_and_cache(connection, path, data=DATA):
+    """Written chunks are not in the page cache, and small ones get their checksums when they are read from it."""
+    assert connection.ask("PUT", path, data)[0] == 201
+    for _ in range(2):
+        assert connection.ask("GET", path) == (200, data)
+
+
+@LOOPS
+@pytest.mark.parametrize("crowd_count", [intake.CROWD_COUNT, 0])
+def test_requests_behind_a_large_body_keep_their_order(run, tmp_path, moved, monkeypatch, crowd_count):
+    monkeypatch.setattr(intake, "CROWD_COUNT", crowd_count)
+    bodies = [DATA[:size] for size in (4 * MIB, MIB + 1, 300_000, 3, 2 * MIB + 70_000)]
+
+    def client(cluster):
+        with Connection(cluster) as connection:
+            puts = [request("PUT", f"files/demo/{number}", body) for number, body in enumerate(bodies)]
+            gets = [request("GET", f"files/demo/{number}") for number in range(len(bodies))]
+            connection.socket.sendall(b"".join(puts + gets))
+            assert [connection.response()[0] for _ in puts] == [201] * len(puts)
+            assert all(connection.response() == (200, body) for body in bodies)
+
+    with_nodes(run, tmp_path, client)
+    assert moved["receive"]
+    assert moved["send"]
+
+
+@LOOPS
+def test_a_client_that_pauses_gets_the_same_bytes_both_ways(run, tmp_path, moved, monkeypatch, rng):
+    """Threads and the transport take turns."""
+    monkeypatch.setattr(sockets, "PATIENCE_MS", 0)
+
+    def client(cluster):
+        with Connection(cluster, receive_buffer_bytes=128 << 10) as connection:
+            rest = memoryview(request("PUT", "files/demo/a", DATA))
+            while rest:
+                size_bytes = rng.choice([1, 5000, 70_000, 900_000])
+                connection.socket.sendall(rest[:size_bytes])
+                rest = rest[size_bytes:]
+                time.sleep(0.001)
+            assert connection.response()[0] == 201
+            for start, stop in ((0, len(DATA)), (0, len(DATA)), (MIB - 7, 8 * MIB + 9)):
+                connection.socket.sendall(request("GET", "files/demo/a", b"", f"Range: bytes={start}-{stop - 1}"))
+                assert connection.head() == (206, stop - start)
+                expected = io.BytesIO(DATA[start:stop])
+                while piece := expected.read(rng.choice([1, 70_000, 900_000])):
+                    assert connection.file.read(len(piece)) == piece
+                    time.sleep(0.001)
+
+    with_nodes(run, tmp_path, client)
+    assert moved["receive"]
+    assert moved["send"]
+
+
+@LOOPS
+def test_the_rest_of_a_body_that_fails_is_never_taken_for_requests(run, tmp_path, moved):
+    def client(cluster):
+        with Connection(cluster) as connection:
+            assert connection.ask("PUT", "files/demo/kept", b"x")[0] == 201
+            assert connection.ask("PUT", "buckets/demo", DECOY, "Content-Type: application/json")[0] == 400
+            assert connection.ask("GET", "files/demo/kept") == (200, b"x")
+            connection.socket.sendall(request("PUT", "files/demo/short", DECOY)[:-1])
+            connection.socket.shutdown(socket.SHUT_WR)
+            assert connection.response()[0] == 400
+        with Connection(cluster) as connection:
+            assert connection.ask("GET", "files/demo/short")[0] == 404
+            assert connection.ask("GET", "files/demo/kept") == (200, b"x")
+
+    with_nodes(run, tmp_path, client)
+    assert moved["receive"]
+
+
+@pytest.mark.parametrize(("count", "offset"), [(1, 2 * MIB + 5), (1, len(DATA) - 100), (2, 5 * MIB)])
+def test_a_cached_chunk_that_rots_is_never_sent(tmp_path, moved, count, offset):
+    def client(cluster):
+        with Connection(cluster) as connection:
+            store_and_cache(connection, "files/demo/a")
+            flip(tmp_path, "n1/**/*.segment", DATA[offset - 32 : offset + 32])
+            moved.clear()
+            status, body = connection.ask("GET", "files/demo/a")
+            assert (status, body == DATA[: len(body)]) == (200, True)
+            assert len(body) == len(DATA) if count > 1 else len(body) <= offset + 16
+
+    with_nodes(uvloop.run, tmp_path, client, count)
+    assert moved["send"]
+
+
+def test_a_chunk_that_leaves_the_page_cache_during_a_run_is_read_from_the_disk(tmp_path, monkeypatch):
+    read_into, count = PosixFile.read_into, iter(range(10**9))
+
+    def evicting(self, room, offset, *, cached_only=False):
+        if cached_only and next(count) % 7 == 6:
+            raise BlockingIOError
+        return read_into(self, room, offset, cached_only=cached_only)
+
+    def client(cluster):
+        with Connection(cluster) as connection:
+            store_and_cache(connection, "files/demo/a")
+            monkeypatch.setattr(PosixFile, "read_into", evicting)
+            assert connection.ask("GET", "files/demo/a") == (200, DATA)
+
+    with_nodes(uvloop.run, tmp_path, client)
+
+
+@LOOPS
+def test_a_client_that_leaves_in_mid_download_frees_its_memory(run, tmp_path, events):
+    def client(cluster):
+        with Connection(cluster) as connection:
+            store_and_cache(connection, "files/demo/a")
+        for size_bytes in (1, MIB + 1, 3 * MIB):
+            with Connection(cluster, receive_buffer_bytes=128 << 10) as connection:
+                connection.socket.sendall(request("GET", "files/demo/a"))
+                connection.file.read(size_bytes)
+
+    with_nodes(run, tmp_path, client)
+    assert not [one for one in events if one["event"] == "http.failed"]
