@@ -18,7 +18,7 @@ class CachedRuns:
     def __init__(self, find: Callable[[bytes, int, int], CachedRange | None], layout: Layout, stop: int) -> None:
         """find: takes a chunk's id, and a start and a stop in it."""
         self._find, self._layout, self._stop = find, layout, stop
-        #: the end of the last chunk that was not cached: no run begins before it
+        #: no run begins before it: the end of the last chunk that was not cached, or of a run that failed
         self._barred_until = 0
 
     def at(self, start: int, ids: Sequence[bytes], ids_first: int) -> list[CachedRange]:
@@ -36,3 +36,7 @@ class CachedRuns:
                 return []
             run.append(cached)
         return run
+
+    def give_up(self, start: int) -> None:
+        """Do without the run that begins here: looking cached is no promise that a read need not wait."""
+        self._barred_until = start + RUN_SIZE_BYTES

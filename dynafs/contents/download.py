@@ -111,9 +111,10 @@ class Download:
             layout = manifest.layout(version.size_bytes)
             self._spans_of = partial(layout.shared_spans, keeps_whole=keeps_whole)
             self._ahead = self._spans_of(ranges)
-            if prefetcher is not None and len(ranges) == 1 and ranges[0][1] - ranges[0][0] > SLICE_SIZE_BYTES:
-                self._lookahead = Lookahead(prefetcher, layout.spans(*ranges[0]), is_whole=keeps_whole)
+            if len(ranges) == 1 and ranges[0][1] - ranges[0][0] > SLICE_SIZE_BYTES:
                 self._runs = CachedRuns(source.cached_range, layout, ranges[0][1])
+                if prefetcher is not None:
+                    self._lookahead = Lookahead(prefetcher, layout.spans(*ranges[0]), is_whole=keeps_whole)
         self._next_spans = next(self._ahead, None)
         #: where `_next_spans` begin in the file, if there is one range
         self._next_start = ranges[0][0] if ranges else 0
@@ -179,6 +180,8 @@ class Download:
                 self._look_ahead(self._next_spans[0][1].number)
                 reservation.restart()
                 if not (size_bytes := await send(run)):
+                    assert self._runs is not None
+                    self._runs.give_up(self._next_start)
                     return
                 self._next_start += size_bytes
                 self._ahead = self._spans_of([(self._next_start, self._ranges[0][1])])

@@ -66,6 +66,7 @@ class BodyEncryptor:
         async for piece in source:
             batch.add(piece)
             self._size_bytes += len(piece)
+            del piece
             if announced_bytes is not None and self._size_bytes > announced_bytes:
                 break
             if batch.size_bytes >= HANDED_SIZE_BYTES_MIN:

@@ -57,6 +57,7 @@ class Uploader:
                 async with chunker, pieces:
                     async for piece in pieces:
                         await chunker.feed(piece)
+                        del piece  # its seat is gone, and the client may pause now
                     draft = await chunker.finish()
             except BaseException:
                 chunker.abandon()

@@ -14,6 +14,7 @@ from dynafs.contents.download import SLOW_S, Download
 from dynafs.files import FileName, Manifest, Version, VersionKind
 from dynafs.files.layout import Span
 from dynafs.files.ranges import ByteRange, merge_ranges
+from dynafs.ports import CachedRange
 from dynafs.sim.environment.loop import run_virtually
 
 CHUNK = 8
@@ -24,6 +25,7 @@ class Chunks:
     """A source that records its reads. A chunk's id is its number."""
 
     chunks_ahead, cached_chunks, prefers_whole_reads = 2, 0, False
+    in_page_cache = range(0)
 
     def __init__(self, contents: bytes, budget_bytes: int = 1000) -> None:
         self.contents, self.reads = contents, list[int]()
@@ -41,6 +43,11 @@ class Chunks:
         if number >= self.cached_chunks:
             await asyncio.sleep(0)
         return memoryview(self.contents)[number * CHUNK : (number + 1) * CHUNK][span.start : span.stop]
+
+    def cached_range(self, chunk_id: bytes, start: int, stop: int) -> CachedRange | None:
+        first = int.from_bytes(chunk_id, "big") * CHUNK
+        found = CachedRange(lambda begin, end: memoryview(self.contents)[first + begin : first + end], start, stop)
+        return found if first // CHUNK in self.in_page_cache else None
 
     async def take(self, size_bytes: int, client: Client | None = None, *, has_begun: bool = False) -> Reservation:
         return await self.budget.take(size_bytes, client)
@@ -168,5 +175,52 @@ def test_every_chunk_of_a_file_in_parts_is_reserved_in_full() -> None:
         await download.begin()
         seen = [(len(data), source.budget.held_bytes) async for _, data in download.pieces()]
         assert seen == [(1, 1), (CHUNK, CHUNK), (CHUNK, CHUNK), (CHUNK, CHUNK)]
+
+    run_virtually(main())
+
+
+def test_runs_and_pieces_add_up_to_the_range(monkeypatch, rng) -> None:
+    """Whatever is cached, however much of a run is sent, and whenever a slow client's fetches are dropped."""
+    monkeypatch.setattr("dynafs.contents.download.SLICE_SIZE_BYTES", CHUNK)
+    monkeypatch.setattr("dynafs.contents.cached_runs.RUN_SIZE_BYTES", 3 * CHUNK)
+    contents, sent_sizes = bytes(range(250)), []
+
+    async def main() -> None:
+        source, client, got = Chunks(contents), Reader(), bytearray()
+        source.in_page_cache = {number for number in range(32) if rng.random() < 0.8}
+        start, stop = sorted(rng.sample(range(251), 2))
+
+        async def send(run):
+            data = b"".join(one.read(one.start, one.stop) for one in run)[: rng.randrange(4 * CHUNK)]
+            got.extend(data)
+            sent_sizes.append(len(data))
+            return len(data)
+
+        download = Download(source, NAME, source.version, [(start, stop)], client)
+        await download.begin()
+        async for _, data in download.pieces(send):
+            got += data
+            client.total_s += rng.choice([0, 0, SLOW_S])
+            download.drop_ahead()
+        assert got == contents[start:stop]
+        assert source.budget.held_bytes == 0
+
+    for _ in range(100):
+        run_virtually(main())
+    assert sum(sent_sizes) > 1000
+
+
+def test_chunks_that_only_look_cached_are_fetched_ahead(monkeypatch) -> None:
+    monkeypatch.setattr("dynafs.contents.download.SLICE_SIZE_BYTES", CHUNK)
+
+    async def send_nothing(_):
+        return 0
+
+    async def main() -> None:
+        source = Chunks(bytes(6 * CHUNK))
+        source.in_page_cache = range(6)
+        download = Download(source, NAME, source.version, [(0, 6 * CHUNK)])
+        await download.begin()
+        assert [source.budget.held_bytes // CHUNK async for _ in download.pieces(send_nothing)] == [1, 3, 3, 3, 2, 1]
 
     run_virtually(main())

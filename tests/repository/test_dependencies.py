@@ -20,6 +20,7 @@ def test_help_is_shown(command) -> None:
 def test_every_s3_checksum_can_be_computed(algorithm) -> None:
     checksum = new_checksum(algorithm)
     checksum.update(b"contents")
+    checksum.update(bytearray(b"as a thread receives them"))
     assert len(checksum.digest()) == SIZES_BYTES[algorithm]
 
 

@@ -284,6 +284,11 @@ class ClientConnection(web.RequestHandler):
         """The node's connections that have a request."""
         return self._limits.busy_count
 
+    @property
+    def is_reading(self) -> bool:
+        """Whether all that the transport has read was passed on. A connection that is ending drops it."""
+        return not (self._close or self._force_close or self._is_cut)
+
     def hold_reading(self, intake: Intake) -> None:
         """Pause the transport, and let an intake stand in for the parser until the end of its body."""
         self._parser = cast("HttpRequestParser", intake)

@@ -40,6 +40,11 @@ class Connection(Protocol):
         """The node's connections that have a request."""
         ...
 
+    @property
+    def is_reading(self) -> bool:
+        """Whether all that the transport has read was passed on."""
+        ...
+
     def hold_reading(self, intake: "Intake") -> None:
         """Pause the transport, and let the intake stand in for the parser."""
         ...
@@ -98,7 +103,7 @@ class Intake:
     def _descriptor(self, buffered_bytes: int) -> int | None:
         """Return the socket's descriptor if a thread can read it, and has enough to do."""
         transport = self._connection.transport
-        if transport is None or self._content.exception() is not None:
+        if transport is None or not self._connection.is_reading or self._content.exception() is not None:
             return None
         descriptor = plain_descriptor(transport)
         is_worth_it = descriptor is not None and buffered_bytes + arrived_bytes(descriptor) >= TAKEN_SIZE_BYTES_MIN

@@ -181,12 +181,14 @@ class S3Body(AnnouncedBody):
                 if piece := await compute(len(data), self._unframe, decoder, data):
                     size_bytes += len(piece)
                     yield piece
+                del data, piece  # as in `body_of`
             trailers = self._trailers(decoder, size_bytes)
         else:
             async for piece in source:
                 if self._checksum is not None:
                     await compute(len(piece), self._add, piece)
                 yield piece
+                del piece
         self._finish(trailers)
 
     async def whole(self, memory: ByteBudget) -> bytes:

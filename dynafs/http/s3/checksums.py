@@ -61,7 +61,10 @@ class _XXHash:
 
     def __init__(self, running: Any) -> None:
         self._running, self._digest = running, b""
-        self.update = running.update
+
+    def update(self, data: bytes, /) -> None:
+        """Add bytes. awscrt takes no writable buffer here."""
+        self._running.update(bytes(data))
 
     def digest(self) -> bytes:
         """Return the checksum of all bytes; nothing can be added afterwards."""
