@@ -249,8 +249,7 @@ class ListingReader:
 def _take_same_rows(replies: Replies, draft: Draft) -> bool:
     """Add a round to the draft if its nodes sent the same bytes and that decides it; return whether it did."""
     view, policy = replies.view, replies.policy
-    is_alone = view.is_stable and len(view.nodes) == 1
-    if not is_alone and not _is_everywhere(view, policy, frozenset(replies.answers)):
+    if not view.only_node and not _is_everywhere(view, policy, frozenset(replies.answers)):
         return False
     try:
         same = same_rows(replies)
