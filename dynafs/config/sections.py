@@ -303,9 +303,11 @@ class LimitSettings(Section, frozen=True):
     Waiting for peers or the disk does not count."""
     upload_chunks_in_flight: Annotated[int, Meta(ge=1, le=1024)] = 20
     """Chunks of one upload that can be in flight at the same time. Larger chunks than 1 MiB get the same memory: four
-    of 4 MiB by default, which then share a sync. With distant nodes at least three."""
+    of 4 MiB by default, which then share a sync. With distant nodes at least three, and up to eight on a link that
+    loses packets."""
     download_chunks_ahead: Annotated[int, Meta(ge=1, le=1024)] = 2
-    """Chunks that a download fetches ahead of the client. Those of 2 or 4 MiB are fetched, and count, by the MiB."""
+    """Chunks that a download fetches ahead of the client. Those of 2 or 4 MiB are fetched, and count, by the MiB. On a
+    link that loses packets, a node raises it to as many as seven."""
     listing_rows_max: Count = 1000
     """Maximum number of rows in one listing page."""
     multipart_files_max: Count = 1000

@@ -194,7 +194,7 @@ class FileReader:
     @property
     def chunks_ahead(self) -> int:
         """Chunks a download may fetch ahead of its client."""
-        return self._chunks_ahead
+        return max(self._chunks_ahead, self._chunks.reads_in_flight_min - 1)
 
     @property
     def prefers_whole_reads(self) -> bool:

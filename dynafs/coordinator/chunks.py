@@ -154,7 +154,12 @@ class ReplicatedChunks:
     @property
     def writes_in_flight_min(self) -> int:
         """How many chunks of one upload must be in flight to keep the links busy."""
-        return DISTANT_WRITES if self._cluster.has_distant_peer else 1
+        return max(DISTANT_WRITES, self._cluster.widest_link()) if self._cluster.has_distant_peer else 1
+
+    @property
+    def reads_in_flight_min(self) -> int:
+        """How many chunks of one download must be in flight to keep the links busy."""
+        return self._cluster.widest_link()
 
     @property
     def prefers_whole_reads(self) -> bool:

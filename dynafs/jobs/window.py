@@ -92,9 +92,11 @@ class Window:
         timeout_s: float,
         calls_max: int,
         round_trip_s: Callable[[], float] = lambda: 0.0,
+        width: Callable[[], int] = lambda: 1,
     ) -> None:
         """share: of the full pace that clients leave. timeout_s: of a request. calls_max: to one peer; most of them are
-        left to clients. round_trip_s: to the farthest peer."""
+        left to clients. round_trip_s: to the farthest peer. width: of the widest link."""
+        self._width = width
         self._round_trip_s, self._moving = round_trip_s, 0
         self._share, self._slow_s, self._loop = share, SLOW_SHARE * timeout_s, asyncio.get_running_loop()
         #: every move counts as this much at least, which limits their number
@@ -192,9 +194,11 @@ class Window:
         self._used_s, self._moving = self._loop.time(), self._moving - 1
         self._let_in()
 
-    def _needs_second(self) -> bool:
-        """Return whether one move alone would leave a long link idle during its round trips."""
-        return self._moving < 2 and self._round_trip_s() > DISTANT_S and self._share() >= 1
+    def _needs_another(self, weight_bytes: int) -> bool:
+        """Return whether a connection of a long link would idle without one more move, if only during round trips."""
+        if self._moving >= 2 and (self.held_bytes + weight_bytes > WINDOW_BYTES_MAX or self._moving > self._width()):
+            return False
+        return self._round_trip_s() > DISTANT_S and self._share() >= 1
 
     def _let_in(self) -> None:
         if not self._waiting:
@@ -204,7 +208,7 @@ class Window:
             (weight_bytes, payload_bytes), entered = self._waiting[0]
             if not entered.cancelled():
                 has_room = self._weights.has_room(weight_bytes, weight_bytes_max)
-                if not (has_room and self._payload.has_room(payload_bytes)) and not self._needs_second():
+                if not (has_room and self._payload.has_room(payload_bytes)) and not self._needs_another(weight_bytes):
                     return
                 self._weights.held_bytes += weight_bytes
                 self._payload.held_bytes += payload_bytes

@@ -158,6 +158,10 @@ class Cluster:
         """Whether any other member is beyond the LAN."""
         return any(self.membership.link(node).is_distant for node in self.others)
 
+    def widest_link(self) -> int:
+        """Return the largest width of a link to another member."""
+        return max([self.membership.link(node).width for node in self.others], default=1)
+
     def is_replying(self, node: str, asked_s: float) -> bool:
         """Return whether the link explains that a transfer has not ended: replies are streaming in from the node, or
         the first bytes cannot be here yet. asked_s: loop time of the request."""

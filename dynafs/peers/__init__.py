@@ -12,6 +12,9 @@ beyond the ping timeout loses all its connections. One timer for all connections
 window that the receiver's receipts open (`outbox`, `send_window`), and those that fit it whole are received straight
 into their final memory. A listener that holds too many received bytes stops reading until the disk caught up.
 
+A distant peer gets one bulk connection. If loss holds that one back while the link has room, it gets up to eight
+(`width`), and transfers that wait move to them (`spreader`).
+
 A listener that stops announces it, and goes on serving. Its callers count it as down, and close each connection when
 its calls have ended. If the listener closed first, a request on its way would have an unknown outcome.
 

@@ -3,7 +3,7 @@
 import asyncio
 import math
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import partial
 from typing import Any
 
@@ -28,6 +28,7 @@ from dynafs.peers.sweeper import Sweeper
 from dynafs.ports import Answer, Body
 from dynafs.wire.frames import Frame, FrameKind, FrameTooLarge
 from dynafs.wire.handshake_messages import HandshakeMessage
+from dynafs.wire.messages.chunks import ReadChunk
 from dynafs.wire.messages.codec import encode_message
 from dynafs.wire.messages.error_reply import decode_error
 from dynafs.wire.messages.message import Question
@@ -61,8 +62,9 @@ class CallerConnection(FramedConnection):
         self._sweeper, self._on_ended, self._idle_s = sweeper, on_ended, idle_s
         self._limits, self._interval_s = LinkLimits.of(timeouts), timeouts.ping_interval_s
         self._waiting = PendingCalls()
-        #: loop times of the pings without a reply yet, and that of the last one
-        self._pings_s: deque[float] = deque()
+        #: (loop time, what takes its round trip) of the pings without a reply yet
+        self._pings: deque[tuple[float, Callable[[float], None]]] = deque()
+        #: loop time of the last ping for a sign of life
         self._pinged_s = -math.inf
         #: {request id: (message, head, body)} of those that are sent after the handshake
         self._held: dict[int, tuple[Question[Any], bytes, Body]] = {}
@@ -93,7 +95,7 @@ class CallerConnection(FramedConnection):
             self.seal(self._handshake.session)
         if self._handshake.is_done:
             self._credentials.check(self._handshake)
-            self.become_proved(self.wire_version, self._limits.queue_s)
+            self.become_proved(self.wire_version, self._limits.queue_s, self._link.outgoing.join(self, self._lane))
             if (announced := self._credentials.announced) is not None:
                 # The listener closes a silent connection by its own settings.
                 self._interval_s = min(self._interval_s, announced.of(self.node).ping_interval_s)
@@ -119,7 +121,7 @@ class CallerConnection(FramedConnection):
         return self._handshake.wire_version
 
     @property
-    def calls(self) -> Mapping[int, PendingCall]:
+    def calls(self) -> PendingCalls:
         """{request id: a call without a reply yet}."""
         return self._waiting
 
@@ -127,6 +129,21 @@ class CallerConnection(FramedConnection):
     def call_count(self) -> int:
         """Calls under way."""
         return len(self._waiting)
+
+    @property
+    def transfer_count(self) -> int:
+        """Those of them that are transfers."""
+        return sum(call.is_transfer for call in self._waiting.values())
+
+    @property
+    def is_carrying(self) -> bool:
+        """Whether a transfer waits for the link: for room in the send window, or for the rest of its reply."""
+        return bool(self.waiting_bytes[1]) or any(one.is_transfer and one.arriving_s for one in self._waiting.values())
+
+    @property
+    def moved_bytes(self) -> int:
+        """All bytes of bodies that have arrived at either end."""
+        return self._receipted_bytes + (0 if self._outbox is None else self._outbox.confirmed_bytes)
 
     @property
     def is_usable(self) -> bool:
@@ -144,18 +161,48 @@ class CallerConnection(FramedConnection):
         if len(self._waiting) >= self._calls_max:
             future.set_exception(PeerOverloaded(f"{self._calls_max} calls to {self.node} are under way", self.node))
             return future
-        head = encode_message(message)
-        self._used_s = self._loop.time()
-        deadline_s = self._used_s + timeout_s
-        self._next_id = request_id = (self._next_id + 1) & 0xFFFFFFFF
-        self._waiting[request_id] = PendingCall(future, deadline_s, timeout_s, reply_type(message), message.is_transfer)
-        self.due_s = min(self.due_s, deadline_s)
-        if self.is_proved:
-            self._send_request(request_id, message, head, body)
-        else:
-            self._held[request_id] = message, head, body
-        future.add_done_callback(partial(self._on_done, request_id))
+        self._used_s = now_s = self._loop.time()
+        call = PendingCall(
+            future, message, now_s, now_s + timeout_s, timeout_s, reply_type(message), message.is_transfer
+        )
+        self.take(call, body)
         return future
+
+    def take(self, call: PendingCall, body: Body) -> None:
+        """Carry out a call that is on no connection."""
+        head = encode_message(call.message)
+        self._next_id = request_id = (self._next_id + 1) & 0xFFFFFFFF
+        self._waiting[request_id] = call
+        self.due_s = min(self.due_s, call.deadline_s)
+        if self.is_proved:
+            self._send_request(request_id, call.message, head, body)
+        else:
+            self._held[request_id] = call.message, head, body
+        call.future.add_done_callback(partial(self._on_done, request_id))
+
+    def movable_ids(self) -> list[int]:
+        """Return the request ids of the transfers that wait behind another one, and that could start anew elsewhere."""
+        transfers = [request_id for request_id, call in self._waiting.items() if call.is_transfer]
+        return [one for one in transfers[1:] if self._body_to_repeat(one) is not None] if self.is_carrying else []
+
+    def _body_to_repeat(self, request_id: int) -> Body | None:
+        call = self._waiting[request_id]
+        if call.future.done() or self._outbox is None:
+            return None
+        if isinstance(call.message, ReadChunk):
+            # The peer has this request already, but serving it twice does no harm.
+            return None if call.arriving_s else b""
+        frame = self._outbox.untouched(request_id)
+        return None if frame is None else frame.body
+
+    def move(self, request_id: int, other: "CallerConnection") -> None:
+        """Hand one of `movable_ids` over to another connection, with its deadline."""
+        body = self._body_to_repeat(request_id)
+        assert body is not None
+        self._waiting.renew()
+        call = self._waiting.pop(request_id)
+        self._recall(request_id)
+        other.take(call, body)
 
     def _send_request(self, request_id: int, message: Question[Any], head: bytes, body: Body) -> None:
         """Send the request of a call, or fail the call."""
@@ -196,12 +243,14 @@ class CallerConnection(FramedConnection):
         if frame.kind not in (FrameKind.REPLY, FrameKind.ERROR) or frame.request_id not in self._waiting:
             if frame.kind is FrameKind.CANCEL:
                 self._on_dismissed()
-            elif frame.kind is FrameKind.PONG and self._pings_s:
-                self._on_pong(self._pings_s.popleft())
+            elif frame.kind is FrameKind.PONG and self._pings:
+                pinged_s, on_pong = self._pings.popleft()
+                on_pong(self.heard_at - pinged_s)
             return
         if (waiting := self._waiting[frame.request_id]).is_transfer:
+            waiting.arriving_s = waiting.arriving_s or self.heard_at
             self._waiting.note_progress(frame.request_id, self.heard_at)
-            self._link.add_body(len(frame.body), self.heard_at - (waiting.arriving_s or self.heard_at))
+            self._link.add_body(len(frame.body), self.heard_at - waiting.arriving_s)
         try:
             if frame.kind is FrameKind.ERROR:
                 error = decode_error(frame.head)
@@ -215,9 +264,9 @@ class CallerConnection(FramedConnection):
         if not waiting.future.done():
             waiting.future.set_result(Answer(reply, frame.body))
 
-    def _on_pong(self, pinged_s: float) -> None:
+    def _on_pong(self, took_s: float) -> None:
         if self._lane == "control":
-            self._link.add_round_trip(self.heard_at - pinged_s)
+            self._link.add_round_trip(took_s)
 
     def on_delivered(self, request_id: int) -> None:
         """Renew the deadline of a transfer."""
@@ -227,8 +276,8 @@ class CallerConnection(FramedConnection):
         """Renew the deadline of a transfer, and tell reads that the link is in use."""
         now_s = self.heard_at
         if (waiting := self._waiting.get(request_id)) is not None:
-            self._waiting.note_progress(request_id, now_s)
             waiting.arriving_s = waiting.arriving_s or now_s
+            self._waiting.note_progress(request_id, now_s)
             # The slower a body arrives, the longer the gaps between its bytes, and before the next body.
             gap_s = min(now_s - waiting.arriving_s, self._limits.queue_s)
             self._link.busy_until_s = max(self._link.busy_until_s, now_s + gap_s)
@@ -267,7 +316,11 @@ class CallerConnection(FramedConnection):
 
     def _ping(self, now_s: float) -> None:
         self._pinged_s = now_s
-        self._pings_s.append(now_s)
+        self.probe(self._on_pong)
+
+    def probe(self, on_pong: Callable[[float], None]) -> None:
+        """Send a ping. on_pong: called with its round trip."""
+        self._pings.append((self._loop.time(), on_pong))
         self.send(FrameKind.PING)
 
     def on_violation(self, error: DynafsError) -> None:
@@ -299,6 +352,7 @@ class CallerConnection(FramedConnection):
         if self._lane == "control" and self.is_proved:
             self._credentials.retry_best(self.node)
         self._sweeper.discard(self)
+        self._link.outgoing.leave(self)
         for request_id in list(self._waiting):
             is_sent = request_id not in self._held
             self._fail(request_id, PeerUnreachable(self.node, self._problem, is_sent=is_sent))

@@ -5,6 +5,7 @@ are sent meanwhile stay corked, and the transport does not read.
 """
 
 import asyncio
+from collections.abc import Callable
 from typing import cast
 
 from dynafs.config import is_loopback, joined
@@ -15,6 +16,7 @@ from dynafs.peers.inbox import Inbox
 from dynafs.peers.large_bodies import LENT_SIZE_BYTES_MIN, receive_in_thread, send_in_thread
 from dynafs.peers.link import PeerLink
 from dynafs.peers.outbox import Outbox, Outgoing
+from dynafs.peers.send_window import alone
 from dynafs.ports import Body
 from dynafs.wire import features
 from dynafs.wire.frames import RECEIPT_MODULUS, Frame, FrameDecoder, FrameKind, encode_frame
@@ -244,11 +246,11 @@ class FramedConnection(asyncio.BufferedProtocol):
             if self._transport is not None:
                 self._transport.set_write_buffer_limits(high=BATCH_SIZE_BYTES_MAX)
 
-    def become_proved(self, wire_version: int, queue_s: float) -> None:
-        """Accept requests and full-sized frames from now on. queue_s: the target of the send window."""
+    def become_proved(self, wire_version: int, queue_s: float, sharers: Callable[[], int] = alone) -> None:
+        """Accept requests and full-sized frames from now on. queue_s, sharers: of the send window."""
         self.is_proved = True
         if wire_version >= features.RECEIPTS.since:
-            self._outbox = Outbox(queue_s)
+            self._outbox = Outbox(queue_s, sharers)
         if isinstance(self._decoder, FrameDecoder):
             self._decoder.allow_full_frames()
 

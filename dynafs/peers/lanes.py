@@ -15,13 +15,13 @@ from dynafs.observe.supervision import reporting, supervised
 from dynafs.peers.caller import CallerConnection
 from dynafs.peers.credentials import Credentials
 from dynafs.peers.link import PeerLink
+from dynafs.peers.spreader import NEAR_CONNECTIONS_MAX, SharedUplink, Spreader
 from dynafs.peers.sweeper import Sweeper
 from dynafs.peers.whereabouts import Source, Whereabouts
 from dynafs.ports import Clock
 
 log = get_logger()
 
-BULK_CONNECTIONS_MAX = 2
 #: A peer that is connected at a guessed address is tried at its own ones after this many of the longest pauses.
 DETOUR_PAUSES = 3
 _OTHER_NODE = "expected node"
@@ -36,6 +36,7 @@ class Dialer:
         self._timeouts, self._calls_max = timeouts, calls_max
         self._jitter = random.Random(clock.random_bytes(8))  # noqa: S311  spreads retries, guards nothing
         self._sweeper = Sweeper()
+        self.uplink = SharedUplink()
         self.detour_check_s = DETOUR_PAUSES * timeouts.reconnect_max_s
 
     def prepare(
@@ -238,9 +239,10 @@ class ControlLane:
 class BulkLane:
     """Connections to one peer that carry large bodies, so that these hold up nothing small.
 
-    The first call opens one, and waits for it; a call that finds all of them busy opens a further one to a near peer.
-    They close when unused. After a failed attempt there are no calls until one has worked: the lane tries as long as
-    the control connection stands, for that one shows whether the peer is there at all.
+    The first call opens one, and waits for it; a call that finds all of them busy opens a further one to a near peer,
+    and to a distant one up to the width of its link. They close when unused. After a failed attempt there are no calls
+    until one has worked: the lane tries as long as the control connection stands, for that one shows whether the peer
+    is there at all.
     """
 
     def __init__(self, control: ControlLane, dialer: Dialer, on_change: Callable[[str], None], idle_s: float) -> None:
@@ -252,6 +254,7 @@ class BulkLane:
         #: why the last attempt to connect failed, empty when it did not
         self.problem = ""
         control.on_silent = self._give_up
+        self._spreader = Spreader(control.node, self, control.link, dialer.uplink)
 
     def _give_up(self, problem: str) -> None:
         for connection in self._connections.copy():
@@ -261,6 +264,11 @@ class BulkLane:
     def connections(self) -> Sequence[CallerConnection]:
         """Those that stand or are being opened."""
         return self._connections
+
+    @property
+    def control(self) -> CallerConnection | None:
+        """The control connection, if it stands."""
+        return self._control.connection if self._control.is_ready else None
 
     @property
     def is_failing(self) -> bool:
@@ -280,14 +288,27 @@ class BulkLane:
         """Return the connection for one more call; None when there can be none at present."""
         usable = [one for one in self._connections if one.is_usable]
         ready = [one for one in usable if one.is_proved]
-        # Over a long way, two would take turns to idle, and TCP would start slowly each time.
-        most = 1 if self._control.link.is_distant else BULK_CONNECTIONS_MAX
-        is_room = len(usable) < most and self._control.is_ready and not self.problem
-        if is_room and all(one.call_count for one in usable):
+        link, most = self._control.link, NEAR_CONNECTIONS_MAX
+        if link.is_distant:
+            # Over a long way without loss, two would take turns to idle, and TCP would start slowly each time.
+            most = link.width
+        if link.is_long:
+            del ready[most:]
+            self._spreader.watch()
+        if len(usable) < most and self._may_open and all(one.call_count for one in usable):
             usable.append(self._open())
         if not ready and self.problem:
             return None
         return min(ready or usable, key=lambda one: one.call_count, default=None)
+
+    def widen(self) -> None:
+        """Open one more connection, unless that is known to fail."""
+        if self._may_open:
+            self._open()
+
+    @property
+    def _may_open(self) -> bool:
+        return self._control.is_ready and not self.problem
 
     def _prepare(self) -> CallerConnection:
         def on_ended(_: str) -> None:
@@ -329,6 +350,7 @@ class BulkLane:
 
     async def close(self) -> None:
         """Close all connections, and open none."""
+        await self._spreader.close()
         for task in self._opening:
             task.cancel()
         await asyncio.gather(*self._opening, return_exceptions=True)

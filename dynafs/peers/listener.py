@@ -127,7 +127,8 @@ class ListenerConnection(FramedConnection):
             self.peer, self.wire_version = handshake.theirs.node, handshake.wire_version
             self.share_link(listener.links.get(self.peer))
             self._requests = RequestServer(self, handshake.theirs.lane, listener)
-            self.become_proved(self.wire_version, LinkLimits.of(listener.timeouts).queue_s)
+            sharers = self._link.incoming.join(self, handshake.theirs.lane)
+            self.become_proved(self.wire_version, LinkLimits.of(listener.timeouts).queue_s, sharers)
             listener.strangers.discard(self)
             listener.strangers.note_proof(self._host)
             listener.on_peer_seen(self.peer, split_address(self.address)[0])
@@ -222,6 +223,7 @@ class ListenerConnection(FramedConnection):
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002
         """Drop what was being served."""
         self.lost.set_result(None)
+        self._link.incoming.leave(self)
         self._listener.connections.discard(self)
         self._listener.sweeper.discard(self)
         self._listener.strangers.discard(self)

@@ -6,10 +6,11 @@ in the order of their calls, which lets the caller tell one that waits from one 
 """
 
 from collections import deque
+from collections.abc import Callable
 from typing import NamedTuple
 
 from dynafs.errors import RemoteProtocolError
-from dynafs.peers.send_window import WINDOW_BYTES_MAX, WINDOW_BYTES_MIN, SendWindow
+from dynafs.peers.send_window import WINDOW_BYTES_MAX, SendWindow, alone
 from dynafs.ports import Body
 from dynafs.wire.frames import RECEIPT_MODULUS, FrameKind
 
@@ -38,9 +39,9 @@ class _Queue:
 class Outbox:
     """Decides which bytes of bodies are sent next. It does no I/O."""
 
-    def __init__(self, target_s: float) -> None:
-        """target_s: see SendWindow."""
-        self._window = SendWindow(target_s)
+    def __init__(self, target_s: float, sharers: Callable[[], int] = alone) -> None:
+        """target_s, sharers: see SendWindow."""
+        self._window = SendWindow(target_s, sharers=sharers)
         self.decisions, self.transfers = _Queue(), _Queue()
         #: request ids of the frames of which a part has left
         self._begun: set[int] = set()
@@ -49,6 +50,15 @@ class Outbox:
         self._marks: deque[tuple[int, int, float, int]] = deque()
         #: bytes of decisions that have left since the last part of a transfer
         self._overtaken_bytes = 0
+
+    @property
+    def confirmed_bytes(self) -> int:
+        """All bytes that the peer has confirmed."""
+        return self._confirmed_bytes
+
+    def untouched(self, request_id: int) -> Outgoing | None:
+        """Return a transfer of which no byte has left."""
+        return None if request_id in self._begun else self.transfers.frames.get(request_id)
 
     def pass_through(self, request_id: int, size_bytes: int, now_s: float) -> bool:
         """Count a body as sent if nothing waits and it fits; return whether it does."""
@@ -87,7 +97,7 @@ class Outbox:
         is_decision = self.decisions.frames and (not self.transfers.frames or self._overtaken_bytes < window_bytes)
         queue = self.decisions if is_decision else self.transfers
         frame = queue.frames[next(iter(queue.frames)) if is_decision else min(queue.frames)]
-        part_bytes = max(window_bytes // PARTS_PER_WINDOW, WINDOW_BYTES_MIN)
+        part_bytes = max(window_bytes // PARTS_PER_WINDOW, self._window.min_bytes)
         if len(frame.body) <= max(room_bytes, part_bytes):
             self.drop(frame.request_id)
         else:

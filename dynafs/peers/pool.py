@@ -54,6 +54,7 @@ class PeerPool:
                 control = ControlLane(node, Whereabouts(address, source), self._dialer, self._refresh)
                 self._lanes[node] = control, BulkLane(control, self._dialer, self._refresh, self._bulk_idle_s)
                 self.links[node] = control.link
+        self._dialer.uplink.peer_count = len(self._lanes)
 
     def taken_addresses(self) -> list[str]:
         """Return the addresses of peers at which other nodes of the cluster answer."""

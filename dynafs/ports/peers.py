@@ -42,10 +42,12 @@ class Peers(Protocol):
 
 class Link(Protocol):
     """The path to one peer, as its connections have measured it. round_trip_s: 0 if unknown. busy_until_s: the loop
-    time until which replies count as streaming in."""
+    time until which replies count as streaming in. width: the transfers that it takes at once to use a link that loses
+    packets, else 1."""
 
     round_trip_s: float
     busy_until_s: float
+    width: int
 
     @property
     def is_distant(self) -> bool:

@@ -93,7 +93,11 @@ class GroundServices:
         self._cluster_throttle = ClusterThrottle(self.cluster, self.throttle)
         timeout_s, calls_max = settings.timeouts.request_s, settings.limits.peer_calls_max
         self.window = Window(
-            self._cluster_throttle.repair_share, timeout_s, calls_max, self.cluster.longest_round_trip_s
+            self._cluster_throttle.repair_share,
+            timeout_s,
+            calls_max,
+            self.cluster.longest_round_trip_s,
+            self.cluster.widest_link,
         )
         self._check_window = Window(
             self._cluster_throttle.share, timeout_s, calls_max, self.cluster.longest_round_trip_s

@@ -17,12 +17,14 @@ HEADER_SIZE_BYTES, PACKET_SIZE_BYTES = 52, 1448
 @dataclass(frozen=True)
 class LinkConditions:
     """The link of one node, the same in both directions. delay_s: to the middle of the network. queue_s: the time that
-    its queue holds. lost: share of the segments that it sends."""
+    its queue holds. lost: share of the segments that it sends. window_bytes: what each of its
+    connections may have in flight. Segments are too large for their loss to slow TCP as that of packets does."""
 
     mbit_per_s: float = 1000.0
     delay_s: float = 0.0001
     queue_s: float = 0.05
     lost: float = 0.0
+    window_bytes: float = math.inf
 
 
 class Links:

@@ -68,7 +68,9 @@ class Stream(asyncio.Transport):
         self._high_bytes = high or self._high_bytes
 
     def _send(self) -> None:
-        while self._unsent and self._flight_bytes < self._window_bytes and self.other.has_room:
+        links = self._links
+        window_bytes = min(self._window_bytes, links.of(self.life.node).window_bytes, links.of(self._peer).window_bytes)
+        while self._unsent and self._flight_bytes < window_bytes and self.other.has_room:
             segment = self._unsent.popleft()
             self._flight_bytes += len(segment)
             self._transmit(self._next_sent, segment, 0)

@@ -11,6 +11,7 @@ from dynafs.ring.change import Change
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.links import LinkConditions
 from dynafs.sim.environment.options import WorldOptions
+from dynafs.sim.environment.tcp import SEGMENT_SIZE_BYTES
 from dynafs.sim.environment.tcp_peers import TcpPeers
 from dynafs.sim.environment.world import HEALING, KIB
 from dynafs.sim.scenarios.availability import make_available
@@ -28,6 +29,9 @@ FAST = LinkConditions()
 THIN = LinkConditions(mbit_per_s=5, delay_s=0.075, queue_s=3.0)
 LOSSY = LinkConditions(mbit_per_s=5, delay_s=0.025, queue_s=0.1, lost=0.01)
 FAR = LinkConditions(mbit_per_s=5, delay_s=0.075)
+#: Each connection carries one segment in a round trip, as much as with a loss of one packet in a hundred.
+HELD_BACK = LinkConditions(mbit_per_s=20, delay_s=0.025, queue_s=0.1, lost=0.002, window_bytes=SEGMENT_SIZE_BYTES)
+HELD_BACK_BYTES_PER_S = SEGMENT_SIZE_BYTES / (4 * HELD_BACK.delay_s)
 
 
 def _world(*links: LinkConditions, chunk_kib: int = 2048, founders: int = 3, zones: str = "") -> WorldOptions:
@@ -274,3 +278,90 @@ async def coded_read_spares_the_link(stage: Stage) -> None:
         expect(is_done and took_s < size_bytes / 2.5e6, f"the link is idle for much of {took_s:.1f} s")
     share = world.links.carried_bytes.total() / size_bytes / len(world.names)
     expect(share < 0.6, f"{share:.2f} bytes cross the link for each byte")
+
+
+def _bulk_count(stage: Stage, node: str, peer: str) -> int:
+    peers = stage.world.nodes[node].peers
+    assert isinstance(peers, TcpPeers)
+    return len(peers.connections_to(peer)) - 1
+
+
+async def _uploads(stage: Stage, prefix: str, count: int, size_bytes: int) -> bool:
+    return all(await asyncio.gather(*(_put(stage, "n1", f"{prefix}{one}", size_bytes) for one in range(count))))
+
+
+async def _most_connections(stage: Stage, work: Awaitable[bool]) -> int:
+    """Return the most bulk connections that n1 has to n2 during some uploads."""
+    counts = [0]
+
+    async def look() -> None:
+        counts.append(_bulk_count(stage, "n1", "n2"))
+
+    expect(await _beside(work, look), "an upload fails on a link that moves")
+    return max(counts)
+
+
+async def _widen(stage: Stage) -> None:
+    await stage.put("n1", "small", "first")
+    most = await _most_connections(stage, _uploads(stage, "f", 4, 768 * KIB))
+    expect(most > 4, f"a lossy link gets {most} connections")
+
+
+@scenario(_world(*[HELD_BACK] * 4, chunk_kib=512), faults=("lost_disk",))
+async def transfers_spread_over_a_lossy_link(stage: Stage) -> None:
+    """An upload, a download and a refill each go at a multiple of one connection's rate. Then the connections close."""
+    world, size_bytes = stage.world, 4 * MIB
+    alone_s = size_bytes / HELD_BACK_BYTES_PER_S
+    await stage.put("n1", "small", "first")
+    most, took_s = await _timed(stage, _most_connections(stage, _put(stage, "n1", "f", size_bytes)))
+    expect(took_s < 0.4 * alone_s and most <= 8, f"an upload takes {took_s:.1f} s on {most} connections")
+    is_done, took_s = await _timed(stage, _client(stage).get("n4", Target("demo", "f")))
+    expect(is_done and took_s < 0.6 * alone_s, f"a download takes {took_s:.1f} s")
+    await _until_stored_thrice(stage, "f")
+    await asyncio.sleep(25.0)
+    expect(_bulk_count(stage, "n1", "n2") == 1, "idle connections stay open")
+    world.kill("n3")
+    world.nodes["n3"].replace_disk()
+    world.start("n3")
+    _, chunk_ids = stored_file(stage, "f")
+    await until(lambda: any("n3" in _holders(stage, one) for one in chunk_ids), POLL_S)
+    _, took_s = await _timed(stage, _until_stored_thrice(stage, "f"))
+    expect(took_s < 0.4 * alone_s, f"a refill takes {took_s:.1f} s")
+
+
+@scenario(_world(*[HELD_BACK] * 3, chunk_kib=256))
+async def wide_link_loses_its_rate(stage: Stage) -> None:
+    """Eight connections to each peer meet a thin link with a deep queue. They queue no more than one would."""
+    world = stage.world
+    await _widen(stage)
+    await asyncio.sleep(3.0)
+    world.links.conditions = dict.fromkeys(world.names, replace(THIN, delay_s=HELD_BACK.delay_s))
+
+    async def look() -> None:
+        _, took_s = await _timed(stage, world.nodes["n1"].services.cluster.call("n2", ReadRecord(b"demo\0none")))
+        expect(took_s < 1.0, f"a round trip takes {took_s:.2f} s")
+
+    expect(await _beside(_put(stage, "n1", "g", 2 * MIB), look), "an upload fails")
+
+
+@scenario(replace(_world(*[HELD_BACK] * 3, chunk_kib=256), caps={"BATCH_SIZE_BYTES_MAX": 256 * KIB}))
+async def spread_uploads_meet_at_a_disk(stage: Stage) -> None:
+    """Each chunk is alone on its connection. It may wait its turn at a slow disk, but not for one that is stuck."""
+    world = stage.world
+    await _widen(stage)
+    world.kill("n3")
+    world.nodes["n2"].disk_conditions.bytes_per_s = 300 * KIB
+    expect(await _put(stage, "n1", "slow", 2 * MIB), "an upload fails on a disk that works")
+    world.nodes["n2"].disk.resume_at_s = world.loop.time() + 20.0
+    is_done, took_s = await _timed(stage, _put(stage, "n1", "stuck", MIB))
+    expect(not is_done and took_s < 10.0, f"a write waits {took_s:.1f} s for a disk that is stuck")
+    await asyncio.sleep(20.0)
+    world.start("n3")
+
+
+@scenario(_world(*[replace(THIN, delay_s=0.025)] * 3, chunk_kib=256))
+async def full_link_gets_no_more_connections(stage: Stage) -> None:
+    """Each connection is slow, but the queue shows that the link is the limit."""
+    await stage.put("n1", "small", "first")
+    most = await _most_connections(stage, _uploads(stage, "f", 4, 256 * KIB))
+    expect(most == 1, f"a link with a long queue gets {most} connections")

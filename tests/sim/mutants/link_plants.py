@@ -7,14 +7,16 @@ from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.coordinator.stragglers import Stragglers
 from dynafs.peers.caller import CallerConnection
 from dynafs.peers.connection import FramedConnection
+from dynafs.peers.link import Bundle
 from dynafs.peers.pending import PendingCalls
 from dynafs.peers.send_window import SendWindow
+from dynafs.peers.width import Width
 from dynafs.timing.disk_deadline import DiskDeadline
 from dynafs.wire.frames import FrameKind
 from dynafs.wire.messages.records import StoreRecord, StoreWrites
 
 _send, _on_frame, _add_sample = FramedConnection.send, CallerConnection.on_frame, SendWindow.add_sample
-_on_ended = DiskDeadline._on_ended
+_on_ended, _adapt = DiskDeadline._on_ended, Width.adapt
 
 
 def _ignore_progress(self, *arguments):
@@ -104,7 +106,30 @@ async def _trust_old_acks(self, *arguments):
     return {}
 
 
+def _move_none(self):
+    """Leave each call on the connection that it was given at first."""
+    return []
+
+
+def _share_nothing(self):
+    """Give each connection the send window that one alone would have."""
+    return 1
+
+
+def _renew_none(self, *arguments):
+    """Renew a transfer only by those on its own connection."""
+
+
+def _see_no_queue(self, period, count_max):
+    """Take a link with a long queue for a lossy one."""
+    _adapt(self, period._replace(loaded_s=period.unloaded_s), count_max)
+
+
 LINK_PLANTS = {
+    "queued-transfers-stay": [(CallerConnection, "movable_ids", _move_none)],
+    "each-connection-queues": [(Bundle, "_sharers", _share_nothing)],
+    "progress-per-connection": [(PendingCalls, "renew_behind", _renew_none)],
+    "width-ignores-the-queue": [(Width, "adapt", _see_no_queue)],
     "deadline-from-queueing": [(PendingCalls, "note_progress", _ignore_progress)],
     "ping-behind-body": [
         (SendWindow, "restart_if_stale", _send_whole),

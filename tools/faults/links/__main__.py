@@ -42,7 +42,7 @@ STEPS = {
 #: former owners keep the parts of a multipart upload.
 CLUSTERS = (("sync", "refill", "join"), ("code",), ("blackhole",))
 #: A command or a wait may take this many times as long as the large file takes over the slowest link, and `WAIT_S`.
-#: TCP gets a fifteenth of the rate of "lossy".
+#: One TCP connection gets a fifteenth of the rate of "lossy".
 PATIENCE = 20
 
 

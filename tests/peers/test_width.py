@@ -1,0 +1,56 @@
+"""The number of connections to a distant peer follows the evidence."""
+
+import pytest
+
+from dynafs.http.connections.descriptors import NODE_COUNT_MIN, PER_PEER_COUNT
+from dynafs.peers.spreader import WIDTH_MAX, SharedUplink
+from dynafs.peers.width import Period, Width
+
+ROUND_TRIP_S = 0.1
+
+
+def settle(width, each_bytes_per_s, link_bytes_per_s, queue_s=0.0, transfers=100):
+    """Return the width after many periods on a link. queue_s: the delay while it is full."""
+    for _ in range(20):
+        busy = min(width.count, transfers)
+        total = min(busy * each_bytes_per_s, link_bytes_per_s)
+        loaded_s = ROUND_TRIP_S + (queue_s if total == link_bytes_per_s else 0.0)
+        width.adapt(Period(busy, total / busy, total, loaded_s, ROUND_TRIP_S), WIDTH_MAX)
+    return width.count
+
+
+@pytest.mark.parametrize(
+    ("link", "counts"),
+    [
+        pytest.param((150e3, 10e6), [8], id="loss"),
+        pytest.param((150e3, 10e6, 0.0, 1), [1, 2], id="loss and a single transfer"),
+        pytest.param((150e3, 500e3, 0.3), [2, 3, 4], id="loss until the link is full"),
+        pytest.param((10e6, 600e3, 0.3), [1], id="long queue"),
+        pytest.param((10e6, 600e3), [2], id="full link that shows no queue"),
+        pytest.param((2e6, 100e6), [1], id="fast enough"),
+        pytest.param((20e3, 10e6), [1], id="nearly stuck"),
+    ],
+)
+def test_width_on_a_link(link, counts):
+    assert settle(Width(), *link) in counts
+
+
+def test_queue_that_drains_for_a_moment_is_no_evidence():
+    width = Width()
+    assert settle(width, 10e6, 600e3, 0.3) == settle(width, 10e6, 600e3) == 1
+
+
+@pytest.mark.parametrize("link", [(10e6, 600e3, 0.3), (10e6, 100e6)])
+def test_width_falls_when_the_loss_ends(link):
+    width = Width()
+    assert settle(width, 150e3, 10e6) == WIDTH_MAX
+    assert settle(width, *link) == 1
+
+
+def test_widest_links_fit_into_the_reserve_of_descriptors():
+    """Each peer has a control connection and bulk ones in each direction, and one for gossip."""
+    uplink = SharedUplink()
+    for count in range(1, 100):
+        uplink.peer_count = count
+        needed = count * (2 * (1 + uplink.width_max) + 1)
+        assert needed <= PER_PEER_COUNT * max(NODE_COUNT_MIN, count + 1)
