@@ -19,6 +19,7 @@ from dynafs.files.history.changes import Add, Change
 from dynafs.files.history.fields import History
 from dynafs.files.version import EMPTY, Record, Version, VersionKind
 from dynafs.wire.checksummed import PREFIX_SIZE_BYTES, check_all, payload_of, unwrap, wrap
+from dynafs.wire.hashing import feed
 
 RECORD_FORMAT = 1
 #: A record contains a few versions, each with at most an inline file or a manifest.
@@ -242,7 +243,11 @@ def decode_change(data: bytes) -> Add | Change:
 
 def record_digest(data: bytes) -> bytes:
     """Return the 16-byte digest of a record's bytes, empty for an absent record."""
-    return blake3(data).digest(16) if data else b""
+    if not data:
+        return b""
+    hasher = blake3()
+    feed(hasher, data)
+    return hasher.digest(16)
 
 
 def _decode(decoder: msgspec.msgpack.Decoder[T], data: bytes | bytearray | memoryview) -> T:
