@@ -178,12 +178,14 @@ async def test_both_ways_agree(two_buckets, answered: list[str]) -> None:
 
 
 async def test_boto3_passes_by_aiohttp(start_s3, answered: list[str]) -> None:
-    """With TLS, it sends chunks, and the checksum in a trailer. Each write makes one version."""
+    """With TLS, it sends chunks, and the checksum in a trailer. Each write makes one version. A read that went
+    the general way, as minio's client sends one first, does not matter."""
     for has_tls in (False, True):
         client = await (await start_s3(has_tls=has_tls)).client(rights={"own": ("admin",)})
         bucket = {"Bucket": "own"}
         await client.create_bucket(**bucket)
         await client.put_bucket_versioning(**bucket, VersioningConfiguration={"Status": "Enabled"})
+        await client.get_bucket_location(**bucket)
         stored = await client.put_object(**bucket, Key=f"{has_tls}", Body=BODY, Metadata={"a": "b"})
         (version,) = (await client.list_object_versions(**bucket))["Versions"]
         assert (stored["VersionId"], stored["ChecksumCRC32"]) == (version["VersionId"], CRC32)

@@ -20,8 +20,8 @@ from dynafs.http.connections.outlet import Data
 from dynafs.http.plain.whole_files import WholeResponse
 from dynafs.http.request import CONTINUE
 
-#: After a plain request that had to go the general way, such as one for a file of more pieces, this many are left to
-#: aiohttp: the next ones are likely to be of its kind, and each try costs a read.
+#: After a plain request that had to go the general way, such as one for a file of more pieces, this many of its
+#: method are left to aiohttp: they are likely to be of its kind, and each try costs a read.
 LEFT_COUNT = 16
 _HEAD_END = b"\r\n\r\n"
 
@@ -44,6 +44,7 @@ class DirectConnection(ClientConnection):
         "_is_reading_paused",
         "_last_bytes",
         "_left_count",
+        "_left_method",
         "_take",
         "_unparsed",
         "_wanted_bytes",
@@ -69,6 +70,7 @@ class DirectConnection(ClientConnection):
         self._is_closing = False
         self._is_reading_paused = False
         self._left_count = 0
+        self._left_method = b""
         self._idle_timer: asyncio.TimerHandle | None = None
         self._idle_since_s = 0.0
 
@@ -85,7 +87,7 @@ class DirectConnection(ClientConnection):
         if self._is_between_requests and not (self._is_busy or self._is_cut or self._is_closing or self._is_ending):
             respond = self._take(data)
             if respond is not None:
-                if not self._left_count:
+                if not self._left_count or not data.startswith(self._left_method):
                     self._stop_header_timer()
                     self._become_busy()
                     self._direct = self._loop.create_task(self._respond(respond, data))
@@ -166,6 +168,7 @@ class DirectConnection(ClientConnection):
     def _leave(self, data: bytes) -> None:
         """Let aiohttp parse a plain request and what arrived since, and tell it if the client has ended its side."""
         self._left_count = LEFT_COUNT
+        self._left_method = data.partition(b" ")[0]
         self._parse(data)
         self._resume()
         if self._is_half_closed:

@@ -101,8 +101,7 @@ class ObjectOperations:
 
     async def asked_put(self, call: S3Head) -> Put:
         """Return what a PutObject asks for besides its body. It changes nothing. Raises DynafsError."""
-        name = call.name
-        metadata, lock, encryption = await put_options(self._services, call, name)
+        metadata, lock, encryption = await put_options(self._services, call)
         content_type = content_type_of(call.parsed.headers)
         return Put(write_of(call, lock=lock, encryption=encryption), content_type, metadata, call.customer_key)
 

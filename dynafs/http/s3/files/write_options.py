@@ -1,6 +1,5 @@
 """What the headers of a PutObject ask for besides the body."""
 
-from dynafs.files import FileName
 from dynafs.files.history.locks import NO_LOCK, Lock
 from dynafs.gateway import Encryption
 from dynafs.http.s3.call import S3Head, attributes_of
@@ -13,13 +12,11 @@ from dynafs.http.s3.unsupported import check_write
 from dynafs.services import Services
 
 
-async def put_options(
-    services: Services, call: S3Head, name: FileName
-) -> tuple[dict[str, str], Lock, Encryption | None]:
+async def put_options(services: Services, call: S3Head) -> tuple[dict[str, str], Lock, Encryption | None]:
     """Return the metadata, lock and encryption of the new file. Raises DynafsError for an invalid or forbidden one."""
     if not call.parsed.names.options:
         return {}, NO_LOCK, None
-    options = call.parsed.options
+    name, options = call.name, call.parsed.options
     check_write(options)
     encryption = await asked_encryption(services, name.bucket, options, call.customer_key)
     acl = acl_field(await given_acl(call.access, name, options))
