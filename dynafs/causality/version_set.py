@@ -8,6 +8,7 @@ A merge keeps a version if both sides have it, or if the side without it does no
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from operator import attrgetter
 from typing import Generic, Protocol, Self, TypeVar
 
 from dynafs.causality.stamp import Stamp
@@ -27,6 +28,9 @@ class Stamped(Protocol):
 
 
 V = TypeVar("V", bound=Stamped)
+
+
+_stamp_of = attrgetter("stamp")
 
 
 def join(left: Context, right: Context) -> dict[str, int]:
@@ -56,8 +60,8 @@ class VersionSet(Generic[V]):
     @classmethod
     def of(cls, context: Context, versions: Iterable[V]) -> Self:
         """Return the canonical set. Extends the context to cover all versions."""
-        ordered = tuple(sorted(versions, key=lambda version: version.stamp, reverse=True))
-        seen = join(context, {})
+        ordered = tuple(sorted(versions, key=_stamp_of, reverse=True))
+        seen = dict(context)
         for version in ordered:
             stamp = version.stamp
             seen[stamp.actor] = max(stamp.time, seen.get(stamp.actor, -1))

@@ -91,7 +91,7 @@ class BlindWriter:
             return None
         stamp = await self._stamps.next(above=held.time_max)
         version = as_blind(self._stamps.dated(key, commit.draft, stamp) if held.context else commit.draft, stamp)
-        if not all(map(self._cluster.is_up, view.owners_of_key(key))):
+        if not view.only_node and not all(map(self._cluster.is_up, view.owners_of_key(key))):
             return None  # one has stopped while the stamp waited for the disk
         data = encode_record(Record.of(held.context, [version]))
         request = StoreRecord(key, ring_version=view.version, is_newest=True)

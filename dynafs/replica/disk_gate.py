@@ -90,9 +90,9 @@ class DiskGate:
         match request:
             case ReadRecord() | PrepareRecord():
                 return self._store.load_record(request.key)
-            case StoreRecord() if peer != self._me:
+            case StoreRecord():
                 # The coordinator has loaded the record, and relies on its own node taking the write at once.
-                return self._store.load_record(request.key)
+                return None if peer == self._me else self._store.load_record(request.key)
             case StatChunks() | ConfirmReferences():
                 return self._store.load_chunks(checked_ids(request.chunk_ids), request.upload_id)
             case ConfirmRecords() | CompareRecords() | ReapRecords():

@@ -10,12 +10,12 @@ from tools.bench.calls import count_calls
 #: For 4 KiB, of three nodes together or of one that is alone.
 CALLS = {
     "native-put": 927,
-    "native-get": 253,
-    "s3-put": 997,
-    "s3-get": 312,
-    "presigned-put": 983,
-    "presigned-get": 309,
-    "presigned-put-alone": 465,
+    "native-get": 256,
+    "s3-put": 992,
+    "s3-get": 313,
+    "presigned-put": 976,
+    "presigned-get": 310,
+    "presigned-put-alone": 455,
     "presigned-get-alone": 163,
 }
 #: For other versions of Python and aiohttp. It applies downwards too, so that a gain is kept.
