@@ -77,6 +77,8 @@ class RingView:
         """Return all nodes that should store a copy; for a fragment, the holders of its slot."""
         partition = partition_of(hash_bytes, self.partition_count)
         if self._has_used_code and is_fragment(hash_bytes):
+            if len(self._holders) == 1:
+                return (self._holders[0][partition][slot_of(hash_bytes)],)
             return tuple(dict.fromkeys([table[partition][slot_of(hash_bytes)] for table in self._holders]))
         return self.state.ring.owners[partition] if self.is_stable else self.owners_of(partition)
 
@@ -86,7 +88,7 @@ class RingView:
 
     def holders_of(self, partition: int) -> tuple[str, ...]:
         """Return all nodes with a slot in a partition, in the current or the next ring."""
-        return tuple(dict.fromkeys(node for table in self._holders for node in table[partition]))
+        return tuple(dict.fromkeys([node for table in self._holders for node in table[partition]]))
 
     def slots(self, some_id: bytes) -> list[Place]:
         """Return the places of a chunk's fragments in the current and the next ring; a write needs all of them."""

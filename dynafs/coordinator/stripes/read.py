@@ -1,8 +1,9 @@
 """Reads of stripes: ranges from the quarters that have them, and whole chunks from any four fragments."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
+from itertools import chain
 from weakref import WeakValueDictionary
 
 from dynafs.admission.budget import ByteBudget
@@ -113,14 +114,17 @@ class StripeReader:
     def _by_cost(self, ids: Sequence[bytes]) -> list[int]:
         """Return the slots of a stripe in the order in which to fetch them."""
         cluster, holders = self._cluster, [self._cluster.owners(one) for one in ids]
-        far = cluster.membership.far_among([node for nodes in holders for node in nodes])
+        everyone = list(dict.fromkeys(chain(*holders)))
+        far = cluster.membership.far_among(everyone)
+        avoided = {node for node in everyone if node in self._suspects}
+        slow = {node for node in everyone if cluster.membership.link(node).is_slow}
 
         def cost(slot: int) -> tuple[bool, ...]:
             # Decoding a local parity costs less than fetching a quarter. One fragment from each peer keeps all their
             # links busy; on fast ones, avoiding parity is worth more.
             nodes = holders[slot]
-            is_second = nodes in holders[:slot] and any(cluster.membership.link(node).is_slow for node in nodes)
-            return self._is_avoided(ids[slot]), cluster.me not in nodes, far.issuperset(nodes), is_second
+            is_second = nodes in holders[:slot] and not slow.isdisjoint(nodes)
+            return avoided.issuperset(nodes), cluster.me not in nodes, far.issuperset(nodes), is_second
 
         return sorted(range(SLOTS), key=cost)
 
@@ -128,10 +132,10 @@ class StripeReader:
         """Return the chunk with this id, or of this fragment. Raises ChunkUnavailable."""
         cluster = self._cluster
         ids = [fragment_id(some_id, slot) for slot in range(SLOTS)]
-        order = self._by_cost(ids)
-        fetch = _Fetch({slot: HedgedChunkRead(cluster, self._store, ids[slot], self._late_s) for slot in order})
+        late_s = self._late_s
+        fetch = _Fetch(self._by_cost(ids), lambda slot: HedgedChunkRead(cluster, self._store, ids[slot], late_s))
         try:
-            chunk = await fetch.run(self._late_s)
+            chunk = await fetch.run(late_s)
         finally:
             fetch.cancel()
         self._suspects.add(node for slot in fetch.late for node in cluster.owners(ids[slot]))
@@ -140,7 +144,7 @@ class StripeReader:
             wrong = (node for slot in fetch.found for node in cluster.owners(ids[slot]) if fetch.has_mismatch)
             raise ChunkUnavailable(some_id.hex(), dict.fromkeys(wrong, ChunkMismatch.code) | failures)
         metrics.chunks_decoded.inc()
-        failed = [slot for slot in order if slot not in fetch.found]
+        failed = [slot for slot in fetch.reads if slot not in fetch.found]
         lacking += [Place(node, ids[slot]) for slot in failed for node in fetch.reads[slot].lacking]
         if fetch.has_mismatch:
             right = await run_code(len(chunk.body), encode, *chunk)
@@ -173,9 +177,11 @@ class _Watch:
 class _Fetch:
     """Fetches four fragments, and another for each that fails, is late, or does not decode to the chunk's id."""
 
-    def __init__(self, reads: dict[int, HedgedChunkRead]) -> None:
-        """reads: {slot: its read}, in the order in which to try them."""
-        self.reads, self._untried = reads, list(reads)
+    def __init__(self, slots: list[int], read_of: Callable[[int], HedgedChunkRead]) -> None:
+        """slots: in the order in which to try them."""
+        self._untried, self._read_of = slots, read_of
+        #: {slot: its read}, of those that were tried
+        self.reads: dict[int, HedgedChunkRead] = {}
         self._running: dict[int, asyncio.Task[ChunkBytes]] = {}
         self.found: dict[int, ChunkBytes] = {}
         #: slots that are overdue and have not arrived
@@ -192,6 +198,7 @@ class _Fetch:
         while len(self.found) + len(self._running) + len(self._untried) >= self._needed:
             while self._untried and len(self.found) + len(self._running) - len(self.late) < self._needed:
                 slot = self._untried.pop(0)
+                self.reads[slot] = self._read_of(slot)
                 self._running[slot] = asyncio.create_task(self.reads[slot].run())
             await self._wait(late_s)
             if len(self.found) >= self._needed:
