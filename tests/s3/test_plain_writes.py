@@ -19,6 +19,7 @@ from tests.http.test_plain_writes import NAMES, STARTS, WRITE_LINES, write
 from tests.s3.conftest import DOMAIN
 from tests.s3.raw_requests import Raw, signed
 from tests.s3.test_audit import native
+from tests.support.waiting import WAIT_S_MAX
 
 BODY = b"some\r\n\r\ncontents"
 EXPECT = {"Expect": "100-continue"}
@@ -217,3 +218,21 @@ async def test_late_and_missing_bodies(two_buckets, answered: list[str], monkeyp
     assert b"HTTP/1.1 100 Continue" not in lines
     assert b"HTTP/1.1 400 Bad Request" in await responses(port, head_of(put(target="/aaa/k")), BODY[:3])
     assert (await client.get_object(Bucket="aaa", Key="k"))["Body"] == b"aaa"
+
+
+async def test_delayed_write_gets_heartbeats(two_buckets, answered: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    """It waits for the memory of uploads, like any other. The connection ends with its response."""
+    server, _ = two_buckets
+    monkeypatch.setattr("dynafs.admission.budget.DELAY_S", 0)
+    monkeypatch.setattr("dynafs.admission.budget.CHECK_INTERVAL_S", 0.01)
+    monkeypatch.setattr("dynafs.http.heartbeat.SILENCE_S_MAX", 0.01)
+    seats = server.cluster.nodes["n1"].services.seats
+    reader, writer = await asyncio.open_connection("127.0.0.1", urlsplit(server.url).port)
+    with await seats.take(seats.size_bytes):
+        writer.write(head_of(put()) + BODY)
+        assert [await next_response(reader, "PUT") for _ in range(2)] == [(100, b"")] * 2
+    async with asyncio.timeout(WAIT_S_MAX):
+        rest = await reader.read()
+    writer.close()
+    assert re.search(rb"HTTP/1.1 200 OK\r\n.*Connection: close\r\n", rest, re.DOTALL)
+    assert answered[-1] == "new"
