@@ -68,7 +68,9 @@ def parsed(data: bytes) -> list:
     """Return the messages that aiohttp's parser finds."""
     loop = asyncio.new_event_loop()
     try:
-        parser = HttpRequestParser(_Protocol(), loop, 1 << 16, max_line_size=KIB, max_field_size=KIB)
+        parser = HttpRequestParser(
+            _Protocol(), loop, 1 << 16, max_line_size=KIB, max_field_size=KIB, auto_decompress=False
+        )
         return parser.feed_data(data)[0]
     except HttpProcessingError:
         return []

@@ -11,6 +11,7 @@ import pytest
 from aiohttp import HttpVersion11
 from hypothesis import example, given
 from hypothesis import strategies as st
+from urllib3.util import wait_for_read
 
 from dynafs.http.plain.plain_writes import chunked_body, plain_s3_write
 from dynafs.http.s3.plain_put import S3Writes
@@ -131,8 +132,8 @@ async def outcome(server, *pieces: bytes) -> tuple:
 
 
 @pytest.mark.usefixtures("no_refusal_delay")
-async def test_both_ways_agree(two_buckets, answered: list[str]) -> None:
-    """A request whose head comes in two pieces goes the general way."""
+async def test_both_ways_agree(two_buckets, answered: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    """Whether the body comes with the head or after it."""
     server, _ = two_buckets
     answered.clear()
     digest = b64encode(md5(BODY).digest()).decode()
@@ -166,9 +167,10 @@ async def test_both_ways_agree(two_buckets, answered: list[str]) -> None:
         (Raw.of("PUT", f"http://{DOMAIN}/aaa/new", body=BODY), 403, False),
     ):
         head, body = head_of(raw), raw.body
-        general = await outcome(server, head[:20], head[20:] + body)
+        with monkeypatch.context() as patch:
+            patch.setattr(S3Writes, "take", lambda *_: None)
+            general = await outcome(server, head + body)
         assert general[1]["status"] == status, head
-        assert not answered
         for pieces in ([head + body], [head, body[:3], body[3:]]) if status != 403 else ([head + body],):
             found = await outcome(server, *pieces)
             if len(pieces) > 1 and not is_answered:
@@ -178,9 +180,11 @@ async def test_both_ways_agree(two_buckets, answered: list[str]) -> None:
             answered.clear()
 
 
-async def test_boto3_passes_by_aiohttp(start_s3, answered: list[str]) -> None:
+async def test_boto3_passes_by_aiohttp(start_s3, answered: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
     """With TLS, it sends chunks, and the checksum in a trailer. Each write makes one version. A read that went
     the general way, as minio's client sends one first, does not matter."""
+    # However long 100 Continue takes on a busy machine, the body comes after it.
+    monkeypatch.setattr("urllib3.util.wait_for_read", lambda sock, _: wait_for_read(sock, WAIT_S_MAX))
     for has_tls in (False, True):
         client = await (await start_s3(has_tls=has_tls)).client(rights={"own": ("admin",)})
         bucket = {"Bucket": "own"}

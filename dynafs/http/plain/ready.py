@@ -86,11 +86,10 @@ class ReadyResponse(web.StreamResponse):
 def rendered(status: int, fields: Mapping[str, str], body: bytes, *, is_head: bool) -> bytes | None:
     """Return a whole response of HTTP/1.1 on a connection that stays open; None when the fields have a character that
     is not printable. fields: all but the date; see `ReadyResponse`."""
-    fields = {**fields, "Date": http_date(int(time.time()))}
+    lines = [*map(": ".join, fields.items()), f"Date: {http_date(int(time.time()))}"]
     has_length = status not in _BODILESS
-    if has_length and (body or not is_head):
-        fields.setdefault("Content-Length", str(len(body)))
-    lines = list(map(": ".join, fields.items()))
+    if has_length and (body or not is_head) and "Content-Length" not in fields:
+        lines.append(f"Content-Length: {len(body)}")
     if not "".join(lines).isprintable():
         return None
     head = "\r\n".join([_STATUS_LINES[status], *lines, "\r\n"]).encode()

@@ -112,11 +112,13 @@ class AnnouncedBody:
         trailers: dict[str, str] = {}
         if self._payload.is_framed:
             decoder = ChunkedDecoder(self._payload.signer)
-            data = b"".join(decoder.feed(data))
+            data = self._unframe(decoder, data)
             trailers = self._trailers(decoder, len(data))
-        if self._checksum is not None:
+        elif self._checksum is None:
+            return data
+        else:
             self._add(data)
-            self._finish(trailers)
+        self._finish(trailers)
         return data
 
     def _unframe(self, decoder: ChunkedDecoder, data: bytes) -> bytes:

@@ -14,7 +14,7 @@ from dynafs.sim.assembling import begin_upload, complete_upload, put_part
 from dynafs.sim.client import PATIENCE_S, SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.ring import CHANGE_MAX_S, change, see_all, settled
-from dynafs.sim.scenarios.stage import LARGE, MIDDLE, SMALL, Stage, expect, resume_jobs, scenario, stop_jobs
+from dynafs.sim.scenarios.stage import LARGE, MIDDLE, SMALL, Stage, expect, resume_jobs, scenario, stop_jobs, until
 
 #: One node with one copy, and two that wait to join.
 HOME = WorldOptions(founders=1, n=1, r=1, w=1, partitions=8)
@@ -129,7 +129,7 @@ async def only_owner_grows_under_load(stage: Stage) -> None:
             await asyncio.sleep(0.03)
 
     async def cut_power() -> None:
-        await asyncio.sleep(rng.uniform(0.05, 0.3))
+        await asyncio.sleep(rng.uniform(0.02, 0.2))
         world.cut_power("n1")
         await asyncio.sleep(0.2)
         world.start()
@@ -144,9 +144,10 @@ async def only_owner_grows_under_load(stage: Stage) -> None:
     await cut_power()
     await (raise_copies(stage, 3) if has_copies else change(stage, Change("join", "n2"), Change("join", "n3")))
     await cut_power()
-    await settled(stage)
+    await until(lambda: world.ring_state.step is Step.STABLE, poll_s=0.01)
     is_over = True
     await writing
+    await settled(stage)
     await world.wait_connected()
     if has_copies:
         world.kill("n1")
