@@ -2,6 +2,9 @@
 
 A job ends when the other side pauses, and the event loop goes on from there. So a slow link occupies no thread, and the
 transport meets every error of the socket.
+
+Without a seal, a body is only copied by the kernel, which for a fragment costs about as much as the hand-over. Such
+connections are mostly within one machine, and stay on the event loop.
 """
 
 import asyncio

@@ -170,8 +170,6 @@ class _Watch:
     def close(self) -> None:
         """Stop watching."""
         self._timer.cancel()
-        # The timer refers to this object, and that to the task with its result: a cycle would keep the bytes.
-        del self._timer
 
 
 class _Fetch:
