@@ -11,7 +11,7 @@ from contextlib import contextmanager
 
 #: mallopt parameters of glibc, and the size up to which it keeps freed memory for the next chunk, instead of returning
 #: it to the kernel and faulting it in again page by page.
-M_TRIM_THRESHOLD, M_MMAP_THRESHOLD = -1, -3
+M_TRIM_THRESHOLD, M_MMAP_THRESHOLD, M_ARENA_MAX = -1, -3, -8
 KEPT_MEMORY_SIZE_BYTES = 32 << 20
 #: Random bytes read per system call. An upload takes 16; a call for each would cost 2 % of a small PUT.
 RANDOM_SIZE_BYTES = 512
@@ -52,6 +52,8 @@ def keep_freed_memory() -> None:
         libc = ctypes.CDLL("libc.so.6")
         libc.mallopt(M_MMAP_THRESHOLD, KEPT_MEMORY_SIZE_BYTES)
         libc.mallopt(M_TRIM_THRESHOLD, 4 * KEPT_MEMORY_SIZE_BYTES)
+        # Otherwise each thread that allocates chunks keeps that much for itself.
+        libc.mallopt(M_ARENA_MAX, 1)
     except (OSError, AttributeError):
         return  # Not glibc: slower, but correct.
 
