@@ -128,3 +128,13 @@ async def test_range_that_is_damaged_on_its_way_is_not_served(file: OneChunk, mo
     sizes.clear()
     await file.check_range(file.stranger)
     assert set(sizes) == {STOP - START, MIB}
+
+
+async def test_chunk_that_is_damaged_on_its_way_is_read_from_the_next_owner(file: OneChunk, monkeypatch) -> None:
+    """It is large enough to be hashed in a thread."""
+    damaged = []
+    watch_replies(monkeypatch, change_body=lambda body: damaged.pop() if damaged and len(body) == MIB else body)
+    await file.store()
+    damaged.append(file.contents[:-1] + b"!")
+    await file.check_range(file.stranger, 0, MIB)
+    assert not damaged
