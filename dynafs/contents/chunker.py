@@ -162,6 +162,8 @@ class Chunker:
         """Add the next bytes of the body, of any length."""
         limit = self._slice_bytes
         view = memoryview(piece)
+        if len(view) >= SLICE_SIZE_BYTES and await self._send_if_whole(view):
+            return
         while self._buffer.size_bytes + len(view) >= limit:
             taken = limit - self._buffer.size_bytes
             await self._add(view[:taken])
@@ -169,6 +171,21 @@ class Chunker:
             await self._end_slice()
         if view:
             await self._add(view)
+
+    async def _send_if_whole(self, piece: memoryview) -> bool:
+        """Fast path: send a piece that is exactly the next chunk, if the budget has room for it at once."""
+        plan, end = self._plan, self._size_bytes + len(piece)
+        is_last = end == plan.body.size_bytes and len(piece) < plan.chunk_size_bytes
+        if self._size_bytes % plan.chunk_size_bytes or not (is_last or len(piece) == plan.chunk_size_bytes):
+            return False
+        if (seat := self._services.seats.try_take(len(piece), plan.body.client)) is None:
+            return False
+        with seat:
+            self._size_bytes = end
+            await self._digests.add(piece)
+            await self._send([piece])
+        self._seat.declare(plan.buffer_bytes(end))
+        return True
 
     async def _end_slice(self) -> None:
         pieces = self._buffer.take_pieces()

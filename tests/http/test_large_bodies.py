@@ -116,9 +116,9 @@ def store_and_cache(connection, path, data=DATA):
 
 
 @LOOPS
-@pytest.mark.parametrize("crowd_count", [intake.CROWD_COUNT, 0])
-def test_requests_behind_a_large_body_keep_their_order(run, tmp_path, moved, monkeypatch, crowd_count):
-    monkeypatch.setattr(intake, "CROWD_COUNT", crowd_count)
+@pytest.mark.parametrize("pieces_size_bytes", [intake.PIECES_SIZE_BYTES, 0], ids=["alone", "crowded"])
+def test_requests_behind_a_large_body_keep_their_order(run, tmp_path, moved, monkeypatch, pieces_size_bytes):
+    monkeypatch.setattr(intake, "PIECES_SIZE_BYTES", pieces_size_bytes)
     bodies = [DATA[:size] for size in (4 * MIB, MIB + 1, 300_000, 3, 2 * MIB + 70_000)]
 
     def client(cluster):

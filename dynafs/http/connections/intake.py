@@ -1,9 +1,9 @@
-"""The intake: receives a large body of known length in a thread, a slice at a time.
+"""The intake: receives a large body of known length in a thread, in pieces as large as a chunk.
 
 Problem: on its way through the transport, aiohttp's parser and its stream, each byte is copied three times by the event
 loop.
 
-Rule: when many bytes are waiting, the transport is paused, and a thread reads them into the buffer of their slice.
+Rule: when many bytes are waiting, the transport is paused, and a thread reads them into what becomes their chunk.
 Otherwise the transport reads as usual, so a slow client holds neither a thread nor that buffer, and `Pace` sees all of
 its pauses. The parser would miss the bytes that threads read, so from the first of these on the intake stands in for
 it. It only counts, and a new parser gets whatever follows the body.
@@ -17,14 +17,15 @@ from typing import Any, Protocol
 
 from aiohttp import StreamReader
 
-from dynafs.files.layout import SLICE_SIZE_BYTES
 from dynafs.threads.sockets import LentSocket, arrived_bytes, lend, plain_descriptor
 from dynafs.wire.buffers import uncleared_buffer
 
 #: A thread is not worth it for fewer bytes, neither if they are all that waits nor if they are all that the body lacks.
 TAKEN_SIZE_BYTES_MIN = 64 << 10
-#: No budget covers the piece with which an upload waits for memory. Among more requests than this, pieces are smaller.
-CROWD_COUNT, CROWDED_SIZE_BYTES = 32, 256 << 10
+#: No budget covers a piece until its upload has taken it. So the requests of a node share this much, in powers of two.
+PIECES_SIZE_BYTES = 32 << 20
+#: Limits of a share: the least that is hashed in a thread, and a chunk of the default size.
+PIECE_SIZE_BYTES_MIN, PIECE_SIZE_BYTES_MAX = 256 << 10, 4 << 20
 
 #: What aiohttp's parser returns: requests, whether the connection is upgraded, and the bytes after that.
 Parsed = tuple[Sequence[Any], bool, bytes]
@@ -71,14 +72,15 @@ class Intake:
         return self._size_bytes - self._content.total_bytes
 
     async def receive(self) -> bytearray | None:
-        """Return the next bytes, usually to the end of their slice. None or empty: read the stream instead."""
+        """Return the next bytes, usually to the end of their chunk. None or empty: read the stream instead."""
         content = self._content
         buffered_bytes = content._size  # noqa: SLF001  nothing public tells it
-        piece_bytes = CROWDED_SIZE_BYTES if self._connection.busy_count > CROWD_COUNT else SLICE_SIZE_BYTES
+        share_bytes = PIECES_SIZE_BYTES >> (self._connection.busy_count - 1).bit_length()
+        piece_bytes = min(max(share_bytes, PIECE_SIZE_BYTES_MIN), PIECE_SIZE_BYTES_MAX)
         room_bytes = piece_bytes - (content.total_bytes - buffered_bytes) % piece_bytes
         if room_bytes - buffered_bytes < TAKEN_SIZE_BYTES_MIN:
             # Reading the stream would let the transport read on, and the next piece would be as short.
-            room_bytes += CROWDED_SIZE_BYTES
+            room_bytes += PIECE_SIZE_BYTES_MIN
         wanted_bytes = min(room_bytes - buffered_bytes, self._left_bytes)
         descriptor = self._descriptor(buffered_bytes) if wanted_bytes >= TAKEN_SIZE_BYTES_MIN else None
         if descriptor is None:
