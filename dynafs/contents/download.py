@@ -174,7 +174,7 @@ class Download:
         return () if self._runs is None else self._runs.at(self._next_start, self._ids, self._ids_first)
 
     async def _send_runs(self, send: SendCached, reservation: Reservation) -> None:
-        """Send runs for as long as there are any. reservation: covers the block that a slow client leaves unread."""
+        """Send runs for as long as there are any. reservation: covers the slice that a slow client leaves unread."""
         try:
             while self._next_spans is not None and not reservation.should_yield and (run := self._next_run()):
                 self._look_ahead(self._next_spans[0][1].number)

@@ -5,6 +5,9 @@ Problem: a download reads a slice at a time, and between two of them the head of
 Rule: the ranges of one request are loaded in the order of the disk, one request after the other. The queue is here and
 not at the device, where syncs and small reads would wait behind it. A read does not wait for its turn: it loads the
 range that was asked of its chunk itself. Nothing is verified, and errors are left for the read to find.
+
+A disk that has proved fast is simply read. Advice fills the page cache with single pages, where a read gets large
+folios, from which every later download copies a quarter faster.
 """
 
 import asyncio
@@ -23,6 +26,8 @@ WAITING_MAX = 1024
 SEEK_S, FAST_BYTES_PER_S = 0.002, 300e6
 #: Weight of the newest load in the share of slow ones.
 NEWEST_WEIGHT = 0.25
+#: After this many loads, a disk that does not count as slow is fast.
+JUDGED_COUNT = 8
 
 
 class ChunkLoader:
@@ -35,6 +40,7 @@ class ChunkLoader:
         self._waiting: dict[bytes, ChunkPlace] = {}
         self._loading: dict[bytes, asyncio.Task[None]] = {}
         self._slow_share = 0.0
+        self._load_count = 0
 
     def is_disk_slow(self) -> bool:
         """See the port."""
@@ -84,10 +90,12 @@ class ChunkLoader:
 
     async def _load(self, piece_id: bytes, part: ChunkPlace) -> None:
         began_s = self._loop.time()
+        is_fast = self._load_count >= JUDGED_COUNT and not self.is_disk_slow()
         try:
-            await self._disk.read(self._segments.load, part)
+            await self._disk.read(self._segments.read_through if is_fast else self._segments.load, part)
         finally:
             del self._loading[piece_id]
+        self._load_count += 1
         is_slow = self._loop.time() - began_s > SEEK_S + part.size_bytes / FAST_BYTES_PER_S
         self._slow_share += NEWEST_WEIGHT * ((1.0 if is_slow else 0.0) - self._slow_share)
 

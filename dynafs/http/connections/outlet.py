@@ -3,8 +3,8 @@
 Problem: the event loop spent nearly all of a large download on copying bytes from the page cache to the socket.
 
 Rule: while the transport has nothing left to send, a thread may write to its socket. Chunks in the page cache are read,
-verified and sent there block by block, and so take no memory beyond one block. When the client pauses, the thread
-returns, and the transport gets the unsent rest of the block. So a slow client holds no thread, and the transport's
+verified and sent there slice by slice, and so take no memory beyond one slice. When the client pauses, the thread
+returns, and the transport gets the unsent rest of the slice. So a slow client holds no thread, and the transport's
 flow control says when to go on.
 
 Alternatives: sendfile(2) and splice(2) save a copy, but hand the kernel pages that it sends later. If a segment is
@@ -17,11 +17,9 @@ import asyncio
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from dynafs.files.layout import SLICE_SIZE_BYTES
 from dynafs.ports import CachedRange
 from dynafs.threads.sockets import LentSocket, lend, plain_descriptor
-
-#: Fits the processor's cache, so that only the first of the three passes over a block waits for memory.
-BLOCK_SIZE_BYTES = 256 << 10
 
 Data = bytes | bytearray | memoryview
 
@@ -57,11 +55,11 @@ def _send_data(socket: LentSocket, data: memoryview) -> Sent:
 def _send_ranges(socket: LentSocket, ranges: Sequence[CachedRange]) -> Sent:
     total_bytes = 0
     for read, start, stop in ranges:
-        for first in range(start - start % BLOCK_SIZE_BYTES, stop, BLOCK_SIZE_BYTES):
-            block = read(max(first, start), min(first + BLOCK_SIZE_BYTES, stop))
-            if block is None:
+        for first in range(start - start % SLICE_SIZE_BYTES, stop, SLICE_SIZE_BYTES):
+            data = read(max(first, start), min(first + SLICE_SIZE_BYTES, stop))
+            if data is None:
                 return Sent(total_bytes)
-            sent_bytes, rest = _send_data(socket, block)
+            sent_bytes, rest = _send_data(socket, data)
             total_bytes += sent_bytes
             if rest or socket.is_turn_over:
                 return Sent(total_bytes, rest)
