@@ -25,6 +25,9 @@ SHORT_QUEUE_SHARE, LONG_QUEUE_SHARE = 0.1, 0.25
 SAME_FACTOR = 1.3
 #: The share of the connections that must be in use before there are more, and the share that is kept of too many.
 USED_SHARE, KEPT_SHARE = 0.75, 0.75
+#: Periods without a doubling for each one with a queue, and at most, on a link that has never carried `HELD_BACK_BYTES`
+#: in a round trip. Its queue drains whenever TCP backs off, and more connections would lose packets until one is stuck.
+HELD_PERIODS, HELD_PERIODS_MAX = 2, 8
 
 
 class Period(NamedTuple):
@@ -48,6 +51,8 @@ class Width:
         self.count = 1
         #: the total rate at the last doubling or long queue: while it stays there, it may be that of the link
         self._ceiling_bytes_per_s = 0.0
+        self._held_periods = 0
+        self._peak_bytes_per_s = 0.0
 
     def adapt(self, period: Period, count_max: int) -> None:
         """Follow the evidence of a period."""
@@ -56,12 +61,23 @@ class Width:
         queue_share = (period.loaded_s - period.unloaded_s) / max(period.unloaded_s, 5 * DISTANT_S)
         if queue_share > LONG_QUEUE_SHARE:
             self._ceiling_bytes_per_s = period.total_bytes_per_s
+        has_room = self._has_room(period, is_queued=queue_share > SHORT_QUEUE_SHARE)
         if queue_share > LONG_QUEUE_SHARE or not CROWDED_BYTES <= trip_bytes <= PLENTY_BYTES:
             self.count = max(int(KEPT_SHARE * self.count), 1)
-        elif queue_share < SHORT_QUEUE_SHARE and trip_bytes < HELD_BACK_BYTES and self._may_gain(period):
+        elif has_room and trip_bytes < HELD_BACK_BYTES and self._may_gain(period):
             self.count *= 2
             self._ceiling_bytes_per_s = period.total_bytes_per_s
         self.count = min(self.count, count_max)
+
+    def _has_room(self, period: Period, *, is_queued: bool) -> bool:
+        """Note whether a period had a queue; return whether the link may take more."""
+        self._peak_bytes_per_s = max(self._peak_bytes_per_s, period.total_bytes_per_s)
+        if is_queued:
+            self._held_periods = min(self._held_periods + HELD_PERIODS, HELD_PERIODS_MAX)
+            return False
+        is_held = self._held_periods > 0 and self._peak_bytes_per_s * period.unloaded_s < HELD_BACK_BYTES
+        self._held_periods = max(self._held_periods - 1, 0)
+        return not is_held
 
     def _may_gain(self, period: Period) -> bool:
         ceiling = self._ceiling_bytes_per_s

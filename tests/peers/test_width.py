@@ -37,7 +37,9 @@ def test_width_on_a_link(link, counts):
 
 def test_queue_that_drains_for_a_moment_is_no_evidence():
     width = Width()
-    assert settle(width, 10e6, 600e3, 0.3) == settle(width, 10e6, 600e3) == 1
+    assert settle(width, 10e6, 600e3, 0.3) == 1
+    width.adapt(Period(1, 250e3, 250e3, ROUND_TRIP_S, ROUND_TRIP_S), WIDTH_MAX)
+    assert width.count == settle(width, 10e6, 600e3) == 1
 
 
 @pytest.mark.parametrize("link", [(10e6, 600e3, 0.3), (10e6, 100e6)])
