@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+from itertools import accumulate, pairwise
 
 import msgspec
 import pytest
@@ -10,7 +11,9 @@ from crc32c import crc32c
 from dynafs.api.uploads import NewUpload
 from dynafs.client import DynafsClient
 from dynafs.errors import ChunkCorrupt, ChunkMismatch
+from dynafs.files import FileName
 from dynafs.files.policy import KIB, MIB, StoredPolicy
+from dynafs.gateway import BodyInfo, Write
 from dynafs.storage.chunk_checksums import BLOCKS
 from dynafs.storage.posix_disk import PosixDisk, PosixFile
 from dynafs.storage.recovery import forget_places, rebuild
@@ -157,8 +160,13 @@ async def test_uploads_beyond_a_full_spool_use_free_memory_and_then_get_503(sing
     body = os.urandom(5 * MIB)
     assert await put(session, single.file_url("demo/a"), body) == 201
     assert await get(session, single.file_url("demo/a")) == (200, body)
+
+    async def in_slices():
+        """Of unknown length, since a chunk that arrives in one piece needs no spool."""
+        yield body[: MIB + 1]
+
     with single.nodes["n1"].services.seats.try_take(5 * MIB):
-        async with session.put(single.file_url("demo/b"), data=body[: MIB + 1]) as response:
+        async with session.put(single.file_url("demo/b"), data=in_slices()) as response:
             assert response.status == 503
             assert "neither memory nor disk space" in await response.text()
 
@@ -214,3 +222,17 @@ async def test_node_at_its_hard_mark_receives_as_many_uploads_for_its_peers(make
     assert await asyncio.gather(*uploads) == [201] * 4
     for url, body in bodies.items():
         assert await get(session, url) == (200, body)
+
+
+@pytest.mark.parametrize("sizes_mib", [(4, 2), (1, 4, 1), (4, 1, 1), (6,), (2, 2, 2)], ids=str)
+async def test_chunks_do_not_depend_on_the_pieces_in_which_a_body_arrives(single, sizes_mib):
+    services, body = single.nodes["n1"].services, os.urandom(6 * MIB)
+
+    async def pieces():
+        for start, stop in pairwise(accumulate(sizes_mib, initial=0)):
+            yield bytearray(body[start * MIB : stop * MIB])
+
+    write = Write(FileName("demo", "a"), creates_bucket=True)
+    version = (await services.gateway.put(write, BodyInfo(len(body)), pieces())).receipt.version
+    assert version.manifest.listed() == (chunk_id_of(body[: 4 * MIB]), chunk_id_of(body[4 * MIB :]))
+    assert services.seats.held_bytes == 0

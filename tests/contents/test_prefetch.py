@@ -10,6 +10,8 @@ from dynafs.files import FileName
 from dynafs.files.policy import MIB
 from dynafs.storage import prefetch
 from dynafs.storage.posix_disk import PosixFile
+from dynafs.wire.messages.chunks import PieceRange
+from dynafs.wire.segments import chunk_id_of
 from tests.support.coding import turn_code_on
 from tests.support.file_requests import get, put
 from tests.support.waiting import until
@@ -85,4 +87,20 @@ async def test_download_beyond_a_step_and_a_full_queue(make_cluster, session, lo
     cluster = await with_file(make_cluster, session)
     is_equal = await get(session, cluster.file_url("demo/a")) == (200, BODY)
     assert is_equal
+    assert len(loads) == count
+
+
+@pytest.mark.parametrize(("seek_s", "count"), [(-1, 3), (60, 1)], ids=["slow", "fast"])
+async def test_only_a_disk_that_has_proved_fast_is_read_instead_of_advised(
+    make_cluster, session, loads, monkeypatch, seek_s, count
+):
+    monkeypatch.setattr(prefetch, "SEEK_S", seek_s)
+    monkeypatch.setattr(prefetch, "NEWEST_WEIGHT", 1)
+    monkeypatch.setattr(prefetch, "JUDGED_COUNT", 1)
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    store, chunks = cluster.nodes["n1"].store, [BODY[start : start + MIB] for start in range(0, 3 * MIB, MIB)]
+    for chunk in chunks:
+        await store.put_chunk(chunk_id_of(chunk), bytes(16), NAME.key, chunk)
+    await store.prefetch([PieceRange(chunk_id_of(chunk), 0, MIB) for chunk in chunks])
     assert len(loads) == count

@@ -3,6 +3,7 @@
 import asyncio
 import re
 from base64 import b64encode
+from contextlib import suppress
 from hashlib import md5
 from urllib.parse import urlsplit
 from zlib import crc32
@@ -13,6 +14,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 from urllib3.util import wait_for_read
 
+from dynafs.errors import BodyIncomplete
 from dynafs.http.plain.plain_writes import chunked_body, plain_s3_write
 from dynafs.http.s3.plain_put import S3Writes
 from tests.http.test_plain_reads import HOST, KIB, next_response, parsed, responses
@@ -86,7 +88,10 @@ CHUNKS = [
 def test_chunks_that_are_taken_end_where_they_do_for_the_general_parser(data: bytes) -> None:
     assert plain_s3_write(CHUNKED, KIB, KIB).missing_bytes is None
     assert plain_s3_write(CHUNKED[:-2] + b"Content-Length: 3\r\n\r\n", KIB, KIB) is None
-    if (found := chunked_body(data)) is None:
+    found = None
+    with suppress(BodyIncomplete):
+        found = chunked_body(data)
+    if found is None:
         return
     body, end = found
     ((_, payload),), ((_, shorter),) = parsed(CHUNKED + data[:end]), parsed(CHUNKED + data[: end - 1])
@@ -240,3 +245,9 @@ async def test_delayed_write_gets_heartbeats(two_buckets, answered: list[str], m
     writer.close()
     assert re.search(rb"HTTP/1.1 200 OK\r\n.*Connection: close\r\n", rest, re.DOTALL)
     assert answered[-1] == "new"
+
+
+@pytest.mark.parametrize("data", [b"1\r\na\r\n" * 16, b"01\r\n", b"1;x\r\n", b"0\r\nName: value\r\n"])
+def test_chunks_that_can_never_be_plain_are_not_waited_for(data):
+    with pytest.raises(BodyIncomplete):
+        chunked_body(data)

@@ -58,7 +58,6 @@ class ClientConnection(web.RequestHandler):
         "_is_admitted",
         "_is_busy",
         "_is_cut",
-        "_is_ending",
         "_is_half_closed",
         "_limits",
         "_next_id",
@@ -70,6 +69,7 @@ class ClientConnection(web.RequestHandler):
         "_unread_size_bytes",
         "address",
         "has_large_headers",
+        "is_ending",
         "tls_version",
     )
 
@@ -89,7 +89,7 @@ class ClientConnection(web.RequestHandler):
         self._payload: StreamReader = EMPTY_PAYLOAD
         self._is_admitted = self._is_busy = self._is_cut = self._is_half_closed = False
         #: the node stops, so the next response is the last one
-        self._is_ending = False
+        self.is_ending = False
         self._head_size_bytes = 0
         self._header_timer: asyncio.TimerHandle | None = None
         self._stall_timer: asyncio.TimerHandle | None = None
@@ -339,7 +339,7 @@ class ClientConnection(web.RequestHandler):
         self, request: web.BaseRequest, resp: web.StreamResponse, start_time: float | None
     ) -> tuple[web.StreamResponse, bool]:
         """Send a response; afterwards the connection is idle or ends."""
-        if self._is_ending:
+        if self.is_ending:
             resp.force_close()
         if self._buffer_paused and isinstance(self._parser, Intake):
             self._parser.release()  # the handler has left the rest of the body unread
@@ -371,7 +371,7 @@ class ClientConnection(web.RequestHandler):
 
         aiohttp ignores all further data once its own shutdown has begun, so it could never finish an upload.
         """
-        self._is_ending, deadline_s = True, self._loop.time() + (timeout or 0.0)
+        self.is_ending, deadline_s = True, self._loop.time() + (timeout or 0.0)
         while self._has_work and self._loop.time() < deadline_s:  # noqa: ASYNC110  no event for an empty buffer
             await asyncio.sleep(FINISH_CHECK_S)
         self.close()

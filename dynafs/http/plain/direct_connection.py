@@ -84,7 +84,7 @@ class DirectConnection(ClientConnection):
                 self._is_reading_paused = True
                 self.transport.pause_reading()
             return
-        if self._is_between_requests and not (self._is_busy or self._is_cut or self._is_closing or self._is_ending):
+        if self._is_between_requests and not (self._is_busy or self._is_cut or self._is_closing or self.is_ending):
             respond = self._take(data)
             if respond is not None:
                 if not self._left_count or not data.startswith(self._left_method):

@@ -11,6 +11,7 @@ from typing import ClassVar
 import msgspec
 from multidict import CIMultiDictProxy
 
+from dynafs.errors import BodyIncomplete
 from dynafs.http.plain.plain_reads import FILE_LINE, PLAIN_FIELDS, S3_LINE, SECTIONS_MAX, SIZE_BYTES_MAX, fields_in
 
 _LINE = re.compile(b"PUT " + FILE_LINE)
@@ -86,19 +87,25 @@ def plain_s3_write(data: bytes, head_size_bytes_max: int, body_size_bytes_max: i
 
 
 def chunked_body(data: bytes) -> tuple[bytes, int] | None:
-    """Return the body whose chunks of HTTP begin these bytes, and where the last one ends. None unless they are
-    complete, few, and without extensions and trailers."""
+    """Return the body whose chunks of HTTP begin these bytes, and where the last one ends; None while more has to come.
+    Raises BodyIncomplete unless they are few, and without extensions and trailers."""
     chunks: list[bytes] = []
     at = 0
-    while len(chunks) < CHUNKS_MAX and (line := _CHUNK_LINE.match(data, at)) is not None:
+    while len(chunks) < CHUNKS_MAX:
+        if (line := _CHUNK_LINE.match(data, at)) is None:
+            if data.find(b"\n", at) < 0:
+                return None
+            break
         stop = line.end() + int(line[1], 16)
-        if not data.startswith(b"\r\n", stop):
+        if len(data) < stop + 2:
             return None
+        if not data.startswith(b"\r\n", stop):
+            break
         chunks.append(data[line.end() : stop])
         at = stop + 2
         if not chunks[-1]:
             return b"".join(chunks), at
-    return None
+    raise BodyIncomplete("the chunks of the body are not plain")
 
 
 @lru_cache(maxsize=SECTIONS_MAX)

@@ -141,7 +141,7 @@ class S3Writes:
         self._exchange.add_write(_sent(attempt, parsed, request_id), status, began_s, len(body), error)
         fields = self._api.completed(fields, request_id)
         # What is left of a body must not pass for the next request.
-        if heartbeat.has_sent_interim or not attempt.is_handed_over:
+        if heartbeat.has_sent_interim or not attempt.is_handed_over or connection.is_ending:
             fields["Connection"] = "close"
             connection.close()
         data = rendered(status, fields, body, is_head=False)
