@@ -16,7 +16,7 @@ from dynafs.peers.inbox import Inbox
 from dynafs.peers.large_bodies import LENT_SIZE_BYTES_MIN, receive_in_thread, send_in_thread
 from dynafs.peers.link import PeerLink
 from dynafs.peers.outbox import Outbox, Outgoing
-from dynafs.peers.send_window import alone
+from dynafs.peers.send_window import RECEIPT_BYTES_MIN, alone
 from dynafs.ports import Body
 from dynafs.wire import features
 from dynafs.wire.frames import RECEIPT_MODULUS, Frame, FrameDecoder, FrameKind, encode_frame
@@ -34,8 +34,6 @@ CORKED_SIZE_BYTES_MAX = 1 << 20
 WRITE_BUFFER_SIZE_BYTES = 4 << 20
 #: A part is confirmed at once, since its sender has little room. Other bodies share a receipt after this time.
 RECEIPT_DELAY_S = 0.05
-#: Fewer bytes are not worth a receipt, and fill no window.
-RECEIPT_BYTES_MIN = 8 << 10
 
 
 class FramedConnection(asyncio.BufferedProtocol):

@@ -173,7 +173,8 @@ class Spreader:
         """Give each connection within the width a transfer, and close those beyond it when their calls have ended."""
         width, usable = self._link.width, [one for one in self._lane.connections if one.is_usable]
         usable.sort(key=lambda one: not one.is_proved)
-        for connection in usable[width:]:
+        kept_count = width if self._link.is_distant else max(width, NEAR_CONNECTIONS_MAX)
+        for connection in usable[kept_count:]:
             if connection.is_proved and not connection.call_count:
                 connection.close()
         if width == 1:

@@ -3,6 +3,7 @@
 import pytest
 
 from dynafs.http.connections.descriptors import NODE_COUNT_MIN, PER_PEER_COUNT
+from dynafs.peers.send_window import RECEIPT_BYTES_MIN, SendWindow
 from dynafs.peers.spreader import WIDTH_MAX, SharedUplink
 from dynafs.peers.width import Period, Width
 
@@ -56,3 +57,12 @@ def test_widest_links_fit_into_the_reserve_of_descriptors():
         uplink.peer_count = count
         needed = count * (2 * (1 + uplink.width_max) + 1)
         assert needed <= PER_PEER_COUNT * max(NODE_COUNT_MIN, count + 1)
+
+
+@pytest.mark.parametrize("sharers", [1, 3, 8, 100])
+def test_a_full_window_always_earns_a_receipt(sharers):
+    window = SendWindow(0.5, sharers=lambda: sharers)
+    window.add_sample(10_000, 0.0, 40.0)
+    assert window.size_bytes >= RECEIPT_BYTES_MIN
+    window.restart_if_stale(100.0)
+    assert window.size_bytes >= RECEIPT_BYTES_MIN
