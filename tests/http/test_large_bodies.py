@@ -141,13 +141,16 @@ def test_a_client_that_pauses_gets_the_same_bytes_both_ways(run, tmp_path, moved
 
     def client(cluster):
         with Connection(cluster, receive_buffer_bytes=128 << 10) as connection:
-            rest = memoryview(request("PUT", "files/demo/a", DATA))
+            rest = memoryview(request("PUT", "files/demo/a", DATA))[:-3]
             while rest:
                 size_bytes = rng.choice([1, 5000, 70_000, 900_000])
                 connection.socket.sendall(rest[:size_bytes])
                 rest = rest[size_bytes:]
                 time.sleep(0.001)
-            assert connection.response()[0] == 201
+            # So that the transport reads the end of the body, and with it the next request.
+            time.sleep(0.2)
+            connection.socket.sendall(DATA[-3:] + request("GET", "files/demo/none"))
+            assert [connection.response()[0] for _ in range(2)] == [201, 404]
             for start, stop in ((0, len(DATA)), (0, len(DATA)), (MIB - 7, 8 * MIB + 9)):
                 connection.socket.sendall(request("GET", "files/demo/a", b"", f"Range: bytes={start}-{stop - 1}"))
                 assert connection.head() == (206, stop - start)
