@@ -15,8 +15,8 @@ from dynafs.observe.events import get_logger
 from dynafs.peers.inbox import Inbox
 from dynafs.peers.large_bodies import LENT_SIZE_BYTES_MIN, receive_in_thread, send_in_thread
 from dynafs.peers.link import PeerLink
-from dynafs.peers.outbox import Outbox, Outgoing
-from dynafs.peers.send_window import RECEIPT_BYTES_MIN, alone
+from dynafs.peers.outbox import RECEIPT_BYTES_MIN, Outbox, Outgoing
+from dynafs.peers.send_window import alone
 from dynafs.ports import Body
 from dynafs.wire import features
 from dynafs.wire.frames import RECEIPT_MODULUS, Frame, FrameDecoder, FrameKind, encode_frame

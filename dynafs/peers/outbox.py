@@ -16,6 +16,8 @@ from dynafs.wire.frames import RECEIPT_MODULUS, FrameKind
 
 #: Parts per window: the link stays busy while the first ones are confirmed.
 PARTS_PER_WINDOW = 4
+#: Fewer bytes of whole frames are not worth a receipt. So they must fill no window, or it would never open again.
+RECEIPT_BYTES_MIN = 8 << 10
 
 
 class Outgoing(NamedTuple):
@@ -50,6 +52,8 @@ class Outbox:
         self._marks: deque[tuple[int, int, float, int]] = deque()
         #: bytes of decisions that have left since the last part of a transfer
         self._overtaken_bytes = 0
+        #: `_sent_bytes` after the last part, which the peer confirms whatever its size
+        self._last_part_bytes = 0
 
     @property
     def confirmed_bytes(self) -> int:
@@ -91,7 +95,9 @@ class Outbox:
         window_bytes = self._window.size_bytes if has_window else WINDOW_BYTES_MAX
         flight_bytes = self._sent_bytes - self._confirmed_bytes
         room_bytes = window_bytes - flight_bytes if has_window else window_bytes
-        if room_bytes <= 0 or not (self.decisions.frames or self.transfers.frames):
+        if not (self.decisions.frames or self.transfers.frames):
+            return None
+        if room_bytes <= 0 and (flight_bytes >= RECEIPT_BYTES_MIN or self._last_part_bytes > self._confirmed_bytes):
             return None
         # Transfers keep a share, or they would count as stuck.
         is_decision = self.decisions.frames and (not self.transfers.frames or self._overtaken_bytes < window_bytes)
@@ -102,6 +108,7 @@ class Outbox:
             self.drop(frame.request_id)
         else:
             frame = self._cut(queue, frame, part_bytes)
+            self._last_part_bytes = self._sent_bytes + len(frame.body)
         self._overtaken_bytes = self._overtaken_bytes + len(frame.body) if is_decision else 0
         self._sent_bytes += len(frame.body)
         self._marks.append((self._sent_bytes, flight_bytes + len(frame.body), now_s, frame.request_id))

@@ -17,8 +17,6 @@ from collections.abc import Callable
 #: An unknown path gets what a link of 5 Mbit/s carries in a sixth of a second.
 WINDOW_BYTES_FIRST = 96 << 10
 WINDOW_BYTES_MIN, WINDOW_BYTES_MAX = 16 << 10, 32 << 20
-#: Fewer bytes are not worth a receipt. So no window may be smaller: once full, it would never open again.
-RECEIPT_BYTES_MIN = 8 << 10
 #: The most that one sample can promise: a shaper lets the first bytes pass at full speed.
 GROWTH_MAX = 4
 #: After this time without a sample, others may have taken the link.
@@ -44,11 +42,11 @@ class SendWindow:
     @property
     def min_bytes(self) -> int:
         """The least size."""
-        return max(self._min_bytes // self._sharers(), RECEIPT_BYTES_MIN)
+        return self._min_bytes // self._sharers()
 
     @property
     def _first_bytes(self) -> int:
-        return max(WINDOW_BYTES_FIRST // self._sharers(), self.min_bytes)
+        return max(WINDOW_BYTES_FIRST, self._min_bytes) // self._sharers()
 
     def add_sample(self, flight_bytes: int, sent_s: float, now_s: float) -> None:
         """Adapt to bytes that have arrived. flight_bytes: in flight when they were sent, themselves included."""

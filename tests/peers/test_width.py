@@ -3,9 +3,10 @@
 import pytest
 
 from dynafs.http.connections.descriptors import NODE_COUNT_MIN, PER_PEER_COUNT
-from dynafs.peers.send_window import RECEIPT_BYTES_MIN, SendWindow
+from dynafs.peers.outbox import RECEIPT_BYTES_MIN, Outbox, Outgoing
 from dynafs.peers.spreader import WIDTH_MAX, SharedUplink
 from dynafs.peers.width import Period, Width
+from dynafs.wire.frames import FrameKind
 
 ROUND_TRIP_S = 0.1
 
@@ -61,8 +62,12 @@ def test_widest_links_fit_into_the_reserve_of_descriptors():
 
 @pytest.mark.parametrize("sharers", [1, 3, 8, 100])
 def test_a_full_window_always_earns_a_receipt(sharers):
-    window = SendWindow(0.5, sharers=lambda: sharers)
-    window.add_sample(10_000, 0.0, 40.0)
-    assert window.size_bytes >= RECEIPT_BYTES_MIN
-    window.restart_if_stale(100.0)
-    assert window.size_bytes >= RECEIPT_BYTES_MIN
+    """A late receipt shrinks a shared window below what the peer confirms of whole frames."""
+    outbox = Outbox(0.5, lambda: sharers)
+    outbox.add(Outgoing(FrameKind.REQUEST, 1, b"", bytes(100)), is_transfer=True)
+    outbox.take(0.0)
+    outbox.confirm(100, 40.0)
+    for request_id, size_bytes in enumerate([150] * 40 + [1 << 20], 2):
+        outbox.add(Outgoing(FrameKind.REQUEST, request_id, b"", bytes(size_bytes)), is_transfer=True)
+    sent = list(iter(lambda: outbox.take(40.0), None))
+    assert sent[-1].kind is FrameKind.PART or sum(len(one.body) for one in sent) >= RECEIPT_BYTES_MIN
