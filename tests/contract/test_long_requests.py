@@ -19,6 +19,7 @@ from dynafs.api.keys import KeyGrant, UrlToSign
 from dynafs.api.times import iso_time
 from dynafs.api.uploads import NewUpload
 from dynafs.gateway.deletion import BATCHED_FILES_MAX
+from dynafs.http.connections.outflow import Outflow
 from tests.contract.deployment import CHUNK_SIZE_BYTES
 from tests.contract.policies import document, on_path, refused
 from tests.contract.sessions import issued
@@ -299,14 +300,24 @@ async def download(one, kind: str) -> bytes:
 
 @pytest.mark.parametrize("change", [revoke, deny, keep])
 @pytest.mark.parametrize("kind", ["native", "s3", "zip"])
-async def test_download_lasts_as_long_as_its_rights(one, kind, change) -> None:
+async def test_download_lasts_as_long_as_its_rights(one, kind, change, monkeypatch) -> None:
     await put(one._replace(data=OLD))
+    monkeypatch.setattr(services_of(one).files, "cached_range", lambda *_: None)
     request = during(one, download(one, kind), services_of(one).files, "read_span", change, skipped=20)
     if change is keep:
         assert await request == OLD
     else:
         with pytest.raises(ClientPayloadError):
             await request
+
+
+async def test_download_from_the_page_cache_lasts_as_long_as_its_rights(one, monkeypatch) -> None:
+    monkeypatch.setattr("dynafs.contents.cached_runs.RUN_CHUNKS", 2)
+    await put(one._replace(data=OLD))
+    for _ in range(2):
+        assert await download(one, "native") == OLD
+    with pytest.raises(ClientPayloadError):
+        await during(one, download(one, "native"), Outflow, "send_cached", revoke, skipped=1)
 
 
 @pytest.mark.parametrize("end", [revoke, take_grant])

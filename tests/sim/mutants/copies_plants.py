@@ -54,6 +54,10 @@ def _alone_until_the_end(self, state):
         self.only_node = state.ring.members[0].node
 
 
+def _never_expire(self):
+    """Let the write of an only owner wait for a hung disk without a deadline."""
+
+
 def _confirm_at_once(self, cluster, request, body):
     """Confirm the write of an only owner without waiting for its disk."""
     _own_write(self, cluster, request, body)
@@ -63,7 +67,7 @@ def _confirm_at_once(self, cluster, request, body):
 COPIES_PLANTS = {
     "alone-while-growing": [(RingView, "__init__", _alone_until_the_end)],
     "own-write-not-awaited": [(OwnWrite, "__init__", _confirm_at_once)],
-    "own-write-without-deadline": [(OwnWrite, "expire", lambda self: None)],
+    "own-write-without-deadline": [(OwnWrite, "expire", _never_expire)],
     "empty-founder-answers": [(RingRegister, "note_later_ring", _ignore_later_ring)],
     "old-numbers-kept": [(QuorumPolicy, "at", _keep_numbers)],
     "numbers-fixed-at-start": [(Buckets, "quorum", _fix_at_start)],
