@@ -33,6 +33,8 @@ from dynafs.observe import metrics
 
 #: Interval at which waiting requests check for slow clients to disconnect.
 CHECK_INTERVAL_S = 0.5
+#: In a longer queue of one address they check less often: thousands of timers would slow all other clients.
+LONG_QUEUE_COUNT, LONG_QUEUE_INTERVAL_S = 64, 2.5
 
 
 class ByteBudget:
@@ -129,7 +131,10 @@ class ByteBudget:
             left_s, release_count = moved_s + timeout_s - loop.time(), self._release_count
             if left_s <= 0:
                 raise Overloaded(f"the node's {self._name} budget of {self._size_bytes} bytes is in use")
-            await asyncio.wait((waiter.granted,), timeout=min(left_s, CHECK_INTERVAL_S))
+            queue = self._queues[waiter.reservation.address]
+            is_far_back = len(queue) > LONG_QUEUE_COUNT and next(iter(queue)) is not waiter
+            interval_s = LONG_QUEUE_INTERVAL_S if is_far_back else CHECK_INTERVAL_S
+            await asyncio.wait((waiter.granted,), timeout=min(left_s, interval_s))
             if waiter.granted.done():
                 return
             now_s = loop.time()

@@ -37,8 +37,9 @@ log = get_logger()
 LINGER_S = 1.0
 #: Bytes of a response that the kernel takes before the client's window lets them go (TCP_NOTSENT_LOWAT of Linux).
 #: Without it the kernel keeps megabytes for each client that does not read, and the node spends its time on filling
-#: them. A quarter of this costs a download of 1 MiB a tenth more processor time.
-UNSENT_SIZE_BYTES_MAX = 1 << 20
+#: them. With less than a slice, such a client keeps its reservation, so a crowd of them gets in a few at a time.
+#: A third of this costs a download of 1 MiB a tenth more processor time.
+UNSENT_SIZE_BYTES_MAX = 768 << 10
 _TCP_NOTSENT_LOWAT = 25
 #: Pause between checks whether a stopping node has finished a request.
 FINISH_CHECK_S = 0.01
