@@ -16,6 +16,8 @@ from tools.bench.peers.results import CaseFailed
 
 SCRIPT = Path(__file__).with_name("unique.lua")
 REQUEST_TIMEOUT_S = 120
+#: With TLS, each client sends PUTs of this size over a single connection.
+KEPT_SIZE_BYTES_MIN = 1 << 20
 #: Like wrk, it accepts any certificate: all servers are the benchmark's own, on loopback.
 _TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 _TLS.check_hostname = False
@@ -71,6 +73,8 @@ async def request_once(load: Load, urls: Sequence[Sequence[str]], limit_s: int) 
 
 async def _wrk(load: Load, urls: Sequence[str], seconds: int, *, is_once: bool) -> dict[str, int]:
     origin = "/".join(urls[0].split("/")[:3])
+    # See `keep_until_answered` in the script.
+    is_kept = origin.startswith("https:") and load.method == "PUT" and load.size_bytes >= KEPT_SIZE_BYTES_MIN
     with tempfile.NamedTemporaryFile("w") as targets:
         targets.writelines(url.removeprefix(origin) + "\n" for url in urls)
         targets.flush()
@@ -78,7 +82,7 @@ async def _wrk(load: Load, urls: Sequence[str], seconds: int, *, is_once: bool) 
         process = await asyncio.create_subprocess_exec(
             "wrk",
             "-t1",
-            f"-c{load.connections}",
+            f"-c{1 if is_kept else load.connections}",
             f"-d{seconds}s",
             "--timeout",
             "30s",
@@ -88,6 +92,7 @@ async def _wrk(load: Load, urls: Sequence[str], seconds: int, *, is_once: bool) 
             origin,
             "--",
             *map(str, arguments),
+            "1" if is_kept else "0",
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.STDOUT,
         )

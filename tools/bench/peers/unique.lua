@@ -1,4 +1,4 @@
--- wrk script for one thread. Arguments: METHOD TARGETS_FILE SIZE_BYTES RANGE_BYTES SALT IS_ONCE
+-- wrk script for one thread. Arguments: METHOD TARGETS_FILE SIZE_BYTES RANGE_BYTES SALT IS_ONCE [IS_KEPT]
 -- It requests the targets in turn, until wrk's time is over or, with IS_ONCE = 1, until each has been answered once.
 -- A range begins at a random offset, or at the one that follows a "#" in its target.
 -- Bodies are random, and every MiB of them begins with a stamp of its own, so that no store can deduplicate them.
@@ -28,6 +28,20 @@ local function send_each_once()
   end
 end
 
+-- When TLS cannot write a request at once, wrk asks for a new one and sends the rest of that. So the request is kept
+-- until its response, which needs a single connection.
+local function keep_until_answered()
+  local make, count_response, kept = request, response, nil
+  function request()
+    kept = kept or make()
+    return kept
+  end
+  function response(status)
+    kept = nil
+    if count_response then count_response(status) end
+  end
+end
+
 function init(args)
   method, size, range, salt = args[1], tonumber(args[3]), tonumber(args[4]), tonumber(args[5])
   for line in io.lines(args[2]) do targets[#targets + 1] = line end
@@ -41,6 +55,7 @@ function init(args)
     end
   end
   if args[6] == "1" then send_each_once() end
+  if args[7] == "1" then keep_until_answered() end
 end
 
 local function put(target)
