@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.admission.budget import LONG_QUEUE_COUNT, ByteBudget
+from dynafs.admission.budget import LONG_QUEUE_COUNT, LONG_QUEUE_INTERVAL_S, ByteBudget
 from dynafs.admission.reservation import HOLD_S_MAX, LAG_S_MAX, Reservation
 from dynafs.admission.sharing import Demand, is_safe
 from dynafs.errors import Overloaded
@@ -304,19 +304,26 @@ def test_request_larger_than_the_budget_gets_all_of_it() -> None:
     run_virtually(main())
 
 
-def test_a_long_queue_delays_neither_its_own_timeouts_nor_another_address() -> None:
+def test_a_long_queue_does_not_delay_another_address() -> None:
     async def main() -> None:
-        budget, loop, holder = ByteBudget("test", 10, 10.0), asyncio.get_running_loop(), Caller("a", is_waited_for=True)
+        budget, holder = ByteBudget("test", 10, 10.0), Caller("a", is_waited_for=True, lag_share=1.0)
         holder.reservation = await budget.take(10, holder)
-        crowd = [asyncio.create_task(budget.take(10, Caller("a"))) for _ in range(3 * LONG_QUEUE_COUNT)]
-        ends = await asyncio.gather(*crowd, return_exceptions=True)
-        assert all(isinstance(one, Overloaded) for one in ends)
-        assert loop.time() == pytest.approx(10.0)
         crowd = [asyncio.create_task(budget.take(10, Caller("a"))) for _ in range(3 * LONG_QUEUE_COUNT)]
         await asyncio.sleep(0.1)
         await budget.take(1, Caller("b"))
-        assert loop.time() < 11.0
+        assert holder.cut_s < LONG_QUEUE_INTERVAL_S
         for task in crowd:
             task.cancel()
+
+    run_virtually(main())
+
+
+def test_requests_in_a_long_queue_time_out_on_time() -> None:
+    async def main() -> None:
+        budget = ByteBudget("test", 10, 3.0)
+        await budget.take(10, Caller("a", is_waited_for=True))
+        crowd = [budget.take(10, Caller("a")) for _ in range(3 * LONG_QUEUE_COUNT)]
+        assert all(isinstance(one, Overloaded) for one in await asyncio.gather(*crowd, return_exceptions=True))
+        assert asyncio.get_running_loop().time() == pytest.approx(3.0)
 
     run_virtually(main())
