@@ -308,12 +308,11 @@ def test_a_long_queue_does_not_delay_another_address() -> None:
     async def main() -> None:
         budget, holder = ByteBudget("test", 10, 10.0), Caller("a", is_waited_for=True, lag_share=1.0)
         holder.reservation = await budget.take(10, holder)
-        crowd = [asyncio.create_task(budget.take(10, Caller("a"))) for _ in range(3 * LONG_QUEUE_COUNT)]
+        crowd = [asyncio.create_task(upload(budget, "a", 10, [10])) for _ in range(3 * LONG_QUEUE_COUNT)]
         await asyncio.sleep(0.1)
-        await budget.take(1, Caller("b"))
+        await upload(budget, "b", 1, [1])
         assert holder.cut_s < LONG_QUEUE_INTERVAL_S
-        for task in crowd:
-            task.cancel()
+        await asyncio.gather(*crowd)
 
     run_virtually(main())
 
