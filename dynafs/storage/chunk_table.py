@@ -120,7 +120,8 @@ class ChunkTable:
         try:
             self._marks.check(is_for_others=hint is not None)
         except StoreFull as error:
-            write.future.set_exception(error)
+            # The traceback would close a reference cycle through this frame, which has the body.
+            write.future.set_exception(error.with_traceback(None))
             return write.future
         self._marks.add(len(body))
         self.segments.note_put()
