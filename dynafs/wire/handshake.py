@@ -32,13 +32,15 @@ from dynafs.wire.noise import Cipher, Noise
 #: Of the messages this node sends. Raised when nodes before it would not understand new ones; such messages declare the
 #: first version that has them (`Message.since`). Fields may be appended to messages at any time: nodes without them
 #: ignore them, nodes that miss them take their default.
-WIRE_VERSION = 8
+WIRE_VERSION = 9
 #: Versions that work together, so that nodes can be updated one after another.
-VERSIONS_APART_MAX = 3
+VERSIONS_APART_MAX = 4
 UPGRADE_IN_STEPS = "upgrade through a release in between, or stop all nodes first (see the upgrade notes)"
 #: Nodes before version 6 refuse a hello that is more than one version from theirs. So that version 4 accepts it, an
 #: encoded hello names at most this version, and a later one in a field that those nodes ignore.
 ANNOUNCED_VERSION_MAX = 5
+#: Likewise for that field: version 6 refuses more than this in it, and ignores the one with the real version.
+LATER_VERSION_MAX = 8
 #: The first version that reuses no nonce at a key change: see `Cipher`.
 UNIQUE_NONCES_SINCE = 5
 #: The first version whose refusal of a key is signed and names its ring version. An older node's ring is only known
@@ -74,8 +76,8 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
     lane: "control" for small messages, "bulk" for chunk bytes. seal: its setting. path: the addresses of caller and
     listener as this side sees them, when both are loopback addresses, else empty. key: by which this side signs the
     handshake, empty for nodes from before there were keys. ring_version: of a caller, 0 if it does not say.
-    later_version: see ANNOUNCED_VERSION_MAX; 0 except while encoded. limits: of this node and a few others (see
-    `peers.announced_limits`), empty if it does not say.
+    later_version, real_version: see ANNOUNCED_VERSION_MAX; 0 except while encoded. limits: of this node and a few
+    others (see `peers.announced_limits`), empty if it does not say.
     """
 
     wire_version: int
@@ -89,6 +91,7 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
     ring_version: int = 0
     later_version: int = 0
     limits: tuple[NodeLimits, ...] = ()
+    real_version: int = 0
 
 
 class SessionCiphers(NamedTuple):
@@ -240,8 +243,10 @@ def _check_key(theirs: Hello, role: bytes, digest: bytes, signature: bytes) -> N
 
 
 def _write_hello(noise: Noise, hello: Hello) -> Exchange:
-    if hello.wire_version > ANNOUNCED_VERSION_MAX:
-        hello = msgspec.structs.replace(hello, wire_version=ANNOUNCED_VERSION_MAX, later_version=hello.wire_version)
+    if (real := hello.wire_version) > ANNOUNCED_VERSION_MAX:
+        hello = msgspec.structs.replace(
+            hello, wire_version=ANNOUNCED_VERSION_MAX, later_version=min(real, LATER_VERSION_MAX), real_version=real
+        )
     return Exchange(noise.write(msgspec.msgpack.encode(hello)))
 
 
@@ -255,7 +260,8 @@ def _read_hello(noise: Noise, message: Exchange, problem: str) -> Hello:
         hello = _hello_decoder.decode(payload)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise RemoteProtocolError(f"a hello cannot be decoded: {error}") from None
-    return msgspec.structs.replace(hello, wire_version=hello.later_version or hello.wire_version, later_version=0)
+    real = hello.real_version or hello.later_version or hello.wire_version
+    return msgspec.structs.replace(hello, wire_version=real, later_version=0, real_version=0)
 
 
 def _is_direct(ours: Hello, theirs: Hello) -> bool:

@@ -29,6 +29,7 @@ handshake = "dynafs.wire.handshake"
 print(json.dumps({
     "path": dynafs.__file__, "wire": number(handshake, "WIRE_VERSION"),
     "apart_max": number(handshake, "VERSIONS_APART_MAX"), "formats": formats,
+    "later": number(handshake, "LATER_VERSION_MAX"),
     "announced": number(handshake, "ANNOUNCED_VERSION_MAX"),
 }))
 """
@@ -41,17 +42,20 @@ class Incompatible(Exception):
 class CodeVersions(msgspec.Struct, frozen=True):
     """wire: version of the messages between nodes. apart_max: largest difference between the versions of two nodes.
     formats: {kind of stored data: its format number}. path: of the package. announced: the wire version that nodes
-    name to those that have none here."""
+    name to those that have none here. later: likewise."""
 
     path: str
     wire: int
     apart_max: int
     formats: dict[str, int]
     announced: int = 0
+    later: int = 0
 
     def wire_seen_by(self, other: "CodeVersions") -> int:
         """Return the wire version that nodes of another checkout take these nodes to have."""
-        return self.announced if self.announced and not other.announced else self.wire
+        if self.announced and not other.announced:
+            return self.announced
+        return self.later if self.later and not other.later else self.wire
 
 
 def versions_of(source: Path) -> CodeVersions:

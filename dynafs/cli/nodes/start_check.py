@@ -33,7 +33,7 @@ from dynafs.storage.directory import KEY_FILE, read_identity, read_node_key
 from dynafs.storage.index_home import index_home_of
 from dynafs.system import SystemClock
 from dynafs.wire.erasure import check_backend
-from dynafs.wire.handshake import WIRE_VERSION, Hello
+from dynafs.wire.handshake import LATER_VERSION_MAX, WIRE_VERSION, Hello
 from dynafs.wire.identity import Identity
 from dynafs.wire.messages.ring import AskIntroduction
 from dynafs.wire.ring import decode_ring_state
@@ -46,8 +46,8 @@ class StartCheck(msgspec.Struct):
     """The output of `--check --json`. Nodes of other versions read it: only add fields, with defaults.
 
     unreached: members that did not answer. addresses_in_use: listening addresses that some process holds. Only the
-    running node knows whether these two, and `data_dir`, are problems. later_wire_version: the real one, if
-    it is above `_REPORTED_VERSION_MAX`.
+    running node knows whether these two, and `data_dir`, are problems. later_wire_version: for nodes since 0.3.0, and
+    at most `LATER_VERSION_MAX`. latest_wire_version: the real one, since 0.6.0.
     """
 
     version: str
@@ -58,17 +58,20 @@ class StartCheck(msgspec.Struct):
     unreached: list[str] = []
     addresses_in_use: list[str] = []
     later_wire_version: int = 0
+    latest_wire_version: int = 0
 
     @property
     def real_wire_version(self) -> int:
         """The wire version of the installation that was checked."""
-        return self.later_wire_version or self.wire_version
+        return self.latest_wire_version or self.later_wire_version or self.wire_version
 
 
 def run_check(launch: Launch, paths: Sequence[Path], nodes_per_disk: int, *, with_peers: bool, as_json: bool) -> None:
     """Print the result of the check; exit with an error if it found problems."""
     configure_logs("error", "auto")
-    found = StartCheck(__version__, _REPORTED_VERSION_MAX, later_wire_version=WIRE_VERSION)
+    found = StartCheck(
+        __version__, _REPORTED_VERSION_MAX, later_wire_version=LATER_VERSION_MAX, latest_wire_version=WIRE_VERSION
+    )
     try:
         found.warnings += launch.warnings()
         launches = [launch]
