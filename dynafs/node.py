@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from dynafs.aiohttp_internals import check_aiohttp
 from dynafs.attach import Prompt
 from dynafs.config import Settings, joined, split_address
 from dynafs.config.client_addresses import client_address
@@ -116,6 +117,7 @@ class Node:
 
     async def _start(self) -> None:
         settings, clock, name = self.settings, self.clock, self.settings.node.name
+        check_aiohttp()
         keep_freed_memory()
         descriptor_max = take_descriptors(settings)
         new_generation = clock.random_bytes(GENERATION_SIZE_BYTES).hex()

@@ -7,6 +7,7 @@ import importlib
 import sys
 from collections.abc import Iterator, Mapping
 from functools import partial
+from importlib.util import find_spec
 from typing import Any, NamedTuple, NoReturn
 
 import typer
@@ -134,8 +135,7 @@ def _build(entry: Entry) -> Any:
         parent.command(entry.name, short_help=entry.summary)(found)
     command: Any = typer.main.get_group(parent).commands[entry.name]
     _keep_summaries_whole(command)
-    if sys.platform != "linux":
-        _disable_linux_only(command, entry.name)
+    _disable_node_commands(command, entry.name)
     if first := _LISTED_FIRST.get(entry.name):
         command.commands = {name: command.commands[name] for name in first} | command.commands
     return command
@@ -148,13 +148,24 @@ def _keep_summaries_whole(command: Any) -> None:
         _keep_summaries_whole(below)
 
 
-def _disable_linux_only(command: Any, words: str) -> None:
-    """Make the commands that need Linux refuse to run. They keep their help."""
+def _disable_node_commands(command: Any, words: str) -> None:
+    """Make a node's commands refuse to run where no node can. They keep their help."""
     if hasattr(command, "commands"):
         for name, below in command.commands.items():
-            _disable_linux_only(below, f"{words} {name}")
+            _disable_node_commands(below, f"{words} {name}")
     elif words in LINUX_ONLY or words.split(maxsplit=1)[0] in LINUX_ONLY:
-        command.callback = partial(_refuse_system, words)
+        if sys.platform != "linux":
+            command.callback = partial(_refuse_system, words)
+        elif find_spec("rocksdict") is None:
+            command.callback = partial(_refuse_python, words)
+
+
+def _refuse_python(words: str, /, **_: object) -> NoReturn:
+    fail(
+        f"`dynafs {words}` needs the package rocksdict, which this Python {sys.version.split()[0]} lacks; "
+        "for a node, install dynafs with Python 3.11 to 3.14",
+        EXIT_USAGE,
+    )
 
 
 def _refuse_system(words: str, /, **_: object) -> NoReturn:

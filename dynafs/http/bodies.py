@@ -10,6 +10,7 @@ import msgspec
 from aiohttp import ClientConnectionError, StreamReader, web
 from aiohttp.http_exceptions import HttpProcessingError
 
+from dynafs.aiohttp_internals import first_piece_size_bytes
 from dynafs.config import HttpSettings
 from dynafs.config.user_files import without_bom
 from dynafs.errors import BodyIncomplete, RequestInvalid
@@ -79,8 +80,7 @@ def _intake_of(request: web.BaseRequest) -> Intake | None:
 
 def _arrived(content: StreamReader) -> bytes:
     """Return the next bytes that have arrived, if any. aiohttp would copy all that it has into one piece."""
-    pieces = content._buffer  # noqa: SLF001  nothing public tells where a piece ends
-    size_bytes = len(pieces[0]) if pieces else 0
+    size_bytes = first_piece_size_bytes(content)
     return content.read_nowait(size_bytes if size_bytes >= OWN_PIECE_SIZE_BYTES_MIN else -1)
 
 

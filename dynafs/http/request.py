@@ -1,11 +1,12 @@
 """One client request: aiohttp's, with an id, the fields of every response, and the rules for Expect and versions."""
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from aiohttp import EMPTY_PAYLOAD, HttpVersion10, HttpVersion11, web
 from multidict import CIMultiDict
 
+from dynafs.aiohttp_internals import RequestInternals
 from dynafs.api.headers import REQUEST_ID
 from dynafs.http.common_fields import COMMON_HEADERS, DEFAULT_CONTENT_SECURITY_POLICY, completed
 from dynafs.http.fields import items_of
@@ -28,7 +29,7 @@ OBJECTS = "objects"
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 
 
-class ClientRequest(web.BaseRequest):
+class ClientRequest(RequestInternals, web.BaseRequest):
     """A request of a `ClientConnection`."""
 
     #: Only a success of the same method and kind shows that what has failed works again: OBJECTS, the path template
@@ -58,9 +59,10 @@ class ClientRequest(web.BaseRequest):
             if message.version.major != 1:
                 self.foreign_version = f"{message.version.major}.{message.version.minor}"
             message = message._replace(version=HttpVersion11)
-        super().__init__(message, payload, protocol, writer, task, loop)
+        state: dict[Any, Any] = {}
+        super().__init__(message, payload, protocol, writer, task, loop, state=state)
         # Mapping.get takes two Python calls, and an exception for each key that is missing.
-        self.get = self._state.get  # type: ignore[method-assign]
+        self.get = state.get  # type: ignore[method-assign]
         self.request_id = request_id
         self.client = protocol
         self._is_invited = "Expect" not in message.headers or protocol.take_invitation()
@@ -103,8 +105,8 @@ class ClientRequest(web.BaseRequest):
             await self.writer.write(CONTINUE)
             self.writer.output_size = 0  # what was sent is not part of the response
 
-    async def _prepare_hook(self, response: web.StreamResponse) -> None:
-        """Add the headers that every response has. aiohttp calls this before it sends the headers of a response."""
+    def complete_headers(self, response: web.StreamResponse) -> None:
+        """Add the headers that every response has."""
         headers = response.headers
         headers.update(_COMMON)
         headers[REQUEST_ID] = self.request_id

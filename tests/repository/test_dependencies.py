@@ -32,3 +32,19 @@ async def test_connection_that_never_sends_is_closed(make_cluster) -> None:
         assert await asyncio.wait_for(reader.read(), 15) == b""
     finally:
         writer.close()
+
+
+@pytest.mark.parametrize(
+    ("damage", "options", "cure"),
+    [
+        ("import sys; sys.modules['rocksdict'] = None", [], "install dynafs with Python 3.11 to 3.14"),
+        ("from aiohttp import web; del web.BaseRequest._prepare_hook", ["--check"], "pip install aiohttp=="),
+    ],
+    ids=["rocksdict", "aiohttp"],
+)
+def test_serve_explains_an_installation_that_cannot_run_a_node(tmp_path, damage, options, cure) -> None:
+    code = f"{damage}; from dynafs.__main__ import run; run()"
+    command = [sys.executable, "-c", code, "serve", "--data", tmp_path / "data", *options]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert (done.returncode, cure in done.stderr) == (2, True), done.stderr
+    assert not (tmp_path / "data").exists()

@@ -12,6 +12,7 @@ from pathlib import Path
 import msgspec
 
 from dynafs import __version__
+from dynafs.aiohttp_internals import check_aiohttp
 from dynafs.cli.nodes.errors import message_with_cure
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.machine.copies import check_single
@@ -73,6 +74,7 @@ def run_check(launch: Launch, paths: Sequence[Path], nodes_per_disk: int, *, wit
         __version__, _REPORTED_VERSION_MAX, later_wire_version=LATER_VERSION_MAX, latest_wire_version=WIRE_VERSION
     )
     try:
+        check_aiohttp()
         found.warnings += launch.warnings()
         launches = [launch]
         if is_machine(paths, nodes_per_disk):

@@ -16,6 +16,7 @@ import msgspec
 from yarl import URL
 
 from dynafs import __version__
+from dynafs.aiohttp_internals import without_retries
 from dynafs.api.files import Siblings
 from dynafs.api.headers import SCHEME
 from dynafs.api.older_clients import widened
@@ -109,7 +110,7 @@ class Connection:
             ssl=self._trust,
             socket_factory=_probed_socket,
         )
-        self._session = aiohttp.ClientSession(
+        session = aiohttp.ClientSession(
             headers={"Accept-Encoding": "identity"},
             timeout=timeout,
             auto_decompress=False,
@@ -118,8 +119,8 @@ class Connection:
             max_field_size=HEADER_SIZE_BYTES_MAX,
         )
         # aiohttp repeats a PUT or DELETE when the connection breaks. A write with an unknown outcome must not be sent
-        # twice: the second could undo what others wrote in between. There is no public switch; a test guards this one.
-        self._session._retry_connection = False  # noqa: SLF001
+        # twice: the second could undo what others wrote in between.
+        self._session = await without_retries(session)
         return self
 
     async def __aexit__(

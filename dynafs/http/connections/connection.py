@@ -1,7 +1,4 @@
-"""One client connection: aiohttp's, with limits before a request is complete, half-closed clients, and our errors.
-
-`tests/http/test_connection.py` pins what is used of aiohttp's inside: the queue of parsed messages, and the parser.
-"""
+"""One client connection: aiohttp's, with limits before a request is complete, half-closed clients, and our errors."""
 
 import asyncio
 import contextlib
@@ -13,16 +10,17 @@ from socket import IPPROTO_TCP
 from typing import Any, cast
 
 from aiohttp import EMPTY_PAYLOAD, StreamReader, web
-from aiohttp.http import HttpRequestParser, RawRequestMessage
+from aiohttp.http import RawRequestMessage
 from aiohttp.http_exceptions import HttpProcessingError, LineTooLong
 
+from dynafs.aiohttp_internals import HandlerInternals, Parsed
 from dynafs.api.headers import REQUEST_ID, SCHEME
 from dynafs.config import HttpSettings
 from dynafs.errors import DynafsError, HeadersTooLarge, Overloaded, RequestInvalid, RequestMalformed, TargetTooLong
 from dynafs.http.common_fields import COMMON_HEADERS, DEFAULT_CONTENT_SECURITY_POLICY
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
-from dynafs.http.connections.intake import Intake, Parsed
+from dynafs.http.connections.intake import Intake
 from dynafs.http.errors import error_parts
 from dynafs.http.failures import count_overload
 from dynafs.http.request_log import redacted
@@ -47,7 +45,7 @@ FINISH_CHECK_S = 0.01
 CLEANUP_S = 0.25
 
 
-class ClientConnection(web.RequestHandler):
+class ClientConnection(HandlerInternals, web.RequestHandler):
     """One accepted connection."""
 
     __slots__ = (
@@ -71,6 +69,7 @@ class ClientConnection(web.RequestHandler):
         "address",
         "has_large_headers",
         "is_ending",
+        "loop",
         "tls_version",
     )
 
@@ -81,10 +80,12 @@ class ClientConnection(web.RequestHandler):
         events: ConnectionEvents,
         settings: HttpSettings,
         next_id: Callable[[], str],
+        loop: asyncio.AbstractEventLoop,
         **options: Any,
     ) -> None:
         """next_id: returns an id for a response. options: of aiohttp's RequestHandler."""
-        super().__init__(server, **options)
+        super().__init__(server, loop=loop, **options)
+        self.loop = loop
         self._limits, self._events, self._settings, self._next_id = limits, events, settings, next_id
         self._socket: asyncio.Transport | None = None
         self._payload: StreamReader = EMPTY_PAYLOAD
@@ -180,7 +181,7 @@ class ClientConnection(web.RequestHandler):
             return
         if self._socket.can_write_eof():
             self._socket.write_eof()
-        self._header_timer = self._loop.call_later(linger_s, self._socket.abort)
+        self._header_timer = self.loop.call_later(linger_s, self._socket.abort)
 
     def _rendered(self, error: DynafsError) -> tuple[int, dict[str, str], bytes]:
         """Return the status, the header fields and the body for an error, as the clients of this API expect it."""
@@ -215,7 +216,7 @@ class ClientConnection(web.RequestHandler):
         """Parse requests, within the limits for incomplete ones."""
         if self._is_cut:
             return
-        messages, payload = self._messages, self._payload
+        messages, payload = self.queued_requests, self._payload
         count, body_size_bytes = len(messages), payload.total_bytes
         in_body = not payload.is_eof()
         super().data_received(data)
@@ -234,7 +235,7 @@ class ClientConnection(web.RequestHandler):
             self.has_large_headers = True
         self._head_size_bytes = 0
         self._stop_header_timer()
-        message, payload = self._messages[-1]
+        message, payload = self.queued_requests[-1]
         if not isinstance(message, RawRequestMessage):
             # The parser failed: the following bytes have no meaning, and aiohttp does not end a body under way.
             self._is_cut = True
@@ -270,7 +271,7 @@ class ClientConnection(web.RequestHandler):
             self._end_with(HeadersTooLarge(self._size_bytes_max), LINGER_S)
         elif size_bytes:
             if self._header_timer is None:
-                self._header_timer = self._loop.call_later(self._settings.header_timeout_s, self.drop, "header_timeout")
+                self._header_timer = self.loop.call_later(self._settings.header_timeout_s, self.drop, "header_timeout")
             self._limits.add_pending(self, size_bytes)
 
     def _add_to_trailers(self, size_bytes: int) -> None:
@@ -288,31 +289,11 @@ class ClientConnection(web.RequestHandler):
     @property
     def is_reading(self) -> bool:
         """Whether all that the transport has read was passed on. A connection that is ending drops it."""
-        return not (self._close or self._force_close or self._is_cut)
-
-    def hold_reading(self, intake: Intake) -> None:
-        """Pause the transport, and let an intake stand in for the parser until the end of its body."""
-        self._parser = cast("HttpRequestParser", intake)
-        self._pause_reading_for_buffer()
-
-    def release_reading(self) -> None:
-        """Let the transport read again, unless the body's stream is full."""
-        self._resume_reading_for_buffer()
+        return not (self.drops_data or self._is_cut)
 
     def parse_after_body(self, data: bytes) -> Parsed:
         """Begin a new parser, with the bytes that follow the body of an intake."""
-        self._parser = HttpRequestParser(
-            self,
-            self._loop,
-            self._read_bufsize,
-            max_line_size=self.max_line_size,
-            max_field_size=self.max_field_size,
-            max_headers=self.max_headers,
-            payload_exception=web.RequestPayloadError,
-            auto_decompress=False,
-            max_msg_queue_size=self._max_msg_queue_size,
-        )
-        return self._parser.feed_data(data)
+        return self.restart_parser(data, web.RequestPayloadError)
 
     def eof_received(self) -> bool | None:  # type: ignore[override]  # aiohttp narrows asyncio's type to None
         """Keep the connection of a client that has ended its side while it waits for responses.
@@ -342,16 +323,17 @@ class ClientConnection(web.RequestHandler):
         """Send a response; afterwards the connection is idle or ends."""
         if self.is_ending:
             resp.force_close()
-        if self._buffer_paused and isinstance(self._parser, Intake):
-            self._parser.release()  # the handler has left the rest of the body unread
+        if isinstance(intake := self.held_parser, Intake):
+            intake.release()  # the handler has left the rest of the body unread
         done = await super().finish_response(request, resp, start_time)
-        if self._messages and resp.keep_alive:
-            self._payload = self._messages[-1][1]
+        queued = self.queued_requests
+        if queued and resp.keep_alive:
+            self._payload = queued[-1][1]
             return done
         self._become_idle()
         if self._is_half_closed:
             self.close()
-        elif self._is_cut or self._messages:
+        elif self._is_cut or queued:
             self.close()
             await self._wait_for_end()
         return done
@@ -362,7 +344,7 @@ class ClientConnection(web.RequestHandler):
             return
         if self.transport.can_write_eof():
             self.transport.write_eof()
-        self._end = self._loop.create_future()
+        self._end = self.loop.create_future()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(LINGER_S):
                 await self._end
@@ -372,11 +354,11 @@ class ClientConnection(web.RequestHandler):
 
         aiohttp ignores all further data once its own shutdown has begun, so it could never finish an upload.
         """
-        self.is_ending, deadline_s = True, self._loop.time() + (timeout or 0.0)
-        while self._has_work and self._loop.time() < deadline_s:  # noqa: ASYNC110  no event for an empty buffer
+        self.is_ending, deadline_s = True, self.loop.time() + (timeout or 0.0)
+        while self._has_work and self.loop.time() < deadline_s:  # noqa: ASYNC110  no event for an empty buffer
             await asyncio.sleep(FINISH_CHECK_S)
         self.close()
-        await super().shutdown(max(deadline_s - self._loop.time(), CLEANUP_S))
+        await super().shutdown(max(deadline_s - self.loop.time(), CLEANUP_S))
 
     @property
     def _has_work(self) -> bool:
@@ -402,7 +384,7 @@ class ClientConnection(web.RequestHandler):
         self._unread_size_bytes = self._socket.get_write_buffer_size()
         # Later than the timeout of a download, whose log event has more details.
         timeout_s = 1.25 * self._settings.body_stall_timeout_s
-        self._stall_timer = self._loop.call_later(timeout_s, self._check_reading)
+        self._stall_timer = self.loop.call_later(timeout_s, self._check_reading)
 
     def _check_reading(self) -> None:
         assert self._socket is not None

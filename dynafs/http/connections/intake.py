@@ -12,11 +12,11 @@ With TLS, the transport has the only state that can decrypt, and so it reads eve
 """
 
 import asyncio
-from collections.abc import Sequence
-from typing import Any, Protocol
+from typing import Protocol
 
 from aiohttp import StreamReader
 
+from dynafs.aiohttp_internals import Parsed, buffered_size_bytes
 from dynafs.threads.sockets import LentSocket, arrived_bytes, lend, plain_descriptor
 from dynafs.wire.buffers import uncleared_buffer
 
@@ -26,9 +26,6 @@ TAKEN_SIZE_BYTES_MIN = 64 << 10
 PIECES_SIZE_BYTES = 32 << 20
 #: Limits of a share: the least that is hashed in a thread, and a chunk of the default size.
 PIECE_SIZE_BYTES_MIN, PIECE_SIZE_BYTES_MAX = 256 << 10, 4 << 20
-
-#: What aiohttp's parser returns: requests, whether the connection is upgraded, and the bytes after that.
-Parsed = tuple[Sequence[Any], bool, bytes]
 
 
 class Connection(Protocol):
@@ -74,7 +71,7 @@ class Intake:
     async def receive(self) -> bytearray | None:
         """Return the next bytes, usually to the end of their chunk. None or empty: read the stream instead."""
         content = self._content
-        buffered_bytes = content._size  # noqa: SLF001  nothing public tells it
+        buffered_bytes = buffered_size_bytes(content)
         share_bytes = PIECES_SIZE_BYTES >> (self._connection.busy_count - 1).bit_length()
         piece_bytes = min(max(share_bytes, PIECE_SIZE_BYTES_MIN), PIECE_SIZE_BYTES_MAX)
         room_bytes = piece_bytes - (content.total_bytes - buffered_bytes) % piece_bytes

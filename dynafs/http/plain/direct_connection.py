@@ -14,8 +14,8 @@ from typing import Any
 from aiohttp import web
 from aiohttp.http import StreamWriter
 
+from dynafs.aiohttp_internals import Parsed
 from dynafs.http.connections.connection import ClientConnection
-from dynafs.http.connections.intake import Parsed
 from dynafs.http.connections.outlet import Data
 from dynafs.http.plain.whole_files import WholeResponse
 from dynafs.http.request import CONTINUE
@@ -90,7 +90,7 @@ class DirectConnection(ClientConnection):
                 if not self._left_count or not data.startswith(self._left_method):
                     self._stop_header_timer()
                     self._become_busy()
-                    self._direct = self._loop.create_task(self._respond(respond, data))
+                    self._direct = self.loop.create_task(self._respond(respond, data))
                     return
                 self._left_count -= 1
         self._parse(data)
@@ -110,7 +110,7 @@ class DirectConnection(ClientConnection):
         self._wanted_bytes = size_bytes
         while len(self._unparsed) < size_bytes:
             self._read_on()
-            self._arrival = self._loop.create_future()
+            self._arrival = self.loop.create_future()
             await self._arrival
         return self._unparsed
 
@@ -186,7 +186,7 @@ class DirectConnection(ClientConnection):
             return False
         if self.writing_paused:
             try:
-                await StreamWriter(self, self._loop).drain()
+                await StreamWriter(self, self.loop).drain()
             except ConnectionError:
                 return False
         return True
@@ -211,16 +211,16 @@ class DirectConnection(ClientConnection):
             self.transport.resume_reading()
 
     def _watch_idle(self) -> None:
-        self._idle_since_s = self._loop.time()
+        self._idle_since_s = self.loop.time()
         if self._idle_timer is None:
-            self._idle_timer = self._loop.call_later(self._settings.idle_timeout_s, self._check_idle)
+            self._idle_timer = self.loop.call_later(self._settings.idle_timeout_s, self._check_idle)
 
     def _check_idle(self) -> None:
         """Close the connection when its last response was sent too long ago."""
-        since_s = self._loop.time() if self._is_busy else self._idle_since_s
+        since_s = self.loop.time() if self._is_busy else self._idle_since_s
         due_s = since_s + self._settings.idle_timeout_s
-        if self._loop.time() < due_s:
-            self._idle_timer = self._loop.call_at(due_s, self._check_idle)
+        if self.loop.time() < due_s:
+            self._idle_timer = self.loop.call_at(due_s, self._check_idle)
         else:
             self.force_close()
 

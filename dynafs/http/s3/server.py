@@ -70,7 +70,7 @@ class _Request(ClientRequest):
         """Return the header fields of a response with those that every response of this API has."""
         return completed(fields, self.request_id) | (self.get(PAGE_FIELDS, {}) if "Origin" in self.headers else {})
 
-    async def _prepare_hook(self, response: web.StreamResponse) -> None:
+    def complete_headers(self, response: web.StreamResponse) -> None:
         response.headers.update(self.completed({}))
 
 

@@ -48,7 +48,7 @@ class _SiteRequest(ClientRequest):
     def completed(self, fields: Mapping[str, str]) -> dict[str, str]:
         return {**fields, "Server": "dynafs", REQUEST_ID: self.request_id, **self.get(PAGE_FIELDS, {})}
 
-    async def _prepare_hook(self, response: web.StreamResponse) -> None:
+    def complete_headers(self, response: web.StreamResponse) -> None:
         response.headers.update(self.completed({}))
 
 

@@ -1,0 +1,128 @@
+"""Every use of aiohttp's private names, by the server and by the client.
+
+Problem: aiohttp has no public way to do these things, and renames private names even in patch releases. A node would
+then start and drop every request, and a client would silently send writes twice.
+
+Rule: pyproject.toml allows only the version that we test. Since an installation can override that, a node checks the
+names when it starts, and a client when it opens its session.
+
+The server's parts are mixins, so that the command need not load `aiohttp.web`.
+"""
+
+import asyncio
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any, cast
+
+import aiohttp
+from aiohttp import ClientSession, StreamReader
+from aiohttp.http import HttpRequestParser
+
+from dynafs.errors import ConfigError
+
+if TYPE_CHECKING:
+    from aiohttp.web import RequestHandler, StreamResponse
+else:
+    RequestHandler = object
+
+TESTED_VERSION = "3.14.5"
+_HANDLER_NAMES = (
+    "_buffer_paused", "_close", "_force_close", "_max_msg_queue_size", "_messages", "_parser",
+    "_pause_reading_for_buffer", "_read_bufsize", "_resume_reading_for_buffer",
+)  # fmt: skip
+
+#: What aiohttp's parser returns: requests, whether the connection is upgraded, and the bytes after that.
+Parsed = tuple[Sequence[Any], bool, bytes]
+
+
+def check_aiohttp() -> None:
+    """Raise ConfigError if the installed aiohttp lacks a name that the server uses."""
+    from aiohttp import web  # noqa: PLC0415
+
+    # The attributes are slots, so their classes have them, too.
+    _require(web.RequestHandler, *_HANDLER_NAMES)
+    _require(web.BaseRequest, "_prepare_hook")
+    _require(StreamReader, "_buffer", "_size")
+
+
+def _require(owner: object, *names: str) -> None:
+    if missing := [name for name in names if not hasattr(owner, name)]:
+        problem = f"dynafs cannot work with aiohttp {aiohttp.__version__}, which lacks {', '.join(missing)}"
+        raise ConfigError([f"{problem}; run: pip install aiohttp=={TESTED_VERSION}"])
+
+
+async def without_retries(session: ClientSession) -> ClientSession:
+    """Return a new session, which then repeats no request when a connection breaks. If that cannot be switched off,
+    close it and raise ConfigError."""
+    try:
+        _require(session, "_retry_connection")
+    except ConfigError:
+        await session.close()
+        raise
+    session._retry_connection = False
+    return session
+
+
+def buffered_size_bytes(content: StreamReader) -> int:
+    """Return how much of a body has arrived and is not read yet."""
+    return content._size
+
+
+def first_piece_size_bytes(content: StreamReader) -> int:
+    """Return the size of the oldest piece that a stream holds, 0 if it holds none."""
+    pieces = content._buffer
+    return len(pieces[0]) if pieces else 0
+
+
+class RequestInternals:
+    """A mixin that goes before `web.BaseRequest`."""
+
+    def complete_headers(self, response: "StreamResponse") -> None:
+        """Change the headers of a response, just before aiohttp sends them."""
+
+    async def _prepare_hook(self, response: "StreamResponse") -> None:
+        self.complete_headers(response)
+
+
+class HandlerInternals(RequestHandler):
+    """A mixin that goes before `web.RequestHandler`."""
+
+    __slots__ = ()
+
+    @property
+    def queued_requests(self) -> Sequence[tuple[object, StreamReader]]:
+        """The live queue of parsed requests that wait for their handler: a head or the parser's error, and a body."""
+        return self._messages
+
+    @property
+    def drops_data(self) -> bool:
+        """Whether aiohttp ignores what arrives, because the connection is closing."""
+        return self._close or self._force_close
+
+    @property
+    def held_parser(self) -> object:
+        """The parser or its stand-in while reading is held, otherwise None."""
+        return self._parser if self._buffer_paused else None
+
+    def hold_reading(self, intake: object) -> None:
+        """Pause the transport, and let an intake stand in for the parser until `restart_parser`."""
+        self._parser = cast("HttpRequestParser", intake)
+        self._pause_reading_for_buffer()
+
+    def release_reading(self) -> None:
+        """Let the transport read again, unless the body's stream is full."""
+        self._resume_reading_for_buffer()
+
+    def restart_parser(self, data: bytes, payload_exception: type[Exception]) -> Parsed:
+        """Begin a new parser, with the limits of the first one, and give it these bytes."""
+        self._parser = HttpRequestParser(
+            self,
+            asyncio.get_running_loop(),
+            self._read_bufsize,
+            max_line_size=self.max_line_size,
+            max_field_size=self.max_field_size,
+            max_headers=self.max_headers,
+            payload_exception=payload_exception,
+            auto_decompress=False,
+            max_msg_queue_size=self._max_msg_queue_size,
+        )
+        return self._parser.feed_data(data)
