@@ -86,6 +86,17 @@ def arrived_bytes(descriptor: int) -> int:
         return 0
 
 
+def unacknowledged_bytes(transport: asyncio.Transport) -> int:
+    """Return the size of the kernel's queue (SIOCOUTQ), 0 if it does not tell. The kernel takes more from the transport
+    only after the client has read half a MiB, which would make a slow reader look stalled."""
+    if (socket := transport.get_extra_info("socket")) is None:
+        return 0
+    try:
+        return int.from_bytes(fcntl.ioctl(socket.fileno(), termios.TIOCOUTQ, bytes(4)), sys.byteorder)
+    except (OSError, ValueError):
+        return 0
+
+
 def lend(descriptor: int, job: Callable[..., T], *arguments: object) -> "asyncio.Future[T] | None":
     """Call `job(LentSocket, *arguments)` in a thread; return None if the event loop has to do the work.
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import socket
 
 import pytest
 from aiohttp import ClientSession, TCPConnector
@@ -90,6 +91,27 @@ async def test_unread_download_is_cut_with_one_event(make_cluster, session: Clie
     with pytest.raises((ConnectionError, asyncio.IncompleteReadError)):
         await reader.readexactly(size_bytes)
     writer.close()
+
+
+@pytest.mark.parametrize(("size_bytes", "count"), [(3 * MIB, 1), (64 << 10, 30)], ids=["download", "small responses"])
+async def test_slow_reader_gets_everything(make_cluster, session: ClientSession, size_bytes: int, count: int) -> None:
+    """For longer than the stall timeout, all that it reads comes from the kernel's queue."""
+    cluster = make_cluster(count=2, n=2, r=1, w=2)
+    await cluster.launch("n1", http={"body_stall_timeout_s": 0.8, "body_rate_bytes_per_s_min": 1})
+    await cluster.start("n2")
+    async with session.put(cluster.file_url("d/x", "n2"), data=bytes(size_bytes)) as response:
+        assert response.status == 201
+    loop, received_bytes = asyncio.get_running_loop(), 0
+    with socket.socket() as client:
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        client.setblocking(False)
+        await loop.sock_connect(client, ("127.0.0.1", cluster.http_ports["n1"]))
+        await loop.sock_sendall(client, b"GET /v1/files/d/x HTTP/1.1\r\nHost: localhost\r\n\r\n" * count)
+        pauses_s = iter([0.05] * 45)
+        while received_bytes < size_bytes * count and (piece := await loop.sock_recv(client, MIB)):
+            received_bytes += piece.count(0)
+            await asyncio.sleep(next(pauses_s, 0))
+    assert received_bytes == size_bytes * count
 
 
 async def test_one_byte_uploads_do_not_stop_others(make_cluster) -> None:

@@ -27,6 +27,7 @@ from dynafs.http.request_log import redacted
 from dynafs.observe import metrics
 from dynafs.observe.assertions import note_bug
 from dynafs.observe.events import get_logger
+from dynafs.threads.sockets import unacknowledged_bytes
 
 log = get_logger()
 
@@ -65,7 +66,6 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         "_size_bytes_max",
         "_socket",
         "_stall_timer",
-        "_unread_size_bytes",
         "address",
         "has_large_headers",
         "is_ending",
@@ -97,7 +97,6 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         self._stall_timer: asyncio.TimerHandle | None = None
         self._end: asyncio.Future[None] | None = None
         self._handshake: asyncio.Task[None] | None = None
-        self._unread_size_bytes = 0
         self._size_bytes_max = settings.headers_total_size_bytes_max
         #: whether the header section of a request may be larger than the limit: bytes came that allow it
         self.has_large_headers = False
@@ -381,14 +380,15 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
 
     def _watch_reading(self) -> None:
         assert self._socket is not None
-        self._unread_size_bytes = self._socket.get_write_buffer_size()
+        unread = self._socket.get_write_buffer_size(), unacknowledged_bytes(self._socket)
         # Later than the timeout of a download, whose log event has more details.
         timeout_s = 1.25 * self._settings.body_stall_timeout_s
-        self._stall_timer = self.loop.call_later(timeout_s, self._check_reading)
+        self._stall_timer = self.loop.call_later(timeout_s, self._check_reading, *unread)
 
-    def _check_reading(self) -> None:
+    def _check_reading(self, buffered_bytes: int, queued_bytes: int) -> None:
         assert self._socket is not None
-        if self._socket.get_write_buffer_size() < self._unread_size_bytes:
+        # The kernel's queue was full, so it also grows only after a read: with TLS, from a buffer that is not counted.
+        if self._socket.get_write_buffer_size() < buffered_bytes or unacknowledged_bytes(self._socket) != queued_bytes:
             self._watch_reading()
         else:
             self.drop("client_stalled")

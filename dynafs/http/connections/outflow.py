@@ -1,9 +1,6 @@
 """Clients that read a response, and that may read slowly or not at all."""
 
 import asyncio
-import fcntl
-import sys
-import termios
 from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Self, TypeVar
 
@@ -23,7 +20,7 @@ from dynafs.http.failures import note_failure
 from dynafs.observe.events import get_logger
 from dynafs.ports import CachedRange
 from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN
-from dynafs.threads.sockets import plain_descriptor
+from dynafs.threads.sockets import plain_descriptor, unacknowledged_bytes
 
 T = TypeVar("T")
 
@@ -31,17 +28,6 @@ log = get_logger()
 
 #: Interval of checks how much a client has read.
 LOOK_EVERY_S = 0.5
-
-
-def _unacknowledged_bytes(transport: asyncio.Transport) -> int:
-    """Return the size of the kernel's queue (SIOCOUTQ), 0 if it does not tell. The kernel takes more from the transport
-    only after the client has read half a MiB, which would make a slow reader look stalled."""
-    if (socket := transport.get_extra_info("socket")) is None:
-        return 0
-    try:
-        return int.from_bytes(fcntl.ioctl(socket.fileno(), termios.TIOCOUTQ, bytes(4)), sys.byteorder)
-    except (OSError, ValueError):
-        return 0
 
 
 class Outflow(Pace):
@@ -200,7 +186,7 @@ class Outflow(Pace):
         transport = self._connection.transport
         if transport is None or self.is_cut:
             return
-        taken_bytes = self._offered_bytes - transport.get_write_buffer_size() - _unacknowledged_bytes(transport)
+        taken_bytes = self._offered_bytes - transport.get_write_buffer_size() - unacknowledged_bytes(transport)
         if taken_bytes > self._taken_bytes:
             self.move(taken_bytes - self._taken_bytes)
         # It can fall: the kernel's queue may hold an earlier response, and TLS has a buffer that neither number covers.
