@@ -23,7 +23,7 @@ from dynafs.files.lifecycle import Lifecycle
 T = TypeVar("T")
 
 CURRENT_FORMAT: Mapping[str, str] = {FORMAT: "2"}
-CURRENT_SPEC_FORMAT: Mapping[str, str] = {**CURRENT_FORMAT, SPEC_FORMAT: "4"}
+CURRENT_SPEC_FORMAT: Mapping[str, str] = {**CURRENT_FORMAT, SPEC_FORMAT: "5"}
 
 
 class _Narrowing(NamedTuple):

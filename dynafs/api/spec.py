@@ -70,6 +70,16 @@ class KeySpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     policy: str | UnsetType = UNSET
 
 
+class ClusterSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """Protections of the whole cluster. Fields that are not given stay as they are, also when pruning.
+
+    encryption: "on" if objects can be encrypted, "all" if all new ones are. self_healing: see `dynafs ring healing`.
+    """
+
+    encryption: Literal["on", "all"] | UnsetType = UNSET
+    self_healing: bool | UnsetType = UNSET
+
+
 class Spec(Result, frozen=True, forbid_unknown_fields=True):
     """Buckets by name, and access keys by id.
 
@@ -83,6 +93,7 @@ class Spec(Result, frozen=True, forbid_unknown_fields=True):
     roles: dict[KeyId, RoleSpec] | UnsetType = UNSET
     targets: dict[str, TargetSpec] | UnsetType = UNSET
     format: Literal[2] | UnsetType = UNSET
+    cluster: ClusterSpec | UnsetType = UNSET
 
 
 class SpecChange(Result, frozen=True):
@@ -103,9 +114,11 @@ class SpecRemark(Result, frozen=True):
 
 class SpecOutcome(Result, frozen=True):
     """changes: those that were made, or in a dry run would be. kept: what the cluster has and the spec omits.
-    is_complete: false if there are too many changes for one request; repeat it."""
+    is_complete: false if there are too many changes for one request; repeat it. not_applied: what the spec has
+    and the cluster does not get; each has a warning that says why."""
 
     changes: list[SpecChange]
     kept: list[Place]
     warnings: list[SpecRemark]
     is_complete: bool = True
+    not_applied: list[Place] = []

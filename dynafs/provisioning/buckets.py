@@ -39,7 +39,8 @@ def export_bucket(state: State, name: str) -> BucketSpec:
     """Return the spec of an existing bucket, in a form that suits any number of copies."""
     policy, settings = state.buckets[name]
     fields = msgspec.structs.asdict(policy)
-    if (policy.r, policy.w) == (state.default.r, state.default.w):
+    # A default above the majority comes from the nodes' settings, which another cluster may not have.
+    if (policy.r, policy.w) == (state.default.r, state.default.w) and policy.w <= state.n // 2 + 1:
         del fields["r"], fields["w"]
     else:
         fields["for_copies"] = state.n
@@ -129,7 +130,7 @@ def _fixed_fields(plan: Plan, name: str, spec: BucketSpec) -> dict[str, object]:
     fields, n = {*BucketPolicy.__struct_fields__, "owner"}, plan.state.n
     if spec.for_copies not in (UNSET, n):
         fields -= {"r", "w"}
-        plan.warn(("buckets", name, "for_copies"), f"r and w are ignored, because this cluster has n={n}")
+        plan.leave_out(("buckets", name, "for_copies"), f"r and w are ignored, because this cluster has n={n}")
     return {field: value for field, value in given_fields(spec).items() if field in fields}
 
 

@@ -10,8 +10,14 @@ from dynafs.provisioning.plan import Plan
 _ADVICE = "needs format = 2 in a table [spec], and a client of 0.3.0 or later"
 
 
+def in_fourth_format(spec: Spec) -> Spec:
+    """Return the part of an export that 0.5.0 can decode."""
+    return replace(spec, cluster=UNSET)
+
+
 def in_third_format(spec: Spec) -> Spec:
     """Return the part of an export that 0.4.0 can decode."""
+    spec = in_fourth_format(spec)
     return replace(spec, buckets={name: replace(one, blocked_encryption=UNSET) for name, one in spec.buckets.items()})
 
 

@@ -8,7 +8,7 @@ import msgspec
 from msgspec import UNSET
 
 from dynafs.access import ANONYMOUS_ID, Action
-from dynafs.api.spec import Place, Spec, SpecChange, SpecRemark
+from dynafs.api.spec import Place, Spec, SpecChange, SpecOutcome, SpecRemark
 from dynafs.errors import BucketNotEmpty, BucketStateInvalid, Forbidden, NotSafe, NotSupported, RequestInvalid
 from dynafs.provisioning.catalog import Catalog, State
 
@@ -32,6 +32,7 @@ class Plan:
         self.catalog, self.state, self.spec, self.prune = catalog, state, spec, prune
         self.steps: list[Step] = []
         self.kept: list[Place] = []
+        self.not_applied: list[Place] = []
         self.warnings: list[SpecRemark] = []
         self.problems: list[SpecRemark] = []
         #: the key with all public access, after the steps so far
@@ -49,6 +50,15 @@ class Plan:
     def warn(self, at: Place, message: str) -> None:
         """Add a warning."""
         self.warnings.append(SpecRemark(at, message))
+
+    def leave_out(self, at: Place, message: str) -> None:
+        """Warn of a part of the spec that this cluster does not get."""
+        self.not_applied.append(at)
+        self.warn(at, message)
+
+    def outcome(self, changes: list[SpecChange], *, is_complete: bool = True) -> SpecOutcome:
+        """Return the remarks with these changes."""
+        return SpecOutcome(changes, self.kept, self.warnings, is_complete, self.not_applied)
 
     @contextmanager
     def checking(self, *at: str | int) -> Iterator[None]:

@@ -10,6 +10,7 @@ from dynafs.api.spec import KeySpec, Spec, SpecChange, SpecOutcome
 from dynafs.errors import DynafsError, Forbidden, NotFound, RequestInvalid
 from dynafs.provisioning.buckets import export_bucket, plan_buckets
 from dynafs.provisioning.catalog import Catalog
+from dynafs.provisioning.cluster import ClusterSwitches, export_cluster, plan_cluster
 from dynafs.provisioning.first_format import in_first_format
 from dynafs.provisioning.keys import export_key, plan_keys
 from dynafs.provisioning.locks import warn_of_lock_admins
@@ -25,9 +26,12 @@ class Provisioner:
     """The buckets and keys of a cluster as a whole."""
 
     def __init__(
-        self, catalog: Catalog, authorize: Callable[[AccessKey, Action, str, None, RequestContext], Awaitable[None]]
+        self,
+        catalog: Catalog,
+        authorize: Callable[[AccessKey, Action, str, None, RequestContext], Awaitable[None]],
+        switches: ClusterSwitches,
     ) -> None:
-        self._catalog, self._authorize = catalog, authorize
+        self._catalog, self._authorize, self._switches = catalog, authorize, switches
 
     async def export(self, *, with_secrets: bool = False) -> Spec:
         """Return the spec of the cluster. Unreadable keys have no secret in it. Raises ReadQuorumLost."""
@@ -52,13 +56,16 @@ class Provisioner:
             targets=targets or msgspec.UNSET,
         )
         # Only where it is needed, so that other exports still apply to a cluster of 0.2.0.
-        return spec if spec == in_first_format(spec) else msgspec.structs.replace(spec, format=2)
+        if spec != in_first_format(spec):
+            spec = msgspec.structs.replace(spec, format=2)
+        return msgspec.structs.replace(spec, cluster=export_cluster(self._catalog.cluster.view.state))
 
     async def plan(self, spec: Spec, caller: AccessKey, *, prune: bool, context: RequestContext = NO_CONTEXT) -> Plan:
         """Return the steps to a spec. Raises RequestInvalid with all `problems` as evidence, ReadQuorumLost."""
         plan = Plan(self._catalog, await self._catalog.read(), spec, prune=prune)
         if prune and not (spec.buckets or spec.access_keys):
             raise RequestInvalid("prune", "the spec is empty, so this would remove every bucket and key")
+        plan_cluster(plan, self._switches)
         plan_keys(plan, caller)
         plan_oidc(plan)
         plan_targets(plan)
@@ -87,7 +94,7 @@ class Provisioner:
         deadline_s = clock.monotonic_s() + REQUEST_S_MAX
         for step in plan.steps:
             if done and clock.monotonic_s() >= deadline_s:
-                return SpecOutcome(done, plan.kept, plan.warnings, is_complete=False)
+                return plan.outcome(done, is_complete=False)
             try:
                 await step.run()
             except DynafsError as error:
@@ -95,4 +102,4 @@ class Provisioner:
                 error.message = f"stopped at {place}: {error.message}; earlier changes remain, apply again to finish"
                 raise
             done += step.changes
-        return SpecOutcome(done, plan.kept, plan.warnings)
+        return plan.outcome(done)

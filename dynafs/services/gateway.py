@@ -8,13 +8,12 @@ from dynafs.gateway.deletion import DeletionGateway
 from dynafs.gateway.history import HistoryGateway
 from dynafs.gateway.planner import Planner
 from dynafs.provisioning.catalog import Catalog
-from dynafs.provisioning.provisioner import Provisioner
 from dynafs.services.ground import Ground
 from dynafs.services.requests import RequestServices
 
 
 class GatewayServices(RequestServices):
-    """Files, their history, multipart uploads, authorization and provisioning."""
+    """Files, their history, multipart uploads, and authorization."""
 
     def __init__(self, settings: Settings, ground: Ground) -> None:
         super().__init__(settings, ground)
@@ -29,7 +28,7 @@ class GatewayServices(RequestServices):
         self.multipart = MultipartGateway(planner, self.uploads, self.open_uploads, self.clock)
         self.authorizer = Authorizer(self.bucket_access, self.bucket_policies, self.gateway, self.clock)
         self.authorize = self.authorizer.authorize
-        catalog = Catalog(
+        self._catalog = Catalog(
             self.cluster,
             self.clock,
             self.gateway,
@@ -47,4 +46,3 @@ class GatewayServices(RequestServices):
             self.keyring,
             self.blocked_encryption,
         )
-        self.provisioner = Provisioner(catalog, self.authorize)

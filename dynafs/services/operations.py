@@ -46,6 +46,8 @@ from dynafs.operations.target_control import TargetControl
 from dynafs.operations.target_sealing import TargetSealing
 from dynafs.operations.unreadable_files import UnreadableCount
 from dynafs.operations.verdict import Standards, has_quorum, verdict_of
+from dynafs.provisioning.cluster import ClusterSwitches
+from dynafs.provisioning.provisioner import Provisioner
 from dynafs.rebalance.partition_pull import PartitionPull
 from dynafs.rebalance.policy_survey import PolicySurvey
 from dynafs.rebalance.promise_settlement import PromiseSettlement
@@ -58,7 +60,7 @@ from dynafs.wire.messages.ring import CodingStatus
 
 
 class OperationServices(HealingServices):
-    """Status, census, maintenance, joins and rebalancing."""
+    """Status, census, maintenance, provisioning, joins and rebalancing."""
 
     def __init__(self, settings: Settings, ground: Ground) -> None:
         super().__init__(settings, ground)
@@ -71,6 +73,11 @@ class OperationServices(HealingServices):
         self.encryption = EncryptionControl(
             self.cluster, key_changes, self.keyring, self.surveyor, self.policies, self.upgrade, unreadable
         )
+        switches = ClusterSwitches(
+            encrypt_all=lambda: self.encryption.turn_on(self.keyring.stored.fingerprint, for_all=True),
+            set_healing=lambda is_on: self.absences.set_healing(is_on=is_on),
+        )
+        self.provisioner = Provisioner(self._catalog, self.authorize, switches)
         self.listeners = Listeners(self.cluster, self.clock)
         self.herald = Herald(settings, self.cluster, self._store, self.clock, self.targets, self.courier, self.verdict)
         self.target_control = TargetControl(self.notifications, self.event_queues, self.herald.ledger.backlog)

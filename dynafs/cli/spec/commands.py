@@ -14,7 +14,7 @@ from msgspec import UNSET
 
 from dynafs.access.key import ANONYMOUS_ID, ID_PATTERN, SECRET_SIZE_BYTES
 from dynafs.access.provider import PROVIDER_PREFIX
-from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec, SpecOutcome, SpecRemark
+from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Place, Spec, SpecOutcome, SpecRemark
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, message_of
@@ -151,10 +151,16 @@ def _print_outcome(file: SpecFile, outcome: SpecOutcome, *, dry_run: bool) -> No
     _print_changes(outcome, out)
     if outcome.kept:
         # Settings first: whoever has deleted the line `public` must see that the bucket is still public.
-        named = ", ".join(map(dotted, sorted(outcome.kept, key=len, reverse=True)[:KEPT_SHOWN_MAX]))
-        more = len(outcome.kept) - KEPT_SHOWN_MAX
-        out.say(f"not in the file, kept without --prune: {named}" + (f" and {more} more" if more > 0 else ""))
+        out.say(f"not in the file, kept without --prune: {_named(sorted(outcome.kept, key=len, reverse=True))}")
     out.say("no changes" if not outcome.changes else "dry run: nothing was changed" if dry_run else "applied")
+    # Last, since the warnings have scrolled away behind the changes of a restore.
+    if outcome.not_applied:
+        err.warn(f"not applied, for the reasons above: {_named(outcome.not_applied)}")
+
+
+def _named(places: Sequence[Place]) -> str:
+    more = len(places) - KEPT_SHOWN_MAX
+    return ", ".join(map(dotted, places[:KEPT_SHOWN_MAX])) + (f" and {more} more" if more > 0 else "")
 
 
 @connected
@@ -175,7 +181,7 @@ def export(
 ) -> None:
     """Write all buckets and access keys as a file for `dynafs apply`.
 
-    It has their settings, but no stored files and no secrets.
+    It has their settings and whether the cluster encrypts, but no objects, no secrets and no master key.
     """
     if connection.as_json and (output != "-" or folder is not None):
         fail("--json only prints; it cannot be combined with --output or --secrets", EXIT_USAGE)
@@ -194,8 +200,19 @@ def export(
             path.write_bytes(text.encode())
         else:
             replace_file(path.resolve(), text)
+        if folder is not None:
+            _warn_of_gaps(spec)
 
     connection.talk(work)
+
+
+def _warn_of_gaps(spec: Spec) -> None:
+    """Name the protections that a backup by `export --secrets` and `sync` lacks."""
+    if spec.cluster is not UNSET and spec.cluster.encryption is not UNSET:
+        err.warn("the master key is not among the secrets, and `dynafs sync` saves objects unencrypted")
+    for field, lost in ("object_lock", "retention dates and legal holds"), ("file_acls", "ACLs"):
+        if places := [("buckets", name) for name, one in spec.buckets.items() if getattr(one, field)]:
+            err.warn(f"{_named(places)}: `dynafs sync` does not save the {lost} of objects; use `dynafs mirror`")
 
 
 def _export_secrets(spec: Spec, folder: Path, start: Path | None) -> dict[str, str]:

@@ -15,7 +15,7 @@ from dynafs.api.notifications import TargetSpec
 from dynafs.api.oidc import ProviderSpec, RoleSpec
 from dynafs.api.policy_problems import problems_of
 from dynafs.api.sizes import parse_size_bytes
-from dynafs.api.spec import BucketSpec, KeySpec, Place, Spec, SpecRemark
+from dynafs.api.spec import BucketSpec, ClusterSpec, KeySpec, Place, Spec, SpecRemark
 from dynafs.api.times import fixed_time
 from dynafs.cli.output import message_of
 from dynafs.cli.policies.files import read_policy_file
@@ -67,9 +67,12 @@ class SpecFile:
             roles=self._section(tables, "roles", RoleSpec) or msgspec.UNSET,
             targets=self._section(tables, "targets", TargetSpec) or msgspec.UNSET,
             format=2 if header else msgspec.UNSET,
+            cluster=self._cluster(tables.pop("cluster", {})),
         )
         for other in tables:
-            self._refuse((other,), "unknown table; use [buckets.NAME] and [keys.ID], or providers, roles and targets")
+            self._refuse(
+                (other,), "unknown table; use [buckets.NAME] and [keys.ID], or providers, roles, targets and cluster"
+            )
 
     def describe(self, remarks: Iterable[SpecRemark]) -> list[str]:
         """Return remarks as FILE:LINE: PLACE: MESSAGE, in the order of the file."""
@@ -84,6 +87,12 @@ class SpecFile:
 
     def _refuse(self, at: Place, message: str) -> None:
         self.problems.append(SpecRemark(at, message))
+
+    def _cluster(self, table: object) -> ClusterSpec | msgspec.UnsetType:
+        if not isinstance(table, dict):
+            self._refuse(("cluster",), "use a table: [cluster]")
+            return msgspec.UNSET
+        return self._entry(("cluster",), table, ClusterSpec) if table else msgspec.UNSET
 
     def _section(self, tables: dict[str, Any], section: str, kind: type[S]) -> dict[str, S]:
         entries, found = tables.pop(section, {}), {}

@@ -20,6 +20,8 @@ def spec_text(spec: Spec, secret_files: Mapping[str, str]) -> str:
     sections = msgspec.to_builtins(spec, builtin_types=(date, datetime))
     if "format" in sections:
         lines += ["", "[spec]", f"format = {sections.pop('format')}"]
+    if "cluster" in sections:
+        lines += ["", "[cluster]", *_assignments(sections.pop("cluster"))]
     for section, entries in sections.items():
         for name, fields in entries.items():
             if fields.pop("secret", None):

@@ -29,7 +29,11 @@ RULES_CONDITION = (HeaderField("If-Match", "412 unless the setting still has the
 FORMATS = (HeaderField(FORMAT, "`2` includes what clients of 0.2.0 cannot decode; else it is hidden and kept", _TEXT),)
 SPEC_FORMATS = (
     *FORMATS,
-    HeaderField(SPEC_FORMAT, "`3` also includes websites and default encryption, `4` also blocked encryption", _TEXT),
+    HeaderField(
+        SPEC_FORMAT,
+        "`3` also includes websites and default encryption, `4` also blocked encryption, `5` also `cluster`",
+        _TEXT,
+    ),
 )
 #: Of writes that may be repeated.
 REPEATABLE = (

@@ -4,12 +4,12 @@ from aiohttp import web
 
 from dynafs.api.headers import SPEC_FORMAT
 from dynafs.api.older_clients import is_older_client
-from dynafs.api.spec import Spec, SpecChange, SpecOutcome
+from dynafs.api.spec import Spec, SpecChange
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.native.queries import SpecQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.route import Call, PlainCall
-from dynafs.provisioning.first_format import in_first_format, in_second_format, in_third_format
+from dynafs.provisioning.first_format import in_first_format, in_fourth_format, in_second_format, in_third_format
 from dynafs.services import Services
 
 
@@ -37,7 +37,7 @@ class SpecRoutes:
         )
         if call.query.dry_run:
             changes = [change for step in plan.steps for change in step.changes]
-            return json_response(SpecOutcome(changes, plan.kept, plan.warnings))
+            return json_response(plan.outcome(changes))
         return json_response(await self._provisioner.apply(plan, done))
 
 
@@ -46,4 +46,6 @@ def _exported(call: PlainCall, spec: Spec) -> web.StreamResponse:
         spec = in_second_format(spec)
     elif call.request.headers[SPEC_FORMAT] == "3":
         spec = in_third_format(spec)
+    elif call.request.headers[SPEC_FORMAT] == "4":
+        spec = in_fourth_format(spec)
     return json_response(in_first_format(spec) if is_older_client(call.request.headers) else spec)
