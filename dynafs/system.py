@@ -6,7 +6,7 @@ import io
 import os
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 #: mallopt parameters of glibc, and the size up to which it keeps freed memory for the next chunk, instead of returning
@@ -17,6 +17,8 @@ KEPT_MEMORY_SIZE_BYTES = 32 << 20
 RANDOM_SIZE_BYTES = 512
 #: Time for which a busy thread keeps the GIL from one that waits for it. Python's default is 5 ms.
 SWITCH_INTERVAL_S = 0.001
+#: Bytes of failed requests after which reference cycles are collected, and the share of the time that this may take.
+FAILED_BYTES_MAX, COLLECTION_SHARE_MAX = 64 << 20, 1 / 20
 
 
 class SystemClock:
@@ -82,3 +84,29 @@ def tame_garbage_collector() -> None:
     gc.collect()
     gc.freeze()
     gc.set_threshold(20_000, 20, 50)
+
+
+class CycleBackstop:
+    """Bounds the buffers that failed requests leave in reference cycles which nobody has found yet.
+
+    Python's collector counts objects, so it would let thousands of chunks pile up. The collection is a full one,
+    because the objects of a long upload are old.
+    """
+
+    def __init__(self, monotonic_s: Callable[[], float], processor_s: Callable[[], float]) -> None:
+        """processor_s: times a collection, so that a suspended process does not put off the next one."""
+        self._monotonic_s, self._processor_s = monotonic_s, processor_s
+        self._failed_bytes, self._next_s = 0, 0.0
+
+    def add_failure(self, size_bytes: int) -> None:
+        """Count what a failed request may have held, and collect if that is due."""
+        self._failed_bytes += size_bytes
+        if self._failed_bytes < FAILED_BYTES_MAX or self._monotonic_s() < self._next_s or not gc.isenabled():
+            return
+        self._failed_bytes, began_s = 0, self._processor_s()
+        gc.collect()
+        self._next_s = self._monotonic_s() + (self._processor_s() - began_s) / COLLECTION_SHARE_MAX
+
+
+#: One for the process, like the collector.
+CYCLE_BACKSTOP = CycleBackstop(time.monotonic, time.thread_time)

@@ -149,7 +149,9 @@ class Chunker:
 
     async def __aexit__(self, *_: object) -> None:
         """Cancel what is still being stored."""
-        tasks = self._sends if self._renewal is None else [*self._sends, self._renewal]
+        tasks = [*self._sends] if self._renewal is None else [*self._sends, self._renewal]
+        # A task that has failed or was cancelled holds its frames, and so its chunk and this chunker.
+        self._sends, self._renewal = {}, None
         for task in tasks:
             task.cancel()
         for reservation in self._unstarted:

@@ -70,6 +70,8 @@ class ReadAhead:
                 self._task.cancel()
                 await asyncio.wait([self._task])
         finally:
+            # Their tracebacks hold this object, and after a late end of the body the frames of the upload.
+            self._task = self._end = None
             if self._spooled:
                 self._spool.release([one.slot for one in self._spooled])
 

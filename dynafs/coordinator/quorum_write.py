@@ -14,6 +14,7 @@ from dynafs.errors import (
     ClockSkewed,
     NewerStored,
     PeerTimeout,
+    PeerUnreachable,
     Promised,
     Replaced,
     RingOutdated,
@@ -23,6 +24,7 @@ from dynafs.jobs.tasks import note_failure
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Answer, Body
 from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
+from dynafs.system import CYCLE_BACKSTOP
 from dynafs.wire.messages.records import StoreRecord, StoreWrites
 
 #: Errors after which no fallback is tried: it would reject the write, too, or must not store it.
@@ -123,6 +125,9 @@ class QuorumWriter:
 
     def _fail(self, node: str, code: str) -> None:
         self.fold.add_failure(node, code)
+        # The client's request may succeed, and then nothing else counts this. A node that is down was given no body.
+        if code != PeerUnreachable.code:
+            CYCLE_BACKSTOP.add_failure(len(self._body))
         if code not in NOT_HINTED:
             self._stand_in_for(self._owner_of.get(node, node))
 

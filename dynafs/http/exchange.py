@@ -12,6 +12,7 @@ from aiohttp import web
 
 from dynafs.access.session import SessionKey
 from dynafs.errors import BodyIncomplete, DynafsError, ExpectationFailed, HeadersTooLarge, VersionNotSupported
+from dynafs.errors.tracebacks import drop_tracebacks
 from dynafs.http.access.audit import AuditLog, Sent
 from dynafs.http.access.callers import CALLER, Caller
 from dynafs.http.access.rate_limits import ADMIT_AGAIN, RateLimits
@@ -22,9 +23,12 @@ from dynafs.http.request import ClientRequest
 from dynafs.http.request_log import RequestLog
 from dynafs.http.responses import EVENT_STREAM
 from dynafs.services import Services
+from dynafs.system import CYCLE_BACKSTOP
 
 #: Bytes of a header line besides its name and value: ": " and CRLF.
 HEADER_FRAME_SIZE_BYTES = 4
+#: What a request that fails on the server's side may have held besides its body: a copy or a download reads chunks.
+READ_SIZE_BYTES = 4 << 20
 
 Answer = Callable[[ClientRequest], Awaitable[web.StreamResponse]]
 Refuse = Callable[[ClientRequest, DynafsError], web.StreamResponse]
@@ -53,17 +57,20 @@ class Exchange:
         except DynafsError as error:
             response, refusal = refuse(request, error), error
             note_failure(request, response.status, error)
+            _free(error, request.content.total_bytes, response.status)
             await self._audit.slow_down(request, error)
             if isinstance(error, BodyIncomplete | HeadersTooLarge):
                 response.force_close()
-        except (ConnectionError, asyncio.CancelledError):
+        except (ConnectionError, asyncio.CancelledError) as error:
             self._audit.add(request, 0)
+            _free(error, request.content.total_bytes)
             raise
         except Exception as error:  # noqa: BLE001  it is logged
             failure = self.requests.add_failure(
                 error, request.method, request.raw_path, request.request_id, request.kind
             )
             response = refuse(request, failure)
+            _free(error, request.content.total_bytes, response.status)
         finally:
             if heartbeat is not None:
                 heartbeat.stop()
@@ -96,6 +103,7 @@ class Exchange:
             )
         if error is not None:
             count_failed_request(sent.method, status, error)
+            _free(error, sent.size_bytes)
         self._audit.add_line(sent, status, error)
 
     def admit(self, request: ClientRequest, caller: Caller, *, is_limited: bool = True) -> None:
@@ -129,6 +137,12 @@ class Exchange:
     async def close(self) -> None:
         """Write what is pending."""
         await self._audit.close()
+
+
+def _free(error: BaseException, received_bytes: int, status: int = 0) -> None:
+    """Free what a failed request held."""
+    drop_tracebacks(error)
+    CYCLE_BACKSTOP.add_failure(received_bytes + (READ_SIZE_BYTES if status >= 500 else 0))
 
 
 def _size_bytes(response: web.StreamResponse) -> int:

@@ -54,11 +54,11 @@ class Form:
 
     def __init__(self, boundary: str, body: AsyncIterator[bytes], file_fields_max: int) -> None:
         """file_fields_max: how many files, and file fields left empty, the form may have."""
-        self._body, self._file_fields_max = body, file_fields_max
-        self._parser = PushMultipartParser(
+        self._file_fields_max = file_fields_max
+        parser = PushMultipartParser(
             boundary, max_header_size=HEADER_LINE_SIZE_BYTES_MAX, max_header_count=HEADER_LINES_MAX
         )
-        self._events = self._parse()
+        self._events = _parse(body, parser)
         #: whether the parser is inside a part
         self._is_inside = False
         self._field_count = self._file_field_count = 0
@@ -117,28 +117,32 @@ class Form:
 
     async def _next_event(self) -> object:
         try:
-            return await anext(self._events, _END)
+            event = await anext(self._events, _END)
         except MultipartError as error:
             raise RequestInvalid("body", f"not valid multipart/form-data: {error.args[0]}") from None
+        self._is_inside = event is not None and event is not _END
+        return event
 
-    async def _parse(self) -> AsyncIterator[MultipartSegment | bytes | None]:
-        """Yield for every part a segment, its bytes, and None."""
-        outside_bytes = 0
-        async for piece in self._body:
-            for start in range(0, len(piece), SLICE_SIZE_BYTES):
-                part = piece[start : start + SLICE_SIZE_BYTES]
-                outside_bytes += len(part)
-                for event in self._parser.parse(part):
-                    self._is_inside, outside_bytes = event is not None, 0
-                    yield event
-                if self._is_inside:
-                    outside_bytes = 0
-                elif outside_bytes > OUTSIDE_SIZE_BYTES_MAX:
-                    raise RequestInvalid(
-                        "body", f"more than {OUTSIDE_SIZE_BYTES_MAX} bytes outside of the form's parts"
-                    )
-                await asyncio.sleep(0)
-        self._parser.close()
+
+async def _parse(
+    body: AsyncIterator[bytes], parser: PushMultipartParser
+) -> AsyncIterator[MultipartSegment | bytes | None]:
+    """Yield for every part a segment, its bytes, and None. As a method it would be in a reference cycle with its
+    form, and keep the last piece of a body that is not read to its end."""
+    is_inside, outside_bytes = False, 0
+    async for piece in body:
+        for start in range(0, len(piece), SLICE_SIZE_BYTES):
+            part = piece[start : start + SLICE_SIZE_BYTES]
+            outside_bytes += len(part)
+            for event in parser.parse(part):
+                is_inside, outside_bytes = event is not None, 0
+                yield event
+            if is_inside:
+                outside_bytes = 0
+            elif outside_bytes > OUTSIDE_SIZE_BYTES_MAX:
+                raise RequestInvalid("body", f"more than {OUTSIDE_SIZE_BYTES_MAX} bytes outside of the form's parts")
+            await asyncio.sleep(0)
+    parser.close()
 
 
 def _headers_of(segment: MultipartSegment) -> CIMultiDict[str]:

@@ -44,7 +44,8 @@ class Calls:
         except DynafsError as error:
             count_replica_failure(error, is_write=request.is_write)
             future = self._loop.create_future()
-            future.set_exception(error)
+            # The traceback would close a reference cycle through this frame, which has the body.
+            future.set_exception(error.with_traceback(None))
             return future
         if isinstance(answer, Answer):
             future = self._loop.create_future()

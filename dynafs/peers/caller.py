@@ -360,4 +360,8 @@ class CallerConnection(FramedConnection):
             self.ready.set_exception(PeerUnreachable(self.node, self._problem))
             # It counts as seen: there may be only the calls to see it.
             self.ready.exception()
-        self._on_ended(self._problem)
+        # In a reference cycle, the connection would keep its unsent and unfinished bodies.
+        self._held.clear()
+        self._pings.clear()
+        on_ended, self._on_ended = self._on_ended, lambda _: None
+        on_ended(self._problem)

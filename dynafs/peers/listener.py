@@ -229,6 +229,8 @@ class ListenerConnection(FramedConnection):
         self._listener.strangers.discard(self)
         if self._requests is not None:
             self._requests.close()
+            # In a reference cycle, the connection would keep its unsent and unfinished bodies.
+            self._requests = None
 
 
 class PeerListener:

@@ -7,11 +7,13 @@ from functools import partial
 from typing import Any, Protocol, TypeVar
 
 from dynafs.errors import DynafsError, LocalProtocolError, RemoteProtocolError, ReplyTooLarge
+from dynafs.errors.tracebacks import drop_tracebacks
 from dynafs.observe.assertions import note_bug
 from dynafs.observe.events import get_logger
 from dynafs.observe.failures import count_replica_failure
 from dynafs.peers.gate import Gated, ReceiveGate
 from dynafs.ports import Answer, Body, RequestHandler, Storing
+from dynafs.system import CYCLE_BACKSTOP
 from dynafs.wire.frames import Frame, FrameKind, FrameTooLarge
 from dynafs.wire.handshake import check_agreed
 from dynafs.wire.messages.codec import Request, decode_request, encode_message
@@ -166,6 +168,7 @@ class RequestServer:
                 self._follow(frame, asyncio.ensure_future(answer), partial(self._on_served, request))
         except Exception as error:  # noqa: BLE001  one request must not cost the connection its other requests
             self._send_error(frame.request_id, error, is_write=request.is_write)
+            CYCLE_BACKSTOP.add_failure(len(frame.body))
             return
         if isinstance(answer, Answer):
             if request.is_transfer:
@@ -203,11 +206,12 @@ class RequestServer:
         """Return whether a request that has ended needs its reply; an error is sent here."""
         self._service.gate.remove(size_bytes)
         self._serving.pop(request_id, None)
-        if future.cancelled():
-            return False
-        if (error := future.exception()) is not None:
+        if not future.cancelled():
+            if (error := future.exception()) is None:
+                return True
             self._send_error(request_id, error, is_write=is_write)
-        return error is None
+        CYCLE_BACKSTOP.add_failure(size_bytes)
+        return False
 
     def _send_answer(self, request_id: int, request: Request, answer: Answer[Any]) -> None:
         """Send an answer, or why it cannot be sent."""
@@ -232,3 +236,4 @@ class RequestServer:
         elif isinstance(sent, RemoteProtocolError):
             self._caller.warn(sent)
         self._caller.send(FrameKind.ERROR, request_id, encode_error(sent))
+        drop_tracebacks(sent)

@@ -12,6 +12,7 @@ from typing import Generic, Protocol, TypeVar
 
 from dynafs.errors import DynafsError, StoreFailed
 from dynafs.errors.blame import blame_of
+from dynafs.errors.tracebacks import drop_tracebacks
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.observe.failures import LASTING, REPLICA, UNPROVEN, count_failure, public_text
@@ -215,6 +216,9 @@ class CommitLane(Generic[P]):
 
 def resolve(future: "asyncio.Future[None]", error: BaseException | None) -> None:
     """Give the outcome of a write to its waiter, unless that was cancelled."""
+    if isinstance(error, DynafsError):
+        # Its frames hold the whole batch, and so this future.
+        drop_tracebacks(error)
     if future.done():
         return
     if error is None:
