@@ -119,10 +119,10 @@ class RingUndecided(RingError):
     code = "ring_undecided"
     retryable = True
 
-    def __init__(self, version: int, voters: Sequence[str]) -> None:
+    def __init__(self, version: int, voters: Sequence[str], reason: str = "") -> None:
+        reason = reason or f"a majority of {', '.join(voters)} must reply; it may still take effect"
         super().__init__(
-            f"version {version} of the ring was not decided: a majority of {', '.join(voters)} must reply; it may "
-            "still take effect",
+            f"version {version} of the ring was not decided: {reason}",
             version=version,
             voters=list(voters),
             outcome="unknown",

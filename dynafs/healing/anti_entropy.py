@@ -32,6 +32,7 @@ from dynafs.healing.transfer import Merge, Transfers
 from dynafs.healing.tree_comparison import TreeReader
 from dynafs.healing.tree_descent import Ranges
 from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
+from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock, Store
@@ -55,6 +56,7 @@ class AntiEntropy:
         self,
         cluster: Cluster,
         store: Store,
+        disk: DiskHistory,
         merge: Merge,
         transfers: Transfers,
         rescue: RescueGuard,
@@ -65,7 +67,7 @@ class AntiEntropy:
     ) -> None:
         """merge: merges a peer's record into the local one. is_refilling: see `TreeService`."""
         self._rescue, self._is_refilling = rescue, is_refilling
-        self._cluster, self._store, self._clock = cluster, store, clock
+        self._cluster, self._store, self._disk, self._clock = cluster, store, disk, clock
         self._after_return_s = settings.anti_entropy_after_return_s
         self._interval_s = settings.anti_entropy_interval_s
         #: {kind: nodes that the last comparison left out}, and the time at which the next one is due in any case
@@ -109,9 +111,12 @@ class AntiEntropy:
                 self._leave_out(kind, self._cluster.me)
                 continue
             shared = await self._shared()
+            restored = self._disk.generation if kind == "records" and self._disk.must_compare else ""
             await self._trees.in_batches(
                 kind, shared, self._repair, lambda _, error: job.note(error), partial(self._leave_out, kind)
             )
+            if restored and not job.has_error and not self._left_out and shared.keys() >= {*self._cluster.witnesses}:
+                await self._disk.note_compared(restored)
         if not job.has_error:
             self.behind.difference_update(self._catching_up)
             self._compared_s = began_s

@@ -132,10 +132,15 @@ async def may_have_forked(cluster: Cluster, disk: DiskHistory, peers: Sequence[s
     if not cluster.view.state.has_history:
         return False
     absence = cluster.view.state.away.get(cluster.me)
-    # A node that was only cut off has run since before losses that it knows of.
-    used_until = disk.used_until if absence is None or disk.is_rolled_back else hybrid_time(absence.since_ms)
-    statuses = await _statuses(cluster, peers)
-    lost = [one for one in statuses if not one.is_whole or one.lost_before > used_until]
+
+    def is_lost_since(node: str, status: NodeStatus) -> bool:
+        if absence is None or disk.is_rolled_back:
+            return disk.has_missed_loss(node, status)
+        # A node that was only cut off has run since before losses that it knows of.
+        return status.lost_before > hybrid_time(absence.since_ms)
+
+    statuses = zip(peers, await _statuses(cluster, peers), strict=True)
+    lost = [node for node, status in statuses if not status.is_whole or is_lost_since(node, status)]
     return 2 * (len(lost) + (1 if disk.is_rolled_back else 0)) > cluster.view.n
 
 

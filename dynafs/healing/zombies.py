@@ -6,7 +6,7 @@ confirmed write, so the disk cannot simply be emptied.
 Rule: every node stores the stamp of the newest tombstone that it has reaped. A newer version is no zombie, since its
 tombstone would still exist. An older one is if an owner with an intact disk knows neither it nor an earlier version,
 and no such owner holds it. A full disk accepts tombstones but no files, so it is evidence only if all other owners are
-intact. An owner that has lost its disk since this one was last used is no evidence at all. Without evidence, everything
+intact. An owner that has lost its disk since the snapshot was taken is no evidence at all. Without evidence, everything
 stays. The whole store is set aside before the first removal. Delete markers and noncurrent versions count as files.
 
 Tested by the scenarios in `sim.scenarios.rollback`, and with real nodes in `tests/recovery`.
@@ -121,7 +121,8 @@ class ZombieSweep:
             evidence = [
                 one
                 for node, one in theirs.items()
-                if self._has_kept_its_disk(intact[node]) and (len(theirs) == len(owners) or not intact[node].is_full)
+                if self._has_kept_its_disk(node, intact[node])
+                and (len(theirs) == len(owners) or not intact[node].is_full)
             ]
             old = _old_files(self._store.latest_record(key), reaped_ms)
             if found := [version for version in old if _is_zombie(version, theirs.values(), evidence, reaped_ms)]:
@@ -133,9 +134,9 @@ class ZombieSweep:
         self._removed += len(zombies)
         await asyncio.gather(*(self._remove(key, versions) for key, versions in zombies.items()))
 
-    def _has_kept_its_disk(self, peer: NodeStatus) -> bool:
+    def _has_kept_its_disk(self, node: str, status: NodeStatus) -> bool:
         """A peer that has lost its disk meanwhile may have been refilled while this one, the last copy, was away."""
-        return peer.lost_before <= self._disk.used_until
+        return not self._disk.has_missed_loss(node, status)
 
     async def _read_copies(self, node: str, rows: Sequence[tuple[bytes, bytes]], view: RingView) -> dict[bytes, Record]:
         """Return a peer's records of those keys that it owns."""

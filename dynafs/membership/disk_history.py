@@ -3,6 +3,9 @@
 An empty data directory starts a new generation of its node. Each node stores the first generation it saw of every peer.
 A peer that has another generation of this node on record proves that this node lost its disk. A disk that has
 gone back in time (`rollback_watch`) counts as lost too, and becomes a new generation while its node runs.
+
+A node also stores the latest generation in which it has seen each peer refilled. A snapshot carries these, and so tells
+without any clock which peers have lost a disk since it was taken.
 """
 
 import asyncio
@@ -10,20 +13,26 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
+from dynafs.causality.stamp import hybrid_time
 from dynafs.membership.clock_ceiling import stored_ceiling
+from dynafs.membership.facts import put_fact_soon
 from dynafs.ports import Store
-from dynafs.ports.progress import Doubt
+from dynafs.ports.progress import PEER_POSITION_FACT, Doubt
 from dynafs.storage.index.stored import decode_stored
+from dynafs.wire.messages.ring import NodeStatus
 
 STATE_FACT, GENERATION_FACT = "refill", "met:"
 REAPED_FACT = "reaped_ms"
+#: These two are written like the positions of peers, and so cause no further report.
+USED_FACT, REFILLED_FACT = PEER_POSITION_FACT, PEER_POSITION_FACT + "refilled:"
 _COPIES = (Doubt.COLD_COPY, Doubt.LIVE_COPY)
 
 
 class RefillState(msgspec.Struct):
     """The durable state of a refill. pulled: peers whose records are all copied. is_lost: an earlier disk was lost.
     lost_before: see `DiskHistory`. is_rolled_back: the disk still has its old data. is_swept: without zombies.
-    heals_by_default, used_until: see `DiskHistory`."""
+    heals_by_default: see `DiskHistory`. used_until, used_ms: the stamp ceiling and the time of the last change that
+    the disk went back to. is_compared: with all other owners, after the refill."""
 
     is_complete: bool = False
     is_lost: bool = False
@@ -33,6 +42,8 @@ class RefillState(msgspec.Struct):
     is_swept: bool = False
     heals_by_default: bool = False
     used_until: int = 0
+    used_ms: int = 0
+    is_compared: bool = False
 
 
 def first_state(*, is_new: bool) -> bytes:
@@ -49,6 +60,10 @@ class DiskHistory:
         self._state = decode_stored("refill", _decode_state, store.fact(STATE_FACT) or first_state(is_new=True))
         self.progress = store.progress
         self._ceiling_at_start = stored_ceiling(store)
+        self._used_ms = decode_stored("time of the last change", int, store.fact(USED_FACT) or b"0")
+        self._used_ms_at_start = self._used_ms
+        #: called when a lost disk has been refilled
+        self.on_refilled: Callable[[], None] = lambda: None
         #: peers whose memory of this disk was compared with it since the start
         self.checked_by: set[str] = set()
         #: the evidence of a loss that was found since the start, else empty
@@ -122,8 +137,42 @@ class DiskHistory:
 
     @property
     def used_until(self) -> int:
-        """Of a disk that went back in time: the hybrid time up to which its node had written before this start."""
-        return self._state.used_until if self.is_rolled_back else self._ceiling_at_start
+        """Of a disk that went back in time: the hybrid time at which it was last changed before that."""
+        return max(self._state.used_until, hybrid_time(self._state.used_ms))
+
+    async def note_used(self, wall_ms: int) -> None:
+        """Commit the time of the last change. Raises StoreError."""
+        # An old snapshot that runs alone, or refills, is as outdated as before.
+        if self.checked_by and self.is_complete:
+            self._used_ms = wall_ms
+        await self._store.put_fact(USED_FACT, b"%d" % self._used_ms)
+
+    @property
+    def must_compare(self) -> bool:
+        """Whether the disk is refilled after going back in time, but may have last replicas that no peer has yet."""
+        return self._state.is_rolled_back and self._state.is_complete and not self._state.is_compared
+
+    async def note_compared(self, generation: str) -> None:
+        """Record that all other owners have the records of this generation of the disk. Raises StoreError."""
+        if generation == self.generation:
+            self._state.is_compared = True
+            await self._keep()
+
+    def note_refilled_peer(self, node: str, generation: str) -> None:
+        """Store the generation of a refilled peer, unless it may have been refilled without this disk's records.
+        Raises StoreError."""
+        is_source = self.is_serving and node in self.checked_by and not self.must_compare
+        if is_source and self._store.fact(REFILLED_FACT + node) != generation.encode():
+            put_fact_soon(self._store, REFILLED_FACT + node, generation.encode())
+
+    def has_missed_loss(self, node: str, status: NodeStatus) -> bool:
+        """Of a disk that went back in time: return whether a peer has lost its disk since. Raises StoreError."""
+        known = self._store.fact(REFILLED_FACT + node)
+        if known is not None and status.generation:
+            return known != status.generation.encode()
+        # One of the two is of an earlier release, or they had not met. The ceiling stands still on a node that
+        # coordinates no writes, which errs towards a loss.
+        return status.lost_before > self._state.used_until
 
     @property
     def is_complete(self) -> bool:
@@ -150,7 +199,8 @@ class DiskHistory:
                 lost_before=lost_before,
                 is_rolled_back=not self.is_blank,
                 heals_by_default=self.heals_by_default,
-                used_until=self.used_until,
+                used_until=self._state.used_until if self.is_rolled_back else self._ceiling_at_start,
+                used_ms=self._state.used_ms if self.is_rolled_back else self._used_ms_at_start,
             )
         for on_loss in self._observers:
             on_loss()
@@ -190,6 +240,8 @@ class DiskHistory:
         complete = msgspec.structs.replace(self._state, is_complete=True)
         await self._store.put_fact(STATE_FACT, msgspec.json.encode(complete))
         self._state = complete
+        if self.is_lost:
+            self.on_refilled()
 
     @property
     def heals_by_default(self) -> bool:

@@ -1,9 +1,13 @@
 """What a node remembers of how far the disks of its peers have got; see `rollback_watch`."""
 
 import asyncio
+from contextlib import suppress
 
 import msgspec
 
+from dynafs.errors import StoreError
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.disk_history import DiskHistory
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Store
 from dynafs.ports.progress import PEER_POSITION_FACT, Position
@@ -16,8 +20,8 @@ _decoder = msgspec.json.Decoder(Position)
 class PeerPositions:
     """The last known position of each peer, durable in this node's store."""
 
-    def __init__(self, store: Store) -> None:
-        self._store = store
+    def __init__(self, cluster: Cluster, store: Store, disk: DiskHistory) -> None:
+        self._cluster, self._store, self._disk = cluster, store, disk
         #: positions received since the start, durable or not
         self._received: dict[str, Position] = {}
         #: peers whose position could not be stored; an idle one will only ever repeat it
@@ -45,6 +49,18 @@ class PeerPositions:
         self._received[peer] = position
         return self._keep(peer)
 
+    @property
+    def own_generation(self) -> str:
+        """The generation that peers are told, empty until the disk is refilled."""
+        return self._disk.generation if self._disk.is_complete else ""
+
+    def note_generation(self, peer: str, generation: str) -> None:
+        """Remember a peer's `own_generation`."""
+        # A refill may do without a node that is out.
+        if generation and self._cluster.is_in:
+            with suppress(StoreError):  # every report repeats it
+                self._disk.note_refilled_peer(peer, generation)
+
     def _keep(self, peer: str) -> "asyncio.Future[None] | None":
         self._unstored.discard(peer)
         if self._store.progress.failure:
@@ -55,8 +71,9 @@ class PeerPositions:
         return stored
 
     async def _serve(self, peer: str, request: ReportPosition) -> Answer[KnownPosition]:
+        self.note_generation(peer, request.generation)
         if request.position is not None:
             stored = self.note(peer, Position(*request.position), request.replaces)
             if stored is not None and request.is_stopping:
                 await asyncio.wait([stored])
-        return Answer(KnownPosition(self.of(peer), self._store.progress.position))
+        return Answer(KnownPosition(self.of(peer), self._store.progress.position, self.own_generation))

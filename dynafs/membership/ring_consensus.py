@@ -125,11 +125,16 @@ class RingConsensus:
         Raises RingChanged when another state was decided instead. Raises RingUndecided when no majority replies; a
         later proposal by any node may still get this state decided.
         """
+        if (unmet := self._register.known_unmet) is None:
+            asked_under = self.state
+            unmet = await self._ask_unmet()
+            if self.state is not asked_under:
+                raise RingChanged(self.state.version)
         before, seen, is_offered = self.state, NO_BALLOT, False
         proposer = f"{self._me} {self._clock.random_bytes(PROPOSER_SIZE_BYTES).hex()}"
         if not can_follow(state, before.version):
             raise RingChanged(before.version)
-        state = following(before, state, self._register.unmet)
+        state = following(before, state, unmet)
         is_unanimous = is_recovery = starts_recovery(state, before.version)
         voters = [node for node in state.voters if node in before.nodes] if is_recovery else before.voters
         value, others = encode_ring_state(state), [node for node in state.nodes if node != self._me]
@@ -151,6 +156,25 @@ class RingConsensus:
             seen = max(seen, proposal.seen, proposal.ballot)
             await asyncio.sleep(PAUSE_S_MAX * (attempt + 1) / ATTEMPTS_MAX * self._clock.random_bytes(1)[0] / 255)
         raise RingUndecided(state.version, voters)
+
+    async def _ask_unmet(self) -> tuple[str, ...]:
+        """Return the founders that the first decision must record as never met, from the members that can tell.
+
+        Raises RingUndecided while the cluster is being founded.
+        """
+        register, state = self._register, self.state
+        others = [node for node in state.nodes if node != self._me]
+        replies = await self._fetch_states(others)
+        if told := [one.unmet for one in replies.values() if one.unmet is not None]:
+            return tuple(node for node in others if all(node in unmet for unmet in told))
+        if (known := register.known_unmet) is not None:
+            return known
+        # With only replaced disks and earlier releases, nobody will ever be able to tell.
+        is_founded = register.has_lost_disk or any(one.is_reliable for one in replies.values())
+        if is_founded or len(replies) == len(others):
+            return ()
+        reason = "no member that replies has finished its first start; `dynafs status` shows what they wait for"
+        raise RingUndecided(state.version + 1, state.voters, reason)
 
     async def amend(self, step: Callable[[RingState], RingState]) -> RingState:
         """Apply `step` to the current state, propose the result and return it. Starts again from the new state when

@@ -132,7 +132,8 @@ class RingRegister:
         is_pending = self.pending is not None
         # A ring of one may have been founded anew on an empty disk. Its node knows nobody to ask; peers must tell it.
         is_reliable = self.is_reliable and len(self.view.nodes) > 1
-        return Answer(RingReply(self.stored.version, is_pending, is_reliable), encode_ring_state(self.state))
+        reply = RingReply(self.stored.version, is_pending, is_reliable, self.known_unmet)
+        return Answer(reply, encode_ring_state(self.state))
 
     @property
     def is_reliable(self) -> bool:
@@ -140,18 +141,31 @@ class RingRegister:
         return (self._abstains_to is not None or self._disk.is_first) and not self._disk.is_unchecked_copy
 
     @property
+    def has_lost_disk(self) -> bool:
+        """Whether this node has had an earlier disk, or its disk has gone back in time."""
+        return self._disk.is_lost
+
+    @property
     def must_recover(self) -> bool:
         """Whether states and votes of this node were lost with an earlier disk."""
         return not self.is_reliable and self._disk.is_lost
 
     @property
-    def unmet(self) -> tuple[str, ...]:
+    def known_unmet(self) -> tuple[str, ...] | None:
         """The founders that the cluster was founded without, less those that this node is or has met. The next decision
-        records them. Only a first disk can tell: after a loss, a member may have met its predecessor."""
+        records them. Until then only a founder that serves from its first disk can tell, and others get None: after a
+        loss, a member may have met its predecessor."""
         state, disk = self.state, self._disk
-        is_unrecorded = not state.descent and disk.is_first and state.epoch_max == 1 and self._me in state.nodes
+        is_unrecorded = not state.descent and state.epoch_max == 1
+        if is_unrecorded and not (disk.is_first and self._me in state.nodes):
+            return None
         founders = state.nodes if is_unrecorded else state.unmet
         return tuple(one for one in founders if one != self._me and not (disk.is_first and disk.has_generation(one)))
+
+    @property
+    def unmet(self) -> tuple[str, ...]:
+        """`known_unmet`, empty if this node cannot tell. Not for a ring state, where empty means that all were met."""
+        return self.known_unmet or ()
 
     @property
     def is_admitted(self) -> bool:
@@ -285,8 +299,8 @@ class RingRegister:
 
     def _set_apart(self, mine: RingState, theirs: RingState) -> RingState | None:
         """Return a successor of the first state that a guess does not descend from. The first state is the same in all
-        foundings, so only this node knows that it stands for a cluster with data."""
-        if mine.version > 1 or not self._has_served_before:
+        foundings, so only this node knows that it stands for a cluster with data. One that waits to join has none."""
+        if mine.version > 1 or not self._has_served_before or self._me not in mine.nodes:
             return None
         mine = replace(mine, unmet=self.unmet)
         return merged(mine, mine) if is_guess(theirs, beside=mine) else None

@@ -28,7 +28,7 @@ from dynafs.membership.peer_positions import PeerPositions
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import reporting, supervised
 from dynafs.ports import Clock, Store
-from dynafs.ports.progress import PEER_POSITION_FACT, Doubt, Position
+from dynafs.ports.progress import Doubt, Position
 from dynafs.storage.directory import GENERATION_SIZE_BYTES
 from dynafs.wire.messages.positions import ReportPosition
 
@@ -62,7 +62,8 @@ class RollbackWatch:
         self._clock, self._highest_time, self._keep_old_data = clock, highest_time, keep_old_data
         #: False for an empty disk and its refill, whose peers remember the runs of its predecessor
         self._has_old_data = not disk.must_refill or disk.is_rolled_back
-        self.positions = PeerPositions(store)
+        self.positions = PeerPositions(cluster, store, disk)
+        disk.on_refilled = self._report_refill
         self._task: asyncio.Task[None] | None = None
         #: {peer: report in flight}
         self._reports: dict[str, asyncio.Task[None]] = {}
@@ -148,14 +149,20 @@ class RollbackWatch:
         return self._progress.has_changed or self._has_advance_failed or self._store.index_state() == "failing"
 
     async def _advance(self) -> None:
-        """Commit an empty write. Its position also covers the chunks and references before it, and no earlier snapshot
+        """Commit a small write. Its position also covers the chunks and references before it, and no earlier snapshot
         contains it."""
         self._progress.has_changed, self._has_advance_failed = False, True
-        await self._store.put_fact(PEER_POSITION_FACT, b"")
+        await self._disk.note_used(self._clock.wall_ms())
         self._announced, self._has_advance_failed = self._progress.position, False
 
     def _announce(self) -> None:
         self._due |= dict.fromkeys(self._cluster.others)
+
+    def _report_refill(self) -> None:
+        """Exchange generations at once: a snapshot may be the operator's next step."""
+        if self._task is not None and not self._task.cancelling():
+            for node in filter(self._is_up, self._cluster.others):
+                self._start_report(node)
 
     def _start_report(self, peer: str) -> "asyncio.Task[None]":
         if peer not in self._reports:
@@ -178,7 +185,8 @@ class RollbackWatch:
             self._due[peer] = None
             return
         position = self._announced or self._progress.position
-        reply = (await self._cluster.call(peer, ReportPosition(position, is_stopping=is_stopping))).message
+        report = ReportPosition(position, is_stopping=is_stopping, generation=self.positions.own_generation)
+        reply = (await self._cluster.call(peer, report)).message
         if reply.yours is not None and not self._progress.has_reached(Position(*reply.yours)):
             self.note_loss(f"{peer} remembers a later state of the disk")
             if self._has_old_data and not self._progress.has_reached(Position(reply.yours[0], 1)):
@@ -187,6 +195,7 @@ class RollbackWatch:
         if (passed := self._checks.pop(peer, None)) is not None:
             passed.set_result(None)
         self._clear_doubt()
+        self.positions.note_generation(peer, reply.generation)
         if is_stopping and reply.mine is not None:
             self.positions.note(peer, Position(*reply.mine))
         if position is not None and reply.yours != position:

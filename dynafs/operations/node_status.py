@@ -153,6 +153,7 @@ class StatusSurvey:
                 waits_for_room=self._waits_for_room(),
                 master_key=msgspec.structs.replace(status.master_key, kept=kept),
                 lost_before=self._disk.lost_before,
+                generation=self._disk.generation,
             )
         )
 

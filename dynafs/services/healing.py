@@ -173,7 +173,7 @@ class HealingServices(GatewayServices):
         )
         transfers, is_refilling = self._transfers, self._bulk_refill.is_fetching
         self.anti_entropy = AntiEntropy(
-            self.cluster, store, self._merge, transfers, self._rescue, is_refilling, clock, jobs, healing
+            self.cluster, store, self.disk, self._merge, transfers, self._rescue, is_refilling, clock, jobs, healing
         )
         forked = self.forked_heads
         self.histories = HistoryRepair(

@@ -209,3 +209,48 @@ async def test_newcomer_beside_a_dead_member_is_no_guess(make_cluster):
     assert "never met" not in await run(cluster, "status", "n4", code=1)
     await run(cluster, "ring stage zone n1 attic", "n4")
     assert "attic" in await run(cluster, "ring plan", "n1")
+
+
+async def founded_without_n3(make_cluster):
+    """Return a cluster that still has its first ring state, and a newcomer that has seen it."""
+    cluster = make_cluster(timeouts=QUICK)
+    await cluster.start("n1", "n2")
+    await store(cluster, {"f": b"x"}, w=2)
+    await newcomer(cluster, "n4", seed="n1", zone="default").start()
+    services = cluster.nodes["n4"].services
+    await until(lambda: services.disk.is_first)
+    await services.consensus.catch_up(["n1"])
+    await wait_for(cluster, "ring status", "n4 waits at")
+    return cluster
+
+
+async def test_waiting_newcomer_replaces_a_founder_that_never_came(make_cluster):
+    cluster = await founded_without_n3(make_cluster)
+    await run(cluster, "ring stage replace n3 n4")
+    await cluster.nodes["n4"].services.consensus.catch_up(["n1"])
+    assert "never met" in await run(cluster, "status", code=1)
+    await run(cluster, "ring commit --yes")
+    await wait_for(cluster, "ring check", "up and agree")
+    await read_back(cluster, {"f": b"x"}, "n4")
+
+
+async def test_waiting_newcomer_that_misses_a_ring_change_splits_nothing(make_cluster):
+    cluster = await founded_without_n3(make_cluster)
+    await cluster.stop("n4")
+    await run(cluster, "ring stage weight n1 2")
+    await run(cluster, "ring commit --yes")
+    await newcomer(cluster, "n4", seed="n1", zone="default").start()
+    await until(lambda: "n1" in cluster.nodes["n4"].services.consensus.heard_from)
+    for name in ("n4", "n1"):
+        assert "never met" in await run(cluster, "status", name, code=1)
+    await read_back(cluster, {"f": b"x"})
+
+
+async def test_advertised_address_does_not_hide_that_a_founder_was_never_met(make_cluster, monkeypatch):
+    # So a proposal from before the founding would still be retried when the nodes begin to vote.
+    monkeypatch.setattr("dynafs.membership.ring_consensus.ATTEMPTS_MAX", 200)
+    cluster = make_cluster(timeouts=QUICK)
+    for name in ("n1", "n2"):
+        await cluster.launch(name, node={"advertise": f"localhost:{cluster.peer_ports[name]}"})
+    await until(lambda: cluster.nodes["n1"].services.cluster.view.version > 2)
+    assert "founded without n3 and has never met it" in await run(cluster, "status", code=1)

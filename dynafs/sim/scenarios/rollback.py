@@ -307,3 +307,73 @@ async def snapshot_is_read_alone_in_one_bucket(stage: Stage) -> None:
     """As `snapshot-is-read-alone`, but only the bucket has R = 1."""
     await stage.world.nodes["n1"].services.buckets.make("demo", BucketPolicy(r=1, w=3))
     await snapshot_is_read_alone(stage)
+
+
+TWO_REPLICAS = WorldOptions(nodes=2, n=2, r=1, w=2)
+
+
+async def _replace_disks(stage: Stage, *names: str) -> None:
+    for name in names:
+        stage.world.kill(name)
+        stage.world.nodes[name].replace_disk()
+        stage.world.start(name)
+        await stage.world.wait_connected()
+
+
+async def _expect_delete_to_outlast_a_restore(stage: Stage, node: str, *paths: str) -> None:
+    snapshots = await _snapshots(stage, node)
+    for path in paths:
+        expect(await stage.client.delete("n1", Target("demo", path)), "the object cannot be deleted")
+    await asyncio.sleep(2.0)
+    stage.world.sleep(days=1)
+    await wait_for(TombstonesGone(), REAP_MAX_S, stage.world, stage.history)
+    _restore(stage, snapshots)
+    await stage.world.wait_connected()
+    for path in paths:
+        expect(await stage.get(node, path) and stage.last(path) is None, "a deleted object is back")
+
+
+@scenario(faults=("lost_disk",))
+async def disks_were_replaced_before_the_snapshot(stage: Stage) -> None:
+    """All other owners had got new disks when the snapshot of a node was taken that coordinates no writes. They still
+    show what was deleted since, whether it was written before or after their loss."""
+    *others, restored = stage.world.names
+    await stage.put("n1", "before", "before")
+    await _replace_disks(stage, *others)
+    await stage.put("n1", "after", "after")
+    await _expect_delete_to_outlast_a_restore(stage, restored, "before", "after")
+
+
+@scenario(TWO_REPLICAS, faults=("lost_disk",))
+async def both_disks_were_replaced_before_the_snapshot(stage: Stage) -> None:
+    """With two replicas, the restored disk is itself younger than the other owner's loss."""
+    await stage.put("n1", "f", "v")
+    await _replace_disks(stage, "n1", "n2")
+    await _expect_delete_to_outlast_a_restore(stage, "n2", "f")
+
+
+@scenario(TWO_REPLICAS, faults=("lost_disk",))
+async def last_replica_is_restored_twice(stage: Stage) -> None:
+    """The other owner was refilled without an object, and has reaped later tombstones. The disk with the last replica
+    returns, and goes back in time again before repair has run. Only after repair does the other owner count again."""
+    world, key = stage.world, FileName("demo", "f").key
+    await stage.put("n1", "other", "other")
+    without = await _snapshots(stage, "n2")
+    await stage.put("n1", "f", "v")
+    last = await _snapshots(stage, "n2")
+    world.kill("n1")
+    world.nodes["n1"].replace_disk()
+    _restore(stage, without)
+    world.start()
+    await world.wait_connected()
+    await _reap_a_tombstone(stage)
+    _restore(stage, last)
+    stop_jobs(stage, "anti-entropy", "walk")
+    await world.wait_connected()
+    await _move_uncleanly(stage, "n2")
+    await world.wait_connected()
+    expect(world.nodes["n2"].store.read_record(key), "the last replica was removed")
+    resume_jobs(stage)
+    # For repair, and for the promises of the lost disk, which R = 1 has to wait out.
+    await asyncio.sleep(60.0)
+    await _expect_delete_to_outlast_a_restore(stage, "n2", "f")

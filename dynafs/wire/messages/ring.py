@@ -46,11 +46,13 @@ class LearnRing(Question[Stored], frozen=True):
 
 class RingReply(Message, frozen=True):
     """Body: the state. is_pending: this node has accepted the next one, which may have been decided.
-    is_reliable: False if it may have lost a newer state with its disk."""
+    is_reliable: False if it may have lost a newer state with its disk. unmet: see `RingRegister.known_unmet`; None
+    before wire version 9."""
 
     version: int
     is_pending: bool = False
     is_reliable: bool = True
+    unmet: tuple[str, ...] | None = None
 
 
 class ReadRing(Question[RingReply], frozen=True):
@@ -165,6 +167,7 @@ class NodeStatus(Message, frozen=True):
     is_full: whether it refuses new files for lack of space. location: its node.machine and node.disk.
     backend_problem: why it cannot code chunks; only if the request has `needs_forms`. waits_for_room: its disk is too
     full for what it gains in the ring change. lost_before: see `DiskHistory`; 0 before wire version 8.
+    generation: of its data directory; empty before wire version 9.
     """
 
     version: int
@@ -190,6 +193,7 @@ class NodeStatus(Message, frozen=True):
     waits_for_room: bool = False
     master_key: MasterKeyStatus = MasterKeyStatus()
     lost_before: int = 0
+    generation: str = ""
 
 
 class AskStatus(Question[NodeStatus], frozen=True):

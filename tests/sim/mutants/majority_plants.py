@@ -7,7 +7,7 @@ from dynafs.files import FileName
 from dynafs.healing import return_review
 from dynafs.healing.return_review import ReturnReview
 from dynafs.healing.zombies import ZombieSweep
-from dynafs.membership import forks
+from dynafs.membership import RingConsensus, RingRegister, forks
 from dynafs.membership.kept_keys import KeptKeys
 from dynafs.operations.absences import AbsenceKeeper
 from dynafs.operations.rebuilds import Rebuilds
@@ -61,7 +61,7 @@ async def _withdraw_anyway(self, key, judged, others, objection, time):
     await _withdraw(self, key, judged, others, objection._replace(is_harmful=True), time)
 
 
-def _any_disk(self, peer):
+def _any_disk(self, node, status):
     """Take a file for deleted because an owner lacks it that has lost its disk meanwhile."""
     return True
 
@@ -85,7 +85,21 @@ async def _renew_always(self, key):
     await self._decider.decide(Goal(key, policy, keep, is_fresh=True))
 
 
+def _set_anyone_apart(self, mine, theirs):
+    """Let a node that waits to join stand for a cluster with data."""
+    mine = replace(mine, unmet=self.unmet)
+    is_apart = mine.version == 1 and self._has_served_before and merge.is_guess(theirs, beside=mine)
+    return merge.merged(mine, mine) if is_apart else None
+
+
+async def _all_met(self):
+    """Record that all founders were met, without knowing."""
+    return ()
+
+
 MAJORITY_PLANTS = {
+    "newcomer-forks-the-ring": [(RingRegister, "_set_apart", _set_anyone_apart)],
+    "early-proposal-forgets-a-founder": [(RingConsensus, "_ask_unmet", _all_met)],
     "store-keys-overwritten": [(merge, "_joined_store_keys", _winners_keys), (KeptKeys, "keep", _keep_no_keys)],
     "ring-states-compared-by-number": [(forks, "relation", _by_number)],
     "guard-dropped-by-a-merge": [(forks, "merged", _winners_flags)],

@@ -2,6 +2,7 @@
 
 from dynafs.healing.zombies import ZombieSweep
 from dynafs.jobs.job import Job
+from dynafs.membership import DiskHistory
 from dynafs.membership.peer_positions import PeerPositions
 from dynafs.membership.rollback_watch import RollbackWatch
 from dynafs.storage.progress import DiskProgress
@@ -59,7 +60,13 @@ def _never_align(self, is_idle):
     """Let idle nodes walk at different times."""
 
 
+def _forget_generation(self, node, generation):
+    """Date the losses of peers by the stamp ceiling alone."""
+
+
 ROLLBACK_PLANTS = {
+    "earlier-loss-voids-evidence": [(DiskHistory, "note_refilled_peer", _forget_generation)],
+    "peer-counts-before-repair": [(DiskHistory, "must_compare", False)],
     "idle-node-commits": [(RollbackWatch, "_must_advance", _always_advance)],
     "idle-reports-echo": [(RollbackWatch, "_announce", _announce_latest)],
     "idle-report-not-repeated": [(RollbackWatch, "_announce", _announce_once)],

@@ -1,0 +1,89 @@
+"""Clusters that are founded without a member, and nodes that cannot tell so by themselves."""
+
+import asyncio
+from contextlib import suppress
+
+from dynafs.errors import DynafsError
+from dynafs.ring.change import Change
+from dynafs.services import Services
+from dynafs.sim.environment.options import WorldOptions
+from dynafs.sim.scenarios.ring import change, settled
+from dynafs.sim.scenarios.stage import Stage, expect, scenario
+
+WITH_NEWCOMER = WorldOptions(nodes=4, founders=3)
+
+
+async def _start(stage: Stage, *names: str) -> None:
+    stage.world.start(*names)
+    await stage.world.wait_connected()
+    for name in names:
+        await stage.client.ask(name, lambda services: services.consensus.catch_up(["n1"]))
+
+
+async def _renew(services: Services) -> None:
+    await services.consensus.propose(services.consensus.state.renewed())
+
+
+def _expect_unmet(stage: Stage, founder: str) -> None:
+    for name in stage.world.running:
+        register = stage.world.nodes[name].services.register
+        expect(not register.forks.rivals, f"the ring has split at {name}")
+        expect(register.state.unmet == (founder,), f"{name} has forgotten that {founder} was never met")
+
+
+@scenario(WITH_NEWCOMER, is_forked=True)
+async def newcomer_waits_for_an_absent_founders_place(stage: Stage) -> None:
+    """The newcomer has the first state when the members decide the next one. That is no fork."""
+    await _start(stage, "n1", "n2")
+    await _start(stage, "n4")
+    await stage.client.ask("n1", _renew)
+    await _start(stage, "n4")
+    await settled(stage)
+    _expect_unmet(stage, "n3")
+    await change(stage, Change("replace", "n3", by="n4"))
+    await settled(stage)
+
+
+@scenario(WITH_NEWCOMER, is_forked=True)
+async def newcomer_misses_the_first_ring_change(stage: Stage) -> None:
+    """The layout changes while a newcomer with the first state is off."""
+    await _start(stage, "n1", "n2")
+    await _start(stage, "n4")
+    stage.world.kill("n4")
+    await change(stage, Change("weight", "n1", weight=2.0))
+    await _start(stage, "n4")
+    _expect_unmet(stage, "n3")
+
+
+@scenario(WITH_NEWCOMER, is_forked=True)
+async def newcomer_makes_the_first_proposal(stage: Stage) -> None:
+    """An operator sends the first order to a node that was not there at the founding."""
+    await _start(stage, "n1", "n2")
+    await _start(stage, "n4")
+    await stage.client.ask("n4", _renew)
+    await settled(stage)
+    _expect_unmet(stage, "n3")
+
+
+@scenario(is_forked=True)
+async def founder_proposes_from_its_start(stage: Stage) -> None:
+    """A node publishes its address while it still waits for the third founder, and tries until that is decided."""
+    stage.world.start("n1", "n2")
+    for _ in range(1000):
+        with suppress(DynafsError):
+            await stage.client.ask("n1", _renew)
+            break
+        await asyncio.sleep(0.05)
+    await settled(stage)
+    _expect_unmet(stage, "n3")
+
+
+@scenario(WorldOptions(nodes=5), is_forked=True)
+async def replaced_founder_makes_the_first_proposal(stage: Stage) -> None:
+    """A node with a new disk renews the ring to end its abstention. Whom it had met is lost with the old disk."""
+    await _start(stage, "n1", "n2", "n3", "n4")
+    stage.world.kill("n4")
+    stage.world.nodes["n4"].replace_disk()
+    stage.world.start("n4")
+    await asyncio.sleep(20.0)
+    _expect_unmet(stage, "n5")
