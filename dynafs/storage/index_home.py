@@ -37,6 +37,7 @@ from dynafs.storage.directory import (
 )
 from dynafs.storage.index.index_files import data_files
 from dynafs.storage.mounts import check_mounts
+from dynafs.storage.other_stores import check_no_other_store
 
 log = get_logger()
 
@@ -118,6 +119,7 @@ def check_directories(settings: Settings) -> None:
     # First: a bare mount point often belongs to root.
     check_mounts(data, settings.storage, may_be_nested=bool(settings.node.machine))
     for home in dict.fromkeys((data, index_home_of(settings))):
+        check_no_other_store(home)
         check_access(home)
 
 

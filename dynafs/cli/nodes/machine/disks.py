@@ -18,6 +18,7 @@ from dynafs.membership.stored_ring import read_ring_file
 from dynafs.ring.transition import RingState
 from dynafs.storage.directory import INIT_FILE, SETTINGS_FILE, name_in
 from dynafs.storage.mounts import check_mounts
+from dynafs.storage.other_stores import check_no_other_store
 
 ANSWER_S_MAX = 15.0
 BLOCK_DEVICES, BTRFS = Path("/sys/dev/block"), Path("/sys/fs/btrfs")
@@ -46,6 +47,7 @@ class Finding(NamedTuple):
 def look_at(path: Path, storage: StorageSettings) -> Finding:
     """Return what a directory holds. Changes nothing. Raises StoreRefused, OSError."""
     check_mounts(path, storage)
+    check_no_other_store(path)
     node = name_in(path) or ManagedDirectory(path).kept().get("node", {}).get("name", "")
     existing = next(one for one in (path, *path.parents) if one.exists())
     device = existing.stat().st_dev
