@@ -133,3 +133,15 @@ class CachedRange(NamedTuple):
     read: Callable[[int, int], memoryview | None]
     start: int
     stop: int
+
+
+class LostFile(NamedTuple):
+    """A segment file that lacks chunks. name: within the data directory. size_bytes: None if it is missing."""
+
+    segment: int
+    name: str
+    size_bytes: int | None
+
+
+#: The fact that is set while data may be missing which only a census can find.
+RECOUNT_FACT = "losses_recount"

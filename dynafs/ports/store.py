@@ -12,6 +12,7 @@ from dynafs.ports.rows import (
     CachedRange,
     Hint,
     LiveChunks,
+    LostFile,
     QueueEntry,
     RecordPage,
     RecordScan,
@@ -258,6 +259,14 @@ class Chunks(Protocol):
         """Return up to `limit` ids of quarantined chunks after an id."""
         ...
 
+    async def quarantined_segments(self, after: bytes, limit: int) -> dict[bytes, int]:
+        """Return {chunk id: its segment} for the same chunks, without blocking."""
+        ...
+
+    def watch_damage(self, callback: Callable[[], None]) -> None:
+        """Call a function when a read has quarantined a chunk, or a segment file was changed from outside."""
+        ...
+
     async def scan_chunks(self, after: bytes, limit: int, before: bytes = b"") -> list[StoredChunk]:
         """Return up to `limit` chunks after an id, and before another if one is given, in id order."""
         ...
@@ -366,6 +375,15 @@ class Segments(Protocol):
 
     def pinned_segments(self) -> set[int]:
         """Return the segments to keep because they contain damaged copies without an intact replacement."""
+        ...
+
+    def lost_files(self) -> list[LostFile]:
+        """Return the missing or short files whose chunks are in quarantine, as far as is known. Raises StoreError."""
+        ...
+
+    async def check_files(self) -> None:
+        """Quarantine the chunks of files that have gone or shrunk, and index files that have returned or grown. For one
+        caller at a time. Raises StoreError."""
         ...
 
     def close_segment(self, segment: int) -> Future[None]:

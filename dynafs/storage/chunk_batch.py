@@ -6,7 +6,6 @@ from dataclasses import dataclass, field
 from itertools import chain
 from typing import NamedTuple
 
-import msgspec
 from crc32c import crc32c
 
 from dynafs.errors import ChunkMismatch, ChunkMissing
@@ -17,12 +16,12 @@ from dynafs.storage.chunk_checksums import (
     store_sums,
     sums_to_store,
 )
-from dynafs.storage.disk import ChunkPlace, Index
+from dynafs.storage.disk import ChunkPlace, Index, encode_quarantined
 from dynafs.storage.index.cached_rows import CachedRows
 from dynafs.storage.index.merkle import CHUNKS, TreeWrites
 from dynafs.storage.index.reference_queue import dequeue, enqueue, enqueue_missing, update_entries
 from dynafs.storage.index.row_codecs import decode_reference, encode_hint, encode_reference, hint_row, reference_in
-from dynafs.storage.recovery import indexed_key
+from dynafs.storage.recovery import FoundEntry, indexed_key
 from dynafs.storage.segment_ledger import PlaceChange
 from dynafs.storage.segment_samples import Sample, write_sample
 from dynafs.wire.fragments import checked_id
@@ -91,6 +90,21 @@ class Quarantine(ChunkWrite):
     """Stop serving a damaged copy, unless its place has changed."""
 
     place: ChunkPlace
+
+
+@dataclass(slots=True)
+class Adopt(ChunkWrite):
+    """Index verified entries of a file that has returned, unless their chunks are here. This ends a quarantine."""
+
+    entries: Sequence[FoundEntry]
+
+
+@dataclass(slots=True)
+class NoteEnd(ChunkWrite):
+    """Set the offset up to which a closed segment is indexed."""
+
+    number: int
+    end: int
 
 
 @dataclass(slots=True)
@@ -205,7 +219,10 @@ class ChunkBatch:
         self.removed: list[RemoveSegment] = []
         self.truncated: list[TruncateSegment] = []
         self.closed: list[int] = []
+        #: {chunk id: its place in quarantine, None if it is not there any more}
+        self.quarantined: dict[bytes, ChunkPlace | None] = {}
         self._gone: set[bytes] = set()
+        self._adopted: dict[bytes, FoundEntry] = {}
         #: {chunk id: its place in the index}, as far as it was looked up
         self._stored: dict[bytes, ChunkPlace | None] = {}
         #: {chunk id: {upload id: value, None if removed}}
@@ -255,6 +272,11 @@ class ChunkBatch:
                 self.removed.append(write)
             case TruncateSegment():
                 self.truncated.append(write)
+            case Adopt():
+                self._adopted |= {one.header.chunk_id: one for one in write.entries}
+            case NoteEnd():
+                self.writes.put("node", indexed_key(write.number), b"%d" % write.end)
+                self.must_sync = True
             case CloseSegment():
                 self.closed.append(write.number)
             case NoteSample():
@@ -265,14 +287,28 @@ class ChunkBatch:
         self.samples[segment] = sample
         write_sample(self.writes, segment, sample)
 
+    def place(self, chunk_id: bytes, place: ChunkPlace) -> None:
+        """Index a chunk where it is intact."""
+        self.places[chunk_id] = place
+        self.writes.put_chunk(chunk_id, place)
+        self._end_quarantine(chunk_id)
+
+    def _end_quarantine(self, chunk_id: bytes) -> None:
+        self.writes.delete("quarantine", chunk_id)
+        self.quarantined[chunk_id] = None
+
     def changed_places(self) -> list[PlaceChange]:
         """Return (chunk id, former place, new place) of each change. Call it just before the batch is applied."""
-        return [(one, self._stored_place(one), self.places.get(one)) for one in self.entries.keys() | self._gone]
+        return [(one, self._stored_place(one), self.places.get(one)) for one in self.places.keys() | self._gone]
 
     def settle(self) -> None:
         """Add the changes of the chunk tree and of checksums. Call it after the last `fold`."""
-        for chunk_id in self.entries.keys() | self._gone:
-            before, entry = self._stored_place(chunk_id), self.entries.get(chunk_id)
+        # Last, so that no other write of the batch meets a chunk that is neither stored nor appended.
+        adopted = {chunk_id: one for chunk_id, one in self._adopted.items() if not self._has(chunk_id)}
+        for found in adopted.values():
+            self._adopt(found)
+        for chunk_id in self.places.keys() | self._gone:
+            before, entry = self._stored_place(chunk_id), self.entries.get(chunk_id) or adopted.get(chunk_id)
             if (before is None) != (entry is None):
                 self.trees.toggle_chunk(chunk_id)
             if entry is not None and entry.sums is not None:
@@ -280,6 +316,14 @@ class ChunkBatch:
             elif entry is None and before is not None:
                 remove_sums(self.writes, chunk_id, before)
         self.trees.write_to(self.writes)
+
+    def _adopt(self, found: FoundEntry) -> None:
+        chunk_id, upload_id = found.header.chunk_id, found.header.upload_id
+        self.place(chunk_id, found.place)
+        if self._reference(chunk_id, upload_id) is None:
+            # Collection finds out whether it is still in use.
+            self._refer(chunk_id, upload_id, found.key, 0)
+            enqueue(self.writes, chunk_id + upload_id)
 
     def _stored_place(self, chunk_id: bytes) -> ChunkPlace | None:
         if chunk_id not in self._stored:
@@ -331,8 +375,8 @@ class ChunkBatch:
         if write.chunk_id in self.entries or self._stored_place(write.chunk_id) != write.place:
             return
         self.writes.delete("chunks", write.chunk_id)
-        entry = {"place": write.place.row, "found_unix_ms": self._wall_ms()}
-        self.writes.put("quarantine", write.chunk_id, msgspec.msgpack.encode(entry))
+        self.writes.put("quarantine", write.chunk_id, encode_quarantined(write.place, self._wall_ms()))
+        self.quarantined[write.chunk_id] = write.place
         self._gone.add(write.chunk_id)
         self.must_sync = True
 
@@ -377,7 +421,7 @@ class ChunkBatch:
         self._references.setdefault(chunk_id, {})[upload_id] = None
         if is_last:
             self.writes.delete("chunks", chunk_id)
-            self.writes.delete("quarantine", chunk_id)
+            self._end_quarantine(chunk_id)
             self.entries.pop(chunk_id, None)
             self._gone.add(chunk_id)
 

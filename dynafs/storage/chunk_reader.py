@@ -50,6 +50,8 @@ class ChunkReader:
         self._submit = submit
         self._loop = asyncio.get_running_loop()
         self._loader, self._checksums = loader, ChunkChecksums()
+        #: called once a copy is in quarantine
+        self.on_damage: Callable[[], None] = lambda: None
         #: quarantined chunks that are not to be read now
         self._slow: set[bytes] = set()
         #: {chunk id: a lock that is held while it is read whole for a range}
@@ -162,7 +164,7 @@ class ChunkReader:
         """Try a quarantined copy again: the error may have been transient, and this may be the only copy."""
         place, began_s, body = self._quarantined_place(chunk_id), self._loop.time(), None
         try:
-            body = await self._disk.read(self._segments.read_plain, place)
+            body = await self._disk.read(self._read_anew, place)
         finally:
             # Without a body, the read was cancelled because a peer was faster, or has failed.
             if body is None or self._loop.time() - began_s > REREAD_SLOW_S:
@@ -176,6 +178,11 @@ class ChunkReader:
             await self._submit(MoveChunks(b"", self._loop.create_future(), [move]))
             log.info("chunk.restored", chunk=chunk_id.hex(), segment=place.segment)
         return body
+
+    def _read_anew(self, place: ChunkPlace) -> bytearray:
+        # An operator may have replaced the file by an intact copy.
+        self._segments.reopen(place.segment)
+        return self._segments.read_plain(place)
 
     def _quarantined_place(self, chunk_id: bytes) -> ChunkPlace:
         # Another reader may just have restored the chunk.
@@ -196,6 +203,7 @@ class ChunkReader:
         # If the disk rejects this write, the next read of the copy detects the damage again.
         quarantined = self._submit(Quarantine(chunk_id, self._loop.create_future(), place))
         quarantined.add_done_callback(lambda done: done.cancelled() or done.exception())
+        quarantined.add_done_callback(lambda _: self.on_damage())
         return ChunkCorrupt(
             f"this node's copy of chunk {chunk_id.hex()} is damaged and was quarantined", chunk=chunk_id.hex()
         )

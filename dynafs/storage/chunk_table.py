@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import islice
 
-from dynafs.errors import DynafsError, StoreFailed, StoreFull
+from dynafs.errors import DynafsError, StoreError, StoreFailed, StoreFull
 from dynafs.ports import Body, Hint, QueueEntry, Reference, StoredChunk
 from dynafs.storage.chunk_batch import (
     Chore,
@@ -26,17 +26,17 @@ from dynafs.storage.chunk_batch import (
 )
 from dynafs.storage.chunk_reader import ChunkReader
 from dynafs.storage.commit_lane import CommitLane
-from dynafs.storage.disk import ChunkPlace, Disk
+from dynafs.storage.disk import ChunkPlace, Disk, decode_quarantined
 from dynafs.storage.duplicates import DuplicateChecks
 from dynafs.storage.index.cached_rows import CachedRows
 from dynafs.storage.index.merkle import SUMS_MAX
 from dynafs.storage.index.reference_queue import scan_queue
 from dynafs.storage.index.row_codecs import decode_reference, encode_reference, reference_in
 from dynafs.storage.index.scans import references_to, scan_chunks, scan_references
-from dynafs.storage.index.stored import decode_stored
+from dynafs.storage.lost_files.while_open import FileCheck
 from dynafs.storage.prefetch import ChunkLoader
 from dynafs.storage.progress import DiskProgress
-from dynafs.storage.recovery import indexed_key
+from dynafs.storage.recovery import LAST_SEGMENT_KEY, indexed_key, last_segment
 from dynafs.storage.row_loader import RowLoader
 from dynafs.storage.segment_samples import Sample
 from dynafs.storage.segment_table import SegmentTable
@@ -45,9 +45,6 @@ from dynafs.storage.segments import SegmentFiles
 from dynafs.storage.watermarks import Watermarks
 from dynafs.wire.segments import encode_entry_header
 
-#: In `node`: the highest segment number as of the last removal. Numbers are not used twice, because an index that is
-#: restored from before the removal would take the start of the new segment for indexed.
-LAST_SEGMENT_KEY = b"last_segment"
 #: If a sync takes longer than the first, the next chunk of an upload is awaited for as long, up to the second.
 SLOW_SYNC_S, LINGER_S_MAX = 0.01, 0.05
 
@@ -71,8 +68,9 @@ class ChunkTable:
         self._wall_ms, self._is_synced = wall_ms, is_synced
         self._progress = progress
         self._loop = asyncio.get_running_loop()
-        last_number = decode_stored("last segment", int, disk.index.get("node", LAST_SEGMENT_KEY) or b"0")
-        self._segments = SegmentFiles(disk.segments, segment_size_bytes_max, last_number)
+        self._segments = SegmentFiles(
+            disk.segments, segment_size_bytes_max, last_segment(disk.index), disk.root.reserve_segments
+        )
         marks.preallocated_bytes = self._segments.new.unused_bytes
         self._sums = CachedRows[int](disk.index, SUMS_MAX)
         self.loader = ChunkLoader(disk, self._segments, rows)
@@ -81,7 +79,9 @@ class ChunkTable:
             disk, self._segments, progress, self._submit, self.reader.quarantine, is_compressing=is_compressing
         )
         self._duplicates = DuplicateChecks(disk, self._segments, self._submit, self.reader.quarantine)
-        worker = disk.worker("chunks")
+        self.files = FileCheck(disk, self._segments, self.segments, progress, self._submit)
+        worker = self._worker = disk.worker("chunks")
+        self._segments.new.on_changed = self._segments.moved.on_changed = self._on_file_changed
         #: the time that the last sync of a segment took
         self._sync_s, self._monotonic_s = 0.0, worker.monotonic_s
         self._chunks = CommitLane[ChunkWrite]("chunks", worker, self._commit, take_over=self._duplicates.take_over)
@@ -89,6 +89,13 @@ class ChunkTable:
     def _submit(self, write: ChunkWrite) -> asyncio.Future[None]:
         self._chunks.submit(write)
         return write.future
+
+    def watch_damage(self, callback: Callable[[], None]) -> None:
+        """See the port."""
+        self.reader.on_damage = callback
+
+    def _on_file_changed(self) -> None:
+        self._worker.call_soon(self.reader.on_damage)
 
     def put_chunk(
         self,
@@ -175,11 +182,14 @@ class ChunkTable:
     def _may_free(self, write: FreeSegment) -> bool:
         """A failed assertion goes to the job, and costs the other writes of the batch nothing."""
         try:
+            self.segments.check_unchanged(write.number)
             self.segments.assert_unused(write)
+        except StoreError as error:
+            write.error = error
+            self._on_file_changed()
         except AssertionError as error:
             write.error = error
-            return False
-        return True
+        return write.error is None
 
     def _commit_chunks(self, writes: Sequence[ChunkWrite]) -> None:
         batch = ChunkBatch(self._index, self._wall_ms, self._sums)
@@ -205,7 +215,8 @@ class ChunkTable:
             batch.writes.put("node", LAST_SEGMENT_KEY, b"%d" % self._segments.last_number)
         batch.settle()
         changed = batch.changed_places()
-        self._index.apply(batch.writes)
+        with self.segments.quarantine.changing(batch.quarantined):
+            self._index.apply(batch.writes)
         self.segments.follow(changed, batch.samples)
         if (self._is_synced and batch.must_sync) or batch.removed or batch.truncated:
             self._index.sync()
@@ -264,9 +275,7 @@ class ChunkTable:
             # Before the index changes: from then on, the original is dead space.
             if is_moved and self._segments.read(place) != entry.body:
                 raise StoreFailed(f"a chunk that was copied to segment {place.segment} reads back wrong")
-            batch.places[chunk_id] = ChunkPlace(*place[:3], entry.plain_size_bytes)
-            batch.writes.put_chunk(chunk_id, batch.places[chunk_id])
-            batch.writes.delete("quarantine", chunk_id)
+            batch.place(chunk_id, ChunkPlace(*place[:3], entry.plain_size_bytes))
         batch.writes.put("node", indexed_key(writer.number), b"%d" % writer.offset)
         if is_moved and self.segments.is_compressing:
             # These chunks have had their chance, whatever a sample would make of their headers.
@@ -308,6 +317,15 @@ class ChunkTable:
     def scan_quarantine(self, after: bytes, limit: int) -> list[bytes]:
         """Return up to `limit` ids of quarantined chunks after an id."""
         return [chunk_id for chunk_id, _ in islice(self._index.scan("quarantine", after + b"\0"), limit)]
+
+    async def quarantined_segments(self, after: bytes, limit: int) -> dict[bytes, int]:
+        """Return {chunk id: its segment} for the same chunks, without blocking."""
+
+        def read() -> dict[bytes, int]:
+            rows = islice(self._index.scan("quarantine", after + b"\0"), limit)
+            return {chunk_id: decode_quarantined(row).segment for chunk_id, row in rows}
+
+        return await self._disk.read(read)
 
     def recount_branch(self, branch: int) -> asyncio.Future[None]:
         """Recompute a branch of the chunk tree."""

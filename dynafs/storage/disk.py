@@ -43,6 +43,11 @@ class ChunkPlace(NamedTuple):
         return self.plain_size_bytes is not None
 
     @property
+    def end(self) -> int:
+        """The offset after the body."""
+        return self.offset + self.size_bytes
+
+    @property
     def chunk_size_bytes(self) -> int:
         """The size of the chunk as readers get it."""
         return self.plain_size_bytes or self.size_bytes
@@ -64,6 +69,16 @@ def decode_place(packed: bytes) -> ChunkPlace:
 def decode_quarantined(packed: bytes) -> ChunkPlace:
     """Return the place in a row of the quarantine. Raises StoreCorrupt."""
     return decode_stored("quarantine", lambda row: ChunkPlace(*msgspec.msgpack.decode(row)["place"]), packed)
+
+
+def encode_quarantined(place: ChunkPlace, found_unix_ms: int) -> bytes:
+    """Return a row of the quarantine."""
+    return msgspec.msgpack.encode({"place": place.row, "found_unix_ms": found_unix_ms})
+
+
+def segment_name(number: int) -> str:
+    """Return the name of a segment's file."""
+    return f"{number:08d}.segment"
 
 
 class SegmentFile(Protocol):
@@ -322,6 +337,10 @@ class DiskRoot(Protocol):
 
     def sync(self) -> None:
         """Make the noted position durable."""
+        ...
+
+    def reserve_segments(self, number: int) -> int:
+        """Note outside the index that segment numbers up to this one are used; return the highest ever noted."""
         ...
 
     def is_in_place(self) -> bool:

@@ -4,11 +4,12 @@ import os
 import shutil
 import time
 from collections import deque
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 from dynafs.config import StorageSettings
 from dynafs.errors import StoreCorrupt, StoreError
+from dynafs.ports.rows import RECOUNT_FACT
 from dynafs.storage.checkpoints import Checkpoint, restore_advice
 from dynafs.storage.directory import (
     GENERATION_SIZE_BYTES,
@@ -18,14 +19,15 @@ from dynafs.storage.directory import (
     write_durably,
 )
 from dynafs.storage.disk import FAMILIES
-from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, current_naming, data_files
+from dynafs.storage.index.index_files import CURRENT_FILE, DAMAGED_FILE, current_manifest, current_naming, data_files
 from dynafs.storage.index.listing_rows import build_listing_rows
 from dynafs.storage.index.read_only_index import ReadOnlyIndex, confirmed_position
 from dynafs.storage.index.rocks_index import RocksIndex
 from dynafs.storage.index_home import draft_copy, move_aside
+from dynafs.storage.lost_files.at_start import quarantine_lost_chunks
 from dynafs.storage.posix_disk import PosixSegments
 from dynafs.storage.progress import has_reached
-from dynafs.storage.recovery import forget_places, rebuild
+from dynafs.storage.recovery import forget_places, last_segment, rebuild
 
 
 def is_index_behind(path: Path, index: ReadOnlyIndex) -> bool:
@@ -52,6 +54,7 @@ def restore_index(directory: DataDirectory) -> bool:
         except StoreError as error:
             raise _beyond_repair(directory, error.message) from error
         is_incomplete = index.damage or is_index_behind(directory.path, index)
+    (path / DAMAGED_FILE).unlink(missing_ok=True)
     is_restored = index.manifest != current_manifest(path)
     if is_restored:
         write_durably(path / CURRENT_FILE, current_naming(index.manifest))
@@ -77,9 +80,21 @@ def rebuild_index(directory: DataDirectory, settings: StorageSettings) -> int:
     index = RocksIndex(directory.index_path, settings.cache_size_bytes, settings.write_buffer_size_bytes)
     try:
         build_listing_rows(index, is_forced=True)
-        return rebuild(index, PosixSegments(directory.segments_path))
+        segments = PosixSegments(directory.segments_path)
+        # Afterwards, the index no longer shows that a file was longer.
+        quarantine_lost_chunks(index, segments, int(1000 * time.time()))
+        return rebuild(index, segments)
     finally:
         index.close()
+
+
+def _reserve_segments(directory: DataDirectory) -> int:
+    """Keep the highest segment number beyond the end of this index, and return it. Releases up to 0.5.0 have noted it
+    nowhere else."""
+    number = 0
+    with suppress(StoreError, OSError), closing(ReadOnlyIndex(directory.index_path.absolute())) as index:
+        number = last_segment(index)
+    return directory.open_position().reserve_segments(number)
 
 
 def set_index_aside(directory: DataDirectory) -> Path | None:
@@ -90,6 +105,7 @@ def set_index_aside(directory: DataDirectory) -> Path | None:
     """
     if not directory.index_path.exists():
         return None
+    _reserve_segments(directory)
     directory.renew(os.urandom(GENERATION_SIZE_BYTES).hex())
     aside = directory.index_home / f"index.aside-{int(time.time())}"
     shutil.move(directory.index_path, aside)
@@ -104,7 +120,11 @@ def restore_checkpoint(
     with ExitStack() as stack:
         draft = draft_copy(checkpoint.path / "index", directory.index_home, stack)
         with closing(RocksIndex(draft, settings.cache_size_bytes, settings.write_buffer_size_bytes)) as index:
-            forget_places(index)
+            # Its records may need chunks that were collected or lost since.
+            batch = index.batch()
+            batch.put("node", RECOUNT_FACT.encode(), b"1")
+            index.apply(batch)
+            forget_places(index, _reserve_segments(directory))
             rebuild(index, PosixSegments(directory.segments_path))
         # In this order: in a new generation, the old index would no longer be compared with its checkpoint.
         aside = move_aside(directory.index_path)

@@ -7,6 +7,8 @@ own inode number and birth time, which a copy made with cp, rsync or tar does no
 A second entry has the size of RocksDB's manifest at the last sync. A truncated manifest loses flushed tables, but the
 index still has the last position if that is in the newest log.
 
+A third has the highest segment number. A replaced index does not know the files that are missing and may still return.
+
 Errors are ignored: a missing or outdated file only weakens the check, and must not stop a full disk from deleting.
 """
 
@@ -27,6 +29,7 @@ _LAYOUT = struct.Struct(f"<{RUN_SIZE_BYTES}sQ20s?")
 _CRC_SIZE_BYTES = 4
 #: Run, number and size of the manifest. A CRC-32 follows.
 _MANIFEST_LAYOUT, _MANIFEST_OFFSET = struct.Struct(f"<{RUN_SIZE_BYTES}sQQ"), 64
+_SEGMENT_LAYOUT, _SEGMENT_OFFSET = struct.Struct("<Q"), 128
 _UNREACHABLE_COMMITS = 1 << 62
 #: From statx(2).
 _AT_EMPTY_PATH, _STATX_BTIME, _STATX_SIZE_BYTES, _STX_BTIME = 0x1000, 0x800, 256, slice(80, 92)
@@ -88,6 +91,16 @@ class PositionFile:
         """Overwrite the position, without a sync."""
         self._written = position
         self._write(_LAYOUT.pack(bytes.fromhex(position.run), position.commits, self._file_id, is_closed), 0)
+
+    def reserve_segments(self, number: int) -> int:
+        """Durably raise the highest segment number to this one, and return it."""
+        with suppress(OSError):
+            data = self._read(_SEGMENT_LAYOUT.size, _SEGMENT_OFFSET)
+            if (noted := int(_SEGMENT_LAYOUT.unpack(data)[0]) if data else 0) >= number:
+                return noted
+            self._write(_SEGMENT_LAYOUT.pack(number), _SEGMENT_OFFSET)
+            os.fdatasync(self._fd)
+        return number
 
     def sync(self) -> None:
         """Make the position durable. If neither it nor the manifest has changed, the disk is left alone."""

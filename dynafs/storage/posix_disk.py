@@ -22,6 +22,7 @@ from dynafs.storage.ballast import Ballast
 from dynafs.storage.cached_read import read_cached
 from dynafs.storage.direct_io import ALIGNMENT_BYTES, DirectWriter, first_bytes
 from dynafs.storage.directory import BALLAST_FILE, DataDirectory, sync_directory
+from dynafs.storage.disk import segment_name
 from dynafs.storage.index.rocks_index import RocksIndex
 from dynafs.storage.listing import files_in
 from dynafs.storage.page_cache import has_page, open_without_atime, start_reading, start_writeback
@@ -202,7 +203,7 @@ class PosixSegments:
         sync_directory(self._path)
 
     def _file_path(self, number: int) -> Path:
-        return self._path / f"{number:08d}.segment"
+        return self._path / segment_name(number)
 
 
 class ThreadWorker:

@@ -68,6 +68,10 @@ class PosixRoot:
         """Make the noted position durable."""
         self._file.sync()
 
+    def reserve_segments(self, number: int) -> int:
+        """Note outside the index that segment numbers up to this one are used; return the highest ever noted."""
+        return self._file.reserve_segments(number)
+
     def is_in_place(self) -> bool:
         """Return whether the next start would find the files that are being written. Raises StoreFailed."""
         try:

@@ -13,11 +13,10 @@ from dynafs.observe.events import get_logger
 from dynafs.storage.chunk_checksums import (
     BLOCKS,
     BlockSums,
-    remove_sums,
     store_sums,
     sums_to_store,
 )
-from dynafs.storage.disk import ChunkPlace, Index, SegmentFile, SegmentMedium, decode_place
+from dynafs.storage.disk import ChunkPlace, Index, SegmentFile, SegmentMedium
 from dynafs.storage.index.merkle import TreeWrites
 from dynafs.storage.index.reference_queue import enqueue
 from dynafs.storage.index.row_codecs import encode_reference
@@ -38,6 +37,9 @@ from dynafs.wire.segments import (
 log = get_logger()
 
 _INDEXED = b"indexed:"
+#: In `node`: the highest segment number as of the last removal or loss. Numbers are not used twice: a file that
+#: returns would replace the new one, and an older index would take the start of the new one for indexed.
+LAST_SEGMENT_KEY = b"last_segment"
 _SEARCH_SIZE_BYTES = 1 << 20
 #: The smallest part of a file that the kernel reads.
 PAGE_SIZE_BYTES = 4096
@@ -59,49 +61,56 @@ def indexed_key(segment: int) -> bytes:
     return _INDEXED + b"%08d" % segment
 
 
+def indexed_end(index: Index, segment: int) -> int:
+    """Return the offset up to which a segment is indexed. Raises StoreError."""
+    return decode_stored("end of a segment", int, index.get("node", indexed_key(segment)) or b"0")
+
+
+def indexed_ends(index: Index) -> dict[int, int]:
+    """Return the same for all segments that the index knows."""
+    rows = takewhile(lambda row: row[0].startswith(_INDEXED), index.scan("node", _INDEXED))
+    return {int(key[len(_INDEXED) :]): decode_stored("end of a segment", int, end) for key, end in rows}
+
+
+def last_segment(index: Index) -> int:
+    """Return the highest segment number that the index has ever known. Raises StoreError."""
+    return max([decode_stored("last segment", int, index.get("node", LAST_SEGMENT_KEY) or b"0"), *indexed_ends(index)])
+
+
 def recover(index: Index, segments: SegmentMedium) -> int:
     """Index the entries that the index lacks at the end of each segment. Return their number."""
     added = 0
     for number in segments.numbers():
-        indexed = index.get("node", indexed_key(number)) or b"0"
-        start, end = decode_stored("end of a segment", int, indexed), segments.size_bytes(number)
+        start, end = indexed_end(index, number), segments.size_bytes(number)
         if start < end:
-            found = _index_entries(index, number, scan_segment(_synced(segments, number), number, start), end)
+            found = _index_entries(index, number, unindexed_entries(index, segments, number), end)
             if found:
                 log.info("store.recovered", segment=number, entries=found, from_bytes=start, to_bytes=end)
             added += found
     return added
 
 
-def drop_lost_entries(index: Index, segments: SegmentMedium) -> bool:
-    """Remove chunks from the index whose segment is missing or too short, as after a restore of only one of the two.
-    Repair would take them for present. If a segment returns, `recover` indexes it.
-    Return whether any chunk was removed."""
-    sizes = {number: segments.size_bytes(number) for number in segments.numbers()}
-    rows = takewhile(lambda row: row[0].startswith(_INDEXED), index.scan("node", _INDEXED))
-    ends = {int(key[len(_INDEXED) :]): decode_stored("end of a segment", int, end) for key, end in rows}
-    short = {number: sizes.get(number, 0) for number, end in ends.items() if end > sizes.get(number, 0)}
-    if not short:
-        return False
-    batch, trees, is_lost = index.batch(), TreeWrites(index), False
-    for chunk_id, packed in index.scan_in_bulk("chunks", b""):
-        place = decode_place(packed)
-        if place.segment in short and place.offset + place.size_bytes > short[place.segment]:
-            batch.delete("chunks", chunk_id)
-            remove_sums(batch, chunk_id, place)
-            trees.set_chunk(chunk_id, is_here=False)
-            is_lost = True
-    for number, size_bytes in short.items():
-        batch.put("node", indexed_key(number), b"%d" % size_bytes)
-    trees.write_to(batch)
+def unindexed_entries(index: Index, segments: SegmentMedium, number: int) -> Iterator[FoundEntry]:
+    """Return the valid entries of a segment after its indexed end. If that is not the end of an entry, the file was
+    incomplete or another one when it was indexed: then return all."""
+    file, start = _synced(segments, number), indexed_end(index, number)
+    return scan_segment(file, number, start if _is_between_entries(file, number, start) else 0)
+
+
+def _is_between_entries(file: SegmentFile, number: int, offset: int) -> bool:
+    # A header at the offset itself proves nothing: objects may contain segment files.
+    reached = 0
+    while reached < offset and (entry := unverified_entry_at(file, number, reached)) is not None:
+        reached = entry.place.end
+    return reached == offset
+
+
+def forget_places(index: Index, last_number: int = 0) -> None:
+    """Remove all that an old index says about segments, whose chunks have moved since, but for the numbers that are
+    used. last_number: the highest one known from elsewhere."""
+    batch = index.batch()
+    batch.put("node", LAST_SEGMENT_KEY, b"%d" % max(last_segment(index), last_number))
     index.apply(batch)
-    index.sync()
-    log.warning("store.segments_lost", segments=sorted(short))
-    return is_lost
-
-
-def forget_places(index: Index) -> None:
-    """Remove all that an old index says about segments. Chunks have moved since, and segment numbers are reused."""
     ends = takewhile(lambda row: row[0].startswith(_INDEXED), index.scan("node", _INDEXED))
     samples = takewhile(lambda row: row[0].startswith(SAMPLED), index.scan("node", SAMPLED))
     sums = takewhile(lambda row: row[0].startswith(BLOCKS), index.scan("node", BLOCKS))

@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TypeVar
 
-from dynafs.errors import ChunkCorrupt, StoreError
+from dynafs.errors import ChunkCorrupt, StoreError, StoreFailed
 from dynafs.ports import LiveChunks, SegmentUsage, StoredChunk
 from dynafs.storage.chunk_batch import (
     Chore,
@@ -18,7 +18,8 @@ from dynafs.storage.chunk_batch import (
     TruncateSegment,
 )
 from dynafs.storage.directory import COMPRESSED_CHUNKS_FORMAT, FRAME_TABLES_FORMAT
-from dynafs.storage.disk import ChunkPlace, Disk, decode_quarantined
+from dynafs.storage.disk import ChunkPlace, Disk
+from dynafs.storage.lost_files.quarantine import QuarantineCounts
 from dynafs.storage.progress import DiskProgress
 from dynafs.storage.segment_ledger import NOTHING, Live, PlaceChange, SegmentLedger
 from dynafs.storage.segment_rewrite import follow_headers, is_intact_at, locate, prepare_moves
@@ -53,6 +54,9 @@ class SegmentTable:
         self._submit, self._quarantine, self.is_compressing = submit, quarantine, is_compressing
         self._loop = asyncio.get_running_loop()
         self._ledger = SegmentLedger(disk.index)
+        self.quarantine = QuarantineCounts(disk.index)
+        #: the segments that have gained live chunks since those were last listed
+        self._returned: set[int] = set()
         self._samples = stored_samples(disk.index)
         #: the opening of the index in which live chunks were last listed
         self._listed_in = disk.index.opening
@@ -97,6 +101,16 @@ class SegmentTable:
             else:
                 self._samples[segment] = sample
 
+    def note_returned(self, segment: int, size_bytes: int) -> None:
+        """Take in a file that has returned and is indexed. Called by the lane."""
+        self._returned.add(segment)
+        self._files.add(segment, size_bytes)
+
+    def check_unchanged(self, segment: int) -> None:
+        """Raise StoreError if a file may hold chunks that compaction has not seen. Called by the lane."""
+        if segment in self._returned or self._files.has_grown(segment):
+            raise StoreFailed(f"segment {segment} has grown since its chunks were listed, and is kept")
+
     def assert_unused(self, write: FreeSegment) -> None:
         """Compare a removal or truncation with the ledger, which is kept apart from the list that compaction has moved.
         Called by the lane between two commits."""
@@ -112,7 +126,8 @@ class SegmentTable:
         else:
             assert not live.chunks, f"segment {number} still has {live.chunks} live chunks"
 
-    async def _between_commits(self, function: Callable[[], T]) -> T:
+    async def between_commits(self, function: Callable[[], T]) -> T:
+        """Run a function in the lane, and return its result. Raises StoreError."""
         results: list[T] = []
         try:
             await self._submit(Chore(b"", self._loop.create_future(), lambda: results.append(function())))
@@ -125,7 +140,7 @@ class SegmentTable:
     async def count_chunks(self, limit: int) -> bool:
         """Count up to `limit` more chunks, and return whether all are counted. Raises StoreError."""
         if not self._ledger.is_complete:
-            await self._between_commits(partial(self._ledger.count, limit))
+            await self.between_commits(partial(self._ledger.count, limit))
         return self._ledger.is_complete
 
     def chunk_forms(self) -> ChunkForms | None:
@@ -140,7 +155,7 @@ class SegmentTable:
         """Return what each segment holds, the oldest first, once the chunks are counted. Raises StoreFailed."""
         files = self._files
         # During a commit, the entries that are appended but not yet indexed would look dead.
-        found = await self._between_commits(lambda: (files.sizes_bytes(), self._ledger.copy(), files.open_numbers()))
+        found = await self.between_commits(lambda: (files.sizes_bytes(), self._ledger.copy(), files.open_numbers()))
         return await self._disk.read(self._usage, *found)
 
     def _usage(self, sizes: dict[int, int], live: dict[int, Live], growing: set[int]) -> list[SegmentUsage]:
@@ -176,6 +191,7 @@ class SegmentTable:
         to as many chunks as the ledger has. Either way, the list is valid until the index is reopened.
         """
         self._listed_in = self._index.opening
+        self._returned.discard(segment)
         for _ in range(LISTINGS_MAX):
             expected = self._ledger.live_in(segment)
             found = await self._disk.read(follow_headers, self._index, self._disk.segments, segment)
@@ -191,8 +207,7 @@ class SegmentTable:
 
     def pinned_segments(self) -> set[int]:
         """Return the segments to keep because they contain damaged copies without an intact replacement."""
-        rows = self._index.scan("quarantine", b"")
-        return {decode_quarantined(value).segment for _, value in rows}
+        return set(self.quarantine.by_segment())
 
     async def locate_chunks(self, chunk_ids: Sequence[bytes]) -> list[StoredChunk | None]:
         """Return where each chunk is, None if it is not stored here. Raises StoreError."""

@@ -38,6 +38,8 @@ class SegmentWriter:
         self._synced, self._is_large = 0, False
         #: start of the entries that were appended last
         self._appended = 0
+        #: called when someone else has changed a file
+        self.on_changed: Callable[[], object] = lambda: None
 
     @property
     def is_open(self) -> bool:
@@ -99,7 +101,8 @@ class SegmentWriter:
 
     def release_preallocated(self) -> None:
         """Give back the space after the last entry. The next append preallocates again."""
-        if self._file is not None:
+        # Zeros would fill a short file, and hide its loss.
+        if self._file is not None and self._is_whole():
             self._is_granted, self._preallocated = False, self.offset
             with suppress(OSError):
                 # Failing to release preallocated space is harmless, because the next start does not depend on it.
@@ -110,20 +113,32 @@ class SegmentWriter:
         if (file := self._file) is not None:
             self.release_preallocated()
             self._on_closed(self.number)
-            self._file = None
+            self._file, self._is_granted = None, False
             file.close()
+
+    def _is_whole(self) -> bool:
+        """Return whether nobody has removed or cut the open file."""
+        try:
+            return self._medium.size_bytes(self.number) >= self.offset
+        except OSError as error:
+            return not isinstance(error, FileNotFoundError)
 
     def _writable(self) -> SegmentFile:
         """Return the segment to append to; a new one if the last is full or has failed."""
         if self._file is not None and self.offset < self._size_bytes_max and self._entries < ENTRIES_MAX:
-            return self._file
+            if self._is_whole():
+                return self._file
+            self.on_changed()
         self.close()
         self.offset = self._entries = self._preallocated = self._synced = 0
         self.number, self._is_large = self._next_number(), False
         try:
             self._file = self._medium.create(self.number)
         except OSError as error:
-            self._on_closed(self.number)
+            if isinstance(error, FileExistsError):
+                self.on_changed()
+            else:
+                self._on_closed(self.number)
             raise translate(error, "create a segment") from error
         return self._file
 

@@ -14,9 +14,10 @@ from dynafs.storage.index.listing_rows import build_listing_rows
 from dynafs.storage.index.merkle import RECORDS, build_trees, digest_row, leaves_page, listed_digest, tree_sums
 from dynafs.storage.index.row_codecs import hint_row
 from dynafs.storage.index.row_uploads import upload_entry
+from dynafs.storage.lost_files.at_start import quarantine_lost_chunks
 from dynafs.storage.progress import DiskProgress
 from dynafs.storage.record_table import RecordTable
-from dynafs.storage.recovery import drop_lost_entries, recover
+from dynafs.storage.recovery import recover
 from dynafs.storage.row_loader import RowLoader
 from dynafs.storage.segment_table import SegmentTable
 from dynafs.storage.sorter import DiskSorter
@@ -43,7 +44,7 @@ class LocalStore:
         self.marks = Watermarks(disk, settings)
         self.progress = DiskProgress(disk)
         self.spool = DiskSpool(disk, self.marks)
-        if drop_lost_entries(disk.index, disk.segments) and settings.index_dir:
+        if quarantine_lost_chunks(disk.index, disk.segments, wall_ms()) and settings.index_dir:
             self.progress.doubt = Doubt.CHUNKS_BEHIND
         recovered = recover(disk.index, disk.segments)
         build_trees(disk.index)
@@ -124,6 +125,8 @@ class LocalStore:
         self.queue_references, self.update_queue = chunks.queue_references, chunks.update_queue
         self.scan_queue = chunks.scan_queue
         self.scan_quarantine = chunks.scan_quarantine
+        self.quarantined_segments, self.watch_damage = chunks.quarantined_segments, chunks.watch_damage
+        self.lost_files, self.check_files = chunks.files.lost_files, chunks.files.check_files
 
     def _bind_segments(self, segments: SegmentTable) -> None:
         """Bind the table's methods for the port Segments."""

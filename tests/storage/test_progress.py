@@ -96,7 +96,7 @@ async def test_chunk_of_a_missing_segment_is_stored_again(tmp_path):
         await store.put_chunk(*CHUNK)
     shutil.rmtree(tmp_path / "segments")
     async with opened(tmp_path) as store:
-        assert store.chunk_state(CHUNK[0]) == "missing"
+        assert store.chunk_state(CHUNK[0]) == "quarantined"
         await store.put_chunk(*CHUNK)
         assert await store.read_chunk(CHUNK[0]) == b"body"
 

@@ -204,6 +204,10 @@ class _Root:
     def sync(self) -> None:
         self._platter.noted_durably = self._platter.noted
 
+    def reserve_segments(self, number: int) -> int:
+        """Keep nothing: a platter never loses its index alone."""
+        return number
+
     def is_in_place(self) -> bool:
         return self._platter.is_mounted
 

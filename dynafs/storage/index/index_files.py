@@ -8,6 +8,8 @@ from dynafs.config.obstacles import raise_if_obstacle
 from dynafs.storage.listing import files_in
 
 CURRENT_FILE = "CURRENT"
+#: Marks an index in which a checksum has failed, until all of it is verified. Empty, to fit on a full disk.
+DAMAGED_FILE = "DAMAGED"
 
 
 def data_files(index: Path) -> list[Path]:

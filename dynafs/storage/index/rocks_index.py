@@ -35,7 +35,7 @@ from dynafs.storage.ballast import Ballast
 from dynafs.storage.directory import BALLAST_FILE
 from dynafs.storage.disk import FAMILIES, Batch, Index, NotCached
 from dynafs.storage.index.family_scanner import FamilyScanner
-from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, data_files
+from dynafs.storage.index.index_files import CURRENT_FILE, DAMAGED_FILE, current_manifest, data_files
 from dynafs.storage.index.live_copy import copy_live
 from dynafs.storage.index.log_padding import LogPadding, mark_gaps
 from dynafs.storage.index.page_cache_watch import PageCacheWatch
@@ -76,7 +76,7 @@ class RocksIndex(Index):
         except OSError as error:
             raise translate(error, "open the ballast file") from error
         self._cache_size_bytes, self._write_buffer_size_bytes = cache_size_bytes, self.ballast.write_buffer_size_bytes
-        self._is_damaged = False
+        self._is_damaged = os.access(path / DAMAGED_FILE, os.F_OK)
         #: its lock guards the attributes below
         self._writers = Writers()
         self._is_broken, self._closing, self._retry_at_s = False, threading.Event(), 0.0
@@ -153,6 +153,9 @@ class RocksIndex(Index):
     def _failure(self, error: Exception, doing: str) -> StoreError:
         if not str(error).startswith("Corruption") or obstacle_of(error) is not None:
             return translate(error, doing, self._path)
+        if not self._is_damaged and self.opening:
+            with suppress(OSError):
+                (self._path / DAMAGED_FILE).touch(mode=0o600)
         self._is_damaged = True
         return StoreFailed(f"cannot {doing}: {error}; {REPAIR_ADVICE}")
 

@@ -1,0 +1,116 @@
+"""Follows segment files that someone else removes, cuts or brings back while the store is open."""
+
+import asyncio
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from functools import partial
+from itertools import islice
+
+from dynafs.errors import StoreFailed
+from dynafs.observe.events import get_logger
+from dynafs.ports.rows import LostFile
+from dynafs.storage.chunk_batch import Adopt, ChunkWrite, NoteEnd, Quarantine
+from dynafs.storage.disk import ChunkPlace, Disk, decode_place, segment_name
+from dynafs.storage.os_errors import translate
+from dynafs.storage.progress import DiskProgress
+from dynafs.storage.recovery import FoundEntry, indexed_end, indexed_ends, unindexed_entries
+from dynafs.storage.segment_table import SegmentTable
+from dynafs.storage.segments import SegmentFiles
+
+log = get_logger()
+
+#: Rows of the index, and entries of a file, that are read in one go.
+PAGE_ROWS, PAGE_ENTRIES = 1024, 16
+
+
+class FileCheck:
+    """Compares the index with the files on request."""
+
+    def __init__(
+        self,
+        disk: Disk,
+        files: SegmentFiles,
+        table: SegmentTable,
+        progress: DiskProgress,
+        submit: Callable[[ChunkWrite], asyncio.Future[None]],
+    ) -> None:
+        """submit: queues a write in the lane."""
+        self._disk, self._index, self._files, self._table = disk, disk.index, files, table
+        self._progress, self._submit = progress, submit
+        self._future = asyncio.get_running_loop().create_future
+
+    def lost_files(self) -> list[LostFile]:
+        """See the port."""
+        sizes = self._files.sizes_bytes()
+        return [
+            LostFile(number, f"segments/{segment_name(number)}", sizes.get(number))
+            for number, held in sorted(self._table.quarantine.by_segment().items())
+            if held.end > sizes.get(number, 0)
+        ]
+
+    async def check_files(self) -> None:
+        """See the port."""
+        self._progress.check_in_place()
+        try:
+            if not (suspects := await self._disk.read(self._suspects)):
+                return
+            # The lane itself changes files a moment before or after the index.
+            short, grown = await self._table.between_commits(partial(self._confirm, suspects))
+            if short:
+                await self._quarantine_beyond(short)
+            for number, size_bytes in grown.items():
+                await self._index_returned(number, size_bytes)
+        except OSError as error:
+            raise translate(error, "check the segment files") from error
+
+    def _suspects(self) -> list[int]:
+        ends, sizes = indexed_ends(self._index), dict[int, int]()
+        for number in self._disk.segments.numbers():
+            with suppress(FileNotFoundError):
+                sizes[number] = self._disk.segments.size_bytes(number)
+        return sorted(one for one in {*ends, *sizes} if ends.get(one, 0) != sizes.get(one, 0))
+
+    def _confirm(self, numbers: list[int]) -> tuple[dict[int, int], dict[int, int]]:
+        """Return {segment: size} of those that have lost bytes, and of those that have gained some."""
+        short, grown = {}, {}
+        for number in numbers:
+            size_bytes = self._files.size_on_disk(number)
+            if size_bytes < indexed_end(self._index, number):
+                self._files.close_segment(number)
+                self._files.measure(number)
+                short[number] = size_bytes
+            elif self._files.has_grown(number):
+                grown[number] = size_bytes
+        return short, grown
+
+    async def _quarantine_beyond(self, sizes: Mapping[int, int]) -> None:
+        log.warning("store.segments_lost", segments=sorted(sizes))
+        after = b""
+        while page := await self._disk.read(self._places_after, after):
+            lost = [(one, place) for one, place in page if place.end > sizes.get(place.segment, place.end)]
+            await asyncio.gather(*(self._submit(Quarantine(one, self._future(), place)) for one, place in lost))
+            after = page[-1][0]
+        for number, size_bytes in sizes.items():
+            await self._submit(NoteEnd(b"", self._future(), number, size_bytes))
+
+    def _places_after(self, after: bytes) -> list[tuple[bytes, ChunkPlace]]:
+        rows = islice(self._index.scan_in_bulk("chunks", after + b"\0"), PAGE_ROWS)
+        return [(chunk_id, decode_place(packed)) for chunk_id, packed in rows]
+
+    async def _index_returned(self, number: int, end: int) -> None:
+        """Index a file where it is, which needs no room for its chunks."""
+        opening, count = self._index.opening, 0
+        await self._disk.read(self._files.reopen, number)
+        entries = await self._disk.read(unindexed_entries, self._index, self._disk.segments, number)
+        while page := await self._disk.read(_next_page, entries):
+            await self._submit(Adopt(b"", self._future(), page))
+            count += len(page)
+        if opening != self._index.opening:
+            raise StoreFailed(f"the index was reopened while segment {number} was indexed")
+        await self._submit(NoteEnd(b"", self._future(), number, end))
+        await self._table.between_commits(partial(self._table.note_returned, number, end))
+        log.info("store.recovered", segment=number, entries=count, to_bytes=end)
+
+
+def _next_page(entries: Iterator[FoundEntry]) -> list[FoundEntry]:
+    return list(islice(entries, PAGE_ENTRIES))
