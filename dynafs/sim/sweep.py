@@ -17,6 +17,7 @@ from threading import Thread
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
+from dynafs.config.cgroups import usable_cores
 from dynafs.sim.absences.plan import draw_absence_plan
 from dynafs.sim.coding.plan import draw_coded_plan
 from dynafs.sim.events.workload import draw_event_plan
@@ -119,7 +120,7 @@ def sweep(
 
     Stops early when `minutes` are over or at Ctrl-C; runs that have started are finished.
     """
-    jobs = jobs or os.cpu_count() or 1
+    jobs = jobs or usable_cores()
     started_s = time.perf_counter()
     deadline_s = started_s + minutes * 60 if minutes is not None else float("inf")
     result = Sweep()

@@ -8,6 +8,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, NamedTuple, TypeVar
 
+from dynafs.config.cgroups import usable_cores
+
 T = TypeVar("T")
 
 #: Work on fewer bytes stays on the event loop: the hand-over would be much of its cost.
@@ -118,7 +120,7 @@ def _settle(done: "asyncio.Future[Any]", result: object, error: Exception | None
         done.set_exception(error)
 
 
-CORES = min(os.cpu_count() or 1, CORES_MAX)
+CORES = min(usable_cores(), CORES_MAX)
 #: For hashes, checksums, ciphers and codes.
 COMPUTING = Pool("compute", CORES + 1)
 

@@ -2,8 +2,9 @@
 
 import pytest
 
-from dynafs.cli.nodes import cgroups, memory
+from dynafs.cli.nodes import memory
 from dynafs.cli.nodes.launch import Launch
+from dynafs.config import cgroups
 from dynafs.observe.service_manager import SUPERVISED_VARIABLE
 
 MIB, GIB = 1 << 20, 1 << 30

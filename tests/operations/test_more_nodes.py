@@ -6,11 +6,12 @@ import os
 import pytest
 
 from dynafs.api.operating.status import Disk
-from dynafs.cli.nodes import cgroups, idle_cores, memory
+from dynafs.cli.nodes import idle_cores, memory
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.loop_watch import Counters, LoopWatch, counters_of, is_saturated_by_reads, more_nodes
 from dynafs.cli.nodes.managed import MACHINE_FILE, ManagedDirectory
 from dynafs.cli.nodes.seat import Roster, Seat, Volume
+from dynafs.config import cgroups
 from dynafs.operations.loop_advice import loop_advice
 from dynafs.operations.node_health import MoreNodes
 from dynafs.storage.directory import SETTINGS_FILE

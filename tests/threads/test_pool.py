@@ -1,10 +1,13 @@
 """Pools of threads."""
 
 import asyncio
+import os
+import runpy
 import threading
 
 import pytest
 
+from dynafs.config import cgroups
 from dynafs.sim.environment.loop import run_virtually
 from dynafs.threads import pool
 from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN, Pool, compute
@@ -36,3 +39,23 @@ async def test_no_job_is_lost_while_threads_retire(monkeypatch):
     few = Pool("test", 2)
     for count in range(300):
         assert await asyncio.gather(*(few.run(abs, -one) for one in range(count % 5))) == list(range(count % 5))
+
+
+@pytest.mark.parametrize(
+    ("allowed", "files", "cores"),
+    [
+        (3, {"cpu.max": "max 100000"}, 3),
+        (6, {"cpu.max": "150000 100000"}, 2),
+        (6, {"cpu/cpu.cfs_quota_us": "50000", "cpu/cpu.cfs_period_us": "100000"}, 1),
+    ],
+    ids=["affinity", "quota", "quota of cgroups v1"],
+)
+def test_pools_are_sized_for_the_cores_that_may_be_used(tmp_path, monkeypatch, allowed, files, cores):
+    (tmp_path / "cpu").mkdir()
+    for name, text in files.items():
+        (tmp_path / name).write_text(text)
+    monkeypatch.setattr(cgroups, "CGROUPS", tmp_path)
+    monkeypatch.setattr(os, "cpu_count", lambda: 64)
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _: set(range(allowed)))
+    monkeypatch.setattr(os, "register_at_fork", lambda **_: None)
+    assert runpy.run_path(pool.__file__)["CORES"] == cores

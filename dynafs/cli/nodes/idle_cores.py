@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from dynafs.cli.nodes.cgroups import own_groups
+from dynafs.config.cgroups import cpu_quotas, own_groups
 
 PROCESSORS = Path("/proc/stat")
 
@@ -37,16 +37,11 @@ def _idle_s() -> float:
 
 def _quotas() -> Iterator[tuple[Path, float, float]]:
     """Yield each cgroup that has a quota, its cores, and the seconds that it has used."""
-    for group in own_groups():
-        with suppress(OSError, ValueError, KeyError):  # "max" is no quota
-            quota_us, period_us = map(int, (group / "cpu.max").read_text().split())
-            counters = dict(line.split() for line in (group / "cpu.stat").read_text().splitlines())
-            yield group, quota_us / period_us, int(counters["usage_usec"]) / 1e6
-    for group, account in zip(own_groups("cpu"), own_groups("cpuacct"), strict=False):
-        with suppress(OSError, ValueError):
-            if (quota_us := _number(group / "cpu.cfs_quota_us")) > 0:
-                yield group, quota_us / _number(group / "cpu.cfs_period_us"), _number(account / "cpuacct.usage") / 1e9
-
-
-def _number(path: Path) -> int:
-    return int(path.read_text())
+    accounts = dict(zip(own_groups("cpu"), own_groups("cpuacct"), strict=False))
+    for group, cores in cpu_quotas().items():
+        with suppress(OSError, ValueError, KeyError):
+            if group in accounts:
+                yield group, cores, int((accounts[group] / "cpuacct.usage").read_text()) / 1e9
+            else:
+                counters = dict(line.split() for line in (group / "cpu.stat").read_text().splitlines())
+                yield group, cores, int(counters["usage_usec"]) / 1e6

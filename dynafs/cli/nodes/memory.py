@@ -11,8 +11,8 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from dynafs.api.sizes import human_size
-from dynafs.cli.nodes.cgroups import own_groups
 from dynafs.config import Settings, split_address
+from dynafs.config.cgroups import own_groups
 from dynafs.observe.events import get_logger
 from dynafs.observe.service_manager import supervised_count
 from dynafs.ring.names import is_address
