@@ -4,12 +4,13 @@ import hashlib
 import zlib
 from base64 import b64encode
 from collections.abc import Callable, Mapping, Sequence
-from functools import lru_cache, partial
+from functools import partial
 from typing import Any, Protocol
 
 from crc32c import crc32c
 
 from dynafs.http.s3.errors import S3Error
+from dynafs.wire.crc import CRC32C, joined_crc
 
 try:
     from awscrt import checksums as awscrt
@@ -22,7 +23,7 @@ SIZES_BYTES: Mapping[str, int] = {
     "xxhash64": 8, "xxhash128": 16,
 }  # fmt: skip
 #: Of the CRCs, bit-reversed.
-_POLYNOMIALS = {"crc32": 0xEDB88320, "crc32c": 0x82F63B78, "crc64nvme": 0x9A6C9329AC4BC9B5}
+_POLYNOMIALS = {"crc32": 0xEDB88320, "crc32c": CRC32C, "crc64nvme": 0x9A6C9329AC4BC9B5}
 #: Those that can be computed of a whole file from its parts.
 LINEAR = tuple(_POLYNOMIALS)
 #: {algorithm: how awscrt begins it}
@@ -131,24 +132,5 @@ def joined_checksum(algorithm: str, digests: Sequence[bytes], sizes: Sequence[in
         return None
     value, polynomial = 0, _POLYNOMIALS[algorithm]
     for digest, size_bytes in zip(digests, sizes, strict=True):
-        # crc(a + b) = crc(a) * x^(bits of b) + crc(b). awscrt has this too, but it is optional and CRC32C is not.
-        value = _product(value, _power_of_x(8 * size_bytes, polynomial), polynomial) ^ int.from_bytes(digest, "big")
+        value = joined_crc(value, int.from_bytes(digest, "big"), size_bytes, polynomial)
     return b64encode(value.to_bytes(len(digests[0]), "big")).decode()
-
-
-def _product(left: int, right: int, polynomial: int) -> int:
-    """Multiply polynomials over GF(2) modulo that of a CRC. Their highest bit is the coefficient of x^0."""
-    found = 0
-    for bit in reversed(range(polynomial.bit_length())):
-        if left >> bit & 1:
-            found ^= right
-        right = right >> 1 ^ (polynomial if right & 1 else 0)
-    return found
-
-
-@lru_cache(maxsize=1024)
-def _power_of_x(exponent: int, polynomial: int) -> int:
-    if exponent < polynomial.bit_length():
-        return 1 << (polynomial.bit_length() - 1 - exponent)
-    half = exponent // 2
-    return _product(_power_of_x(half, polynomial), _power_of_x(exponent - half, polynomial), polynomial)
