@@ -182,7 +182,6 @@ REFUSED = {
     **dict.fromkeys((
         "SSEKMSKeyId", "SSEKMSEncryptionContext",
         "KMSMasterKeyID",
-        "PutObject.BucketKeyEnabled", "CopyObject.BucketKeyEnabled", "CreateMultipartUpload.BucketKeyEnabled",
         "EventHold", "EventHoldDuration", "DefaultEventHold",
         "ObjectLockEventHold", "ObjectLockEventHoldDurationDays", "ObjectLockEventHoldDurationYears",
         "GrantFullControl", "GrantRead", "GrantReadACP", "GrantWrite", "GrantWriteACP", "Grantee.URI",

@@ -102,6 +102,7 @@ async def _check_refusals(server, client) -> None:
         (late["fields"], b"12345", "AccessDenied"),
         (good, b"1234", "EntityTooSmall"),
         ({**good, "x-amz-checksum-crc32": CRC32}, b"12345", "BadDigest"),
+        ({**good, "X-Amz-Checksum-Blake3": CRC32}, b"12345", "InvalidRequest"),
         (good, b"1234567890", "EntityTooLarge"),
         ({name: value for name, value in good.items() if name != "x-amz-signature"}, b"12345", "InvalidArgument"),
         ({name: value for name, value in good.items() if name != "key"}, b"12345", "AccessDenied"),

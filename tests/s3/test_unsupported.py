@@ -44,6 +44,23 @@ async def test_writes_that_mean_something_else_change_nothing(two_buckets):
     assert (await s3.get_object(Bucket="aaa", Key="k"))["Body"] == b"aaa"
 
 
+async def test_checksum_by_an_unknown_algorithm_is_refused(two_buckets):
+    server, s3 = two_buckets
+    upload = (await s3.create_multipart_upload(Bucket="aaa", Key="k"))["UploadId"]
+    unknown = {"X-Amz-Checksum-Blake3": "AAAA"}
+    for method, query in (("PUT", ""), ("PUT", f"?partNumber=1&uploadId={upload}"), ("POST", f"?uploadId={upload}")):
+        answer = await signed("v4", method, f"/aaa/k{query}", unknown, b"new").send(server.url)
+        assert (answer.status, b"blake3" in answer.body) == (400, True), query
+    assert (await signed("v4", "GET", "/aaa/k", unknown).send(server.url)).body == b"aaa"
+
+
+async def test_bucket_key_of_an_object_is_ignored(two_buckets):
+    _, s3 = two_buckets
+    await s3.put_object(Bucket="aaa", Key="k", Body=b"new", BucketKeyEnabled=False)
+    await s3.copy_object(Bucket="bbb", Key="k", CopySource="aaa/k", BucketKeyEnabled=True)
+    assert (await s3.get_object(Bucket="bbb", Key="k"))["Body"] == b"new"
+
+
 async def test_buckets_are_not_made_or_deleted_by_other_requests(two_buckets):
     server, s3 = two_buckets
     await s3.create_bucket(Bucket="empty")

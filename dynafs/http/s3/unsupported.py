@@ -6,18 +6,21 @@ proxies and browsers add their own; for them there is a list of those that chang
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import NamedTuple
 
 from dynafs.errors import NotSupported
 from dynafs.http.fields import WRITE_METHODS, Headers
+from dynafs.http.s3.checksums import check_algorithm
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.header_names import CACHED_MAX, CUSTOMER, ENCRYPTION
 from dynafs.http.s3.parsing import S3Request
 
 LOCK_HEADERS = ("x-amz-object-lock-mode", "x-amz-object-lock-retain-until-date", "x-amz-object-lock-legal-hold")
-_ACCEPTED = frozenset({*LOCK_HEADERS, ENCRYPTION, *CUSTOMER})
+#: A bucket key concerns only KMS, so that header has no effect.
+_ACCEPTED = frozenset({*LOCK_HEADERS, ENCRYPTION, *CUSTOMER, f"{ENCRYPTION}-bucket-key-enabled"})
+_CHECKSUM = re.compile("x-amz-checksum-(?!(?:algorithm|mode|type)$)(.*)")
 #: {beginning of header names that change what a write means: what to do instead}
 _REFUSED = {
     ENCRYPTION: "use AES256 alone, or a customer key",
@@ -83,6 +86,8 @@ def check_supported(request: S3Request, operation: str, subresource: str) -> Non
     """Raise S3Error or NotSupported if a request asks for more, or for something else, than its operation does."""
     if request.query and request.method in WRITE_METHODS:
         _check_write_query(request.query, operation, subresource)
+    if request.names.options and request.method in ("PUT", "POST"):
+        check_checksum_names(request.names.options)
     for name, instead in _refused(request.names.options, operation):
         if not _is_redundant(name, request):
             raise NotSupported(f"{name} is not supported by {operation}; {instead}", field=name)
@@ -97,6 +102,12 @@ def _refused(names: tuple[str, ...], operation: str) -> tuple[tuple[str, str], .
         for pattern, operations, instead in _RULES
         if (not operations or operation in operations) and re.fullmatch(pattern, name)
     )
+
+
+def check_checksum_names(names: Iterable[str]) -> None:
+    """Refuse a checksum by an unknown algorithm, since its sender would take it for verified. names: in lower case."""
+    for found in filter(None, map(_CHECKSUM.match, names)):
+        check_algorithm(found[1])
 
 
 def _check_write_query(query: Mapping[str, str], operation: str, subresource: str) -> None:

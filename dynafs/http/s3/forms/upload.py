@@ -47,7 +47,7 @@ from dynafs.http.s3.subresources.acl import acl_field, given_acl
 from dynafs.http.s3.subresources.locks import given_lock
 from dynafs.http.s3.subresources.tags import tags_in
 from dynafs.http.s3.subresources.website import redirect_field
-from dynafs.http.s3.unsupported import check_write
+from dynafs.http.s3.unsupported import check_checksum_names, check_write
 from dynafs.http.s3.versions import new_version_field
 from dynafs.services import Services
 
@@ -136,6 +136,7 @@ class FormUploads:
         for action in (Action.PUT_FILE, Action.PUT_FILE_TAGS) if tags else (Action.PUT_FILE,):
             await access.require(action, name.bucket, name.path)
         check_write(headers)
+        check_checksum_names(headers)
         acl = acl_field(await given_acl(access, name, headers))
         attributes, condition = attributes_of(headers), write_condition_of(headers)
         metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **tags, **acl}
