@@ -2,7 +2,8 @@
 
 import socket
 from collections.abc import Iterator
-from ipaddress import IPv6Address, ip_address
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Any
 
 #: Every interface, in both address families. 0.0.0.0 means IPv4 alone.
@@ -10,6 +11,8 @@ EVERY_HOST, EVERY_IPV4_HOST = "::", "0.0.0.0"  # noqa: S104
 #: Addresses for documentation, which only a default route leads to.
 _FAR_HOSTS = ("203.0.113.1", "2001:db8:ffff::1")
 _ANY_PORT = 9
+#: Linux's socket option of RFC 5014, which Python does not name.
+_IPV6_ADDR_PREFERENCES, _IPV6_PREFER_SRC_PUBLIC = 72, 2
 
 
 def hosts_to_bind(host: str) -> list[str]:
@@ -69,11 +72,23 @@ def own_default_ips() -> Iterator[str]:
 
 
 def is_own_ip(ip: str) -> bool:
-    """Return whether this machine has an address: the route to it then starts there."""
-    return ip in own_ips_towards(ip)
+    """Return whether this machine has an address, other than a loopback one."""
+    if ip in own_ips_towards(ip):
+        return True
+    # The route to a secondary IPv4 address starts at the primary one.
+    with suppress(OSError, ValueError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
+        address = IPv4Address(ip)
+        probe.bind((ip, 0))
+        probe.connect((ip, _ANY_PORT))  # with ip_nonlocal_bind, only this fails for a foreign address
+        return probe.getsockname()[0] == ip and not address.is_loopback
+    return False
 
 
 def _source(family: int, where: Any) -> str:
     with socket.socket(family, socket.SOCK_DGRAM) as probe:
+        if family == socket.AF_INET6:
+            # With privacy extensions, the kernel would choose a temporary address, which expires within days.
+            with suppress(OSError):
+                probe.setsockopt(socket.IPPROTO_IPV6, _IPV6_ADDR_PREFERENCES, _IPV6_PREFER_SRC_PUBLIC)
         probe.connect(where)
         return str(probe.getsockname()[0])
