@@ -125,3 +125,17 @@ def test_preference_list_names_every_node_once_and_new_zones_first() -> None:
         assert sorted(names) == sorted(ring.zones)
         assert names[:3] == ring.owners[partition]
         assert ring.zones[names[3]] not in {ring.zones[node] for node in names[:3]}
+
+
+@pytest.mark.parametrize(
+    ("zones", "weights", "owners"),
+    [
+        ("abcde", [1.0] * 5, "bca dca bae eab abd dcb bce bea cdb ced dcb bac edc aec ade aed"),
+        ("xxyyzz", [1.0, 2.0, 1.0, 1.0, 0.5, 3.0], "bcf daf cae fcb fbd dfb bfd fbc cfb bfd dbf afc cfb adf acf edb"),
+    ],
+    ids=["equal nodes", "zones and weights"],
+)
+def test_placement_is_that_of_release_0_5(zones: str, weights: list[float], owners: str) -> None:
+    """Each founder computes the first ring itself, whatever its versions of dynafs and uhashring."""
+    ring = place(tuple(map(Member, "abcdef", zones, weights)), 16, 3)
+    assert " ".join(map("".join, ring.owners)) == owners
