@@ -59,4 +59,5 @@ def root(
 
 def run() -> None:
     """Entry point of the `dynafs` script."""
-    run_command(lambda: app(standalone_mode=False))
+    # On Windows, typer would expand wildcards, ~ and variables in the names of objects, even in quoted ones.
+    run_command(lambda: app(standalone_mode=False, windows_expand_args=False))

@@ -7,6 +7,8 @@ import threading
 import unicodedata
 
 IS_LINUX, IS_WINDOWS = sys.platform == "linux", sys.platform == "win32"
+#: On Windows, st_ctime is when a file was created, or 0 in a listing.
+HAS_CHANGE_TIME = not IS_WINDOWS
 #: Flags for every `os.open`. Windows translates line ends without the first; a terminal must not become the process's.
 OPEN_FLAGS: int = getattr(os, "O_BINARY", 0) | getattr(os, "O_NOCTTY", 0)
 #: Separators, drives, streams and wildcards; endings that Windows drops; devices, which exist in every folder.

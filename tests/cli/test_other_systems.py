@@ -64,6 +64,74 @@ async def test_files_go_in_and_out(laptop):
     assert files_in(laptop.home / "down").keys() == sent.keys()
 
 
+#: Typer goes by `os.name`, which pathlib must not see changed.
+AS_TYPER_SEES_WINDOWS = """
+import os, sys, types, typer.core
+from dynafs.__main__ import run
+if sys.platform == "win32":
+    typer.core.os = types.SimpleNamespace(**vars(os) | {"name": "nt"})
+os.environ["NAME"], sys.argv = "other", ["dynafs", *%r]
+run()
+"""
+
+
+async def names_in(laptop, bucket):
+    return [one.path async for one in laptop.client.list(bucket)]
+
+
+@pytest.mark.parametrize(("bucket", "name"), [("variable", "$NAME"), ("wildcard", "o*")])
+async def test_name_of_an_object_is_not_expanded(laptop, bucket, name):
+    (laptop.home / bucket).mkdir()
+    (laptop.home / bucket / "other").touch()
+    for path in (name, "other"):
+        await laptop.client.put(bucket, path, b"x")
+    await laptop.python(AS_TYPER_SEES_WINDOWS % ["rm", f"{bucket}/{name}"])
+    assert await names_in(laptop, bucket) == ["other"]
+
+
+async def test_wildcards_in_local_sources_are_expanded_where_no_shell_does_it(laptop):
+    (laptop.home / "[x]").mkdir()
+    for name in ("a.txt", "b.txt", "c1", "c[1]"):
+        (laptop.home / "[x]" / name).touch()
+    await laptop.run("put", "~/[x]/c[1]", "~/[x]/*.txt", "globbed/")
+    assert await names_in(laptop, "globbed") == ["a.txt", "b.txt"] * laptop.is_windows + ["c[1]"]
+
+
+#: `os.stat` gives a constant creation time. A listing gives the same, or another time as in early Python 3.12.
+WITH_CREATION_TIMES = """
+import os, sys, types
+from dynafs.__main__ import run
+from dynafs.cli.files import local_tree
+def created(found, time_ns):
+    return types.SimpleNamespace(**{name: getattr(found, name) for name in dir(found) if name[:3] == "st_"}
+                                 | {"st_ctime_ns": time_ns})
+add = local_tree._add
+if sys.platform == "win32":
+    local_tree.os = types.SimpleNamespace(**vars(os) | {"stat": lambda path: created(os.stat(path), 1)})
+    local_tree._add = lambda tree, top, name, entry: add(tree, top, name, types.SimpleNamespace(
+        path=entry.path, is_symlink=entry.is_symlink, stat=lambda: created(entry.stat(), %d)))
+sys.argv = ["dynafs", "sync", *%r]
+run()
+"""
+
+
+async def test_sync_uploads_an_edit_that_keeps_size_and_time(laptop):
+    (laptop.home / "edited").mkdir()
+    for text in ("old", "new"):
+        (laptop.home / "edited/a").write_text(text)
+        os.utime(laptop.home / "edited/a", (1, 1))
+        await laptop.python(WITH_CREATION_TIMES % (1, ["./edited", "edits/"]))
+    assert await laptop.ok("cat", "edits/a") == "new"
+
+
+async def test_sync_replaces_a_file_whose_listing_lacks_its_creation_time(laptop):
+    (laptop.home / "stale").mkdir()
+    (laptop.home / "stale/a").write_text("old")
+    await laptop.client.put("fresh", "a", b"newer")
+    await laptop.python(WITH_CREATION_TIMES % (0, ["fresh/", "./stale"]))
+    assert files_in(laptop.home / "stale") == {"a": b"newer"}
+
+
 async def test_pipe_is_uploaded(laptop):
     os.mkfifo(pipe := laptop.home / "pipe")
     for source, stdin in (("-", pipe), (pipe, os.devnull)):

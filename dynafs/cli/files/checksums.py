@@ -11,6 +11,7 @@ import msgspec
 from blake3 import blake3
 
 from dynafs.cli.files.local_tree import LocalFile
+from dynafs.client.portable import HAS_CHANGE_TIME
 from dynafs.config.user_files import user_path
 
 #: Files that changed more recently are not kept: they could change again without another time.
@@ -35,7 +36,8 @@ class Checksums:
     def find(self, name: str, file: LocalFile) -> str:
         """Return the ETag that a file had in this state, empty if it is unknown."""
         found = self._kept.get(name)
-        if found is None or found[0] != file.state:
+        # Programs can restore the modification time after an edit, so size and that time alone prove nothing.
+        if found is None or found[0] != file.state or not HAS_CHANGE_TIME:
             return ""
         self._used[name] = found
         return found[1]

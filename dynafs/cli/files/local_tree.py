@@ -7,6 +7,7 @@ are skipped, and so is what is no regular file.
 """
 
 import errno
+import glob
 import os
 import re
 import stat
@@ -15,7 +16,7 @@ from collections.abc import Set as AbstractSet
 from pathlib import Path
 from typing import NamedTuple
 
-from dynafs.client.portable import IS_LINUX, IS_WINDOWS, folded, is_file_name
+from dynafs.client.portable import HAS_CHANGE_TIME, IS_LINUX, IS_WINDOWS, folded, is_file_name
 
 #: Of each part of a path, on Linux.
 NAME_SIZE_BYTES_MAX = 255
@@ -99,7 +100,7 @@ def _add(tree: LocalTree, top: str, name: str, entry: os.DirEntry[str]) -> None:
         elif not stat.S_ISREG(found.st_mode):
             tree.skipped[name] = "not a regular file"
         else:
-            tree.files[name] = LocalFile(entry.path, (found.st_size, found.st_mtime_ns, found.st_ctime_ns))
+            tree.files[name] = LocalFile(entry.path, _state(found))
 
 
 def links_through(root: Path, links: Iterable[str], names: Iterable[str]) -> set[str]:
@@ -119,8 +120,22 @@ def _hops(path: Path) -> Iterator[Path]:
 
 def state_of(path: str) -> tuple[int, int, int]:
     """Return the state of a file, as in LocalFile. Raises OSError."""
-    found = os.stat(path)  # noqa: PTH116
-    return found.st_size, found.st_mtime_ns, found.st_ctime_ns
+    return _state(os.stat(path))  # noqa: PTH116
+
+
+def _state(found: os.stat_result) -> tuple[int, int, int]:
+    return found.st_size, found.st_mtime_ns, found.st_ctime_ns if HAS_CHANGE_TIME else 0
+
+
+def expand_wildcards(source: str) -> list[str]:
+    """Return the local paths that an argument means. The shells of Windows leave wildcards to the program.
+    Brackets, which names may have there, count as wildcards only if nothing matches otherwise."""
+    if not IS_WINDOWS or os.path.lexists(source):
+        return [source]
+    for pattern in (source.replace("[", "[[]"), source):
+        if found := glob.glob(pattern, recursive=True):  # noqa: PTH207
+            return sorted(found)
+    return [source]
 
 
 def name_problem(name: str) -> str:

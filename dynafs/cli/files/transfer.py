@@ -14,6 +14,7 @@ import typer
 from dynafs.api.files import StoredFile
 from dynafs.cli.connection import Connection, connected, connected_without_json
 from dynafs.cli.files.advice import advice_if_missing, refuse_url, warn_of_new_bucket
+from dynafs.cli.files.local_tree import expand_wildcards
 from dynafs.cli.files.mirror import show_report
 from dynafs.cli.files.recursive import get_folder, put_folders
 from dynafs.cli.files.upload import upload_file
@@ -93,12 +94,12 @@ def put(
     """
     for source in sources:
         refuse_url(source, sources, target, is_recursive=recursive)
+    sources = [path for source in sources for path in expand_wildcards(expand_home(source))]
     target = without_scheme(target) if recursive else as_destination(target)
     if len(sources) > 1 and not target.endswith("/"):
         fail(f"'{target}': several files need a name that ends in /", EXIT_USAGE)
     if len(sources) > 1 and (context, if_match, request_key) != (None, None, None):
         fail("--context, --if-match and --request-key belong to one file; upload the files one by one", EXIT_USAGE)
-    sources = [expand_home(source) for source in sources]
     terms = Terms(w, context, if_match, is_new=if_absent, request_key=request_key)
     warn_of_new_bucket(connection, target)
     if recursive:
