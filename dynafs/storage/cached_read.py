@@ -4,8 +4,12 @@ import ctypes
 import os
 from collections.abc import Callable
 
+from dynafs.storage.page_cache import has_page
+
 #: Linux's flag for preadv2(2).
 RWF_NOWAIT = 8
+#: File systems that refuse it, but read cached pages without waiting. FUSE and NFS may ask their server first.
+KINDS_WITHOUT_NOWAIT = ("overlay", "tmpfs")
 #: struct iovec: an address and a length
 _Vector = ctypes.c_size_t * 2
 
@@ -33,3 +37,10 @@ def read_cached(fd: int, room: memoryview, offset: int) -> int:
         if _preadv2 is None or (size_bytes := _preadv2(fd, vector, 1, offset, RWF_NOWAIT)) < 0:
             raise BlockingIOError from None
         return size_bytes
+
+
+def read_resident(fd: int, room: memoryview, offset: int) -> int:
+    """Like `read_cached`, for `KINDS_WITHOUT_NOWAIT`. It waits only for a page that is evicted at this very moment."""
+    if room and not has_page(fd, offset, len(room)):
+        raise BlockingIOError
+    return os.preadv(fd, [room], offset)

@@ -33,17 +33,19 @@ def open_without_atime(path: str | Path, flags: int) -> int:
     return os.open(path, flags, 0o600)
 
 
-def has_page(fd: int, offset: int) -> bool:
-    """Return whether a byte of a file is cached. A read with RWF_NOWAIT would tell too, but sends the disk there."""
-    address = _quick.mmap(None, 1, mmap.PROT_READ, mmap.MAP_SHARED, fd, offset & -mmap.PAGESIZE)
+def has_page(fd: int, offset: int, size_bytes: int = 1) -> bool:
+    """Return whether a byte or a range of a file is cached. A read with RWF_NOWAIT would tell too, but sends the disk
+    there."""
+    mapped_bytes = offset % mmap.PAGESIZE + size_bytes
+    address = _quick.mmap(None, mapped_bytes, mmap.PROT_READ, mmap.MAP_SHARED, fd, offset & -mmap.PAGESIZE)
     if address == _MAP_FAILED:
         note_failure("mmap")
         return False
-    state = ctypes.c_ubyte()
-    if _quick.mincore(address, 1, ctypes.byref(state)):
+    pages = bytearray(-(-mapped_bytes // mmap.PAGESIZE))
+    if _quick.mincore(address, mapped_bytes, ctypes.byref(ctypes.c_char.from_buffer(pages))):
         note_failure("mincore")
-    _quick.munmap(address, 1)
-    return bool(state.value & 1)
+    _quick.munmap(address, mapped_bytes)
+    return 0 not in pages
 
 
 def start_reading(fd: int, offset: int, size_bytes: int) -> None:

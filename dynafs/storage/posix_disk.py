@@ -14,12 +14,13 @@ from pathlib import Path
 from typing import TypeVar
 
 from dynafs.config import StorageSettings
+from dynafs.config.file_systems import mount_of
 from dynafs.config.obstacles import Obstacle
 from dynafs.errors import StoreFailed
 from dynafs.storage.access import obstacle_in
 from dynafs.storage.activity import DiskActivity
 from dynafs.storage.ballast import Ballast
-from dynafs.storage.cached_read import read_cached
+from dynafs.storage.cached_read import KINDS_WITHOUT_NOWAIT, read_cached, read_resident
 from dynafs.storage.direct_io import ALIGNMENT_BYTES, DirectWriter, first_bytes
 from dynafs.storage.directory import BALLAST_FILE, DataDirectory, sync_directory
 from dynafs.storage.disk import segment_name
@@ -60,10 +61,11 @@ _fallocate = _find_fallocate()
 class PosixFile:
     """A file, closed when its last user releases it."""
 
-    __slots__ = ("_fd",)
+    __slots__ = ("_fd", "_read_cached")
 
-    def __init__(self, path: Path, flags: int) -> None:
+    def __init__(self, path: Path, flags: int, *, has_nowait: bool = True) -> None:
         self._fd = -1
+        self._read_cached = read_cached if has_nowait else read_resident
         self._fd = open_without_atime(path, flags)
 
     def write(self, buffers: Sequence[memoryview], offset: int) -> int:
@@ -108,7 +110,7 @@ class PosixFile:
     def read_into(self, room: memoryview, offset: int, *, cached_only: bool = False) -> int:
         """Fill `room` from an offset. Raises BlockingIOError if cached_only is set and the data is not in the page
         cache."""
-        return read_cached(self._fd, room, offset) if cached_only else os.preadv(self._fd, [room], offset)
+        return self._read_cached(self._fd, room, offset) if cached_only else os.preadv(self._fd, [room], offset)
 
     def close(self) -> None:
         """Close the file. Can be called repeatedly."""
@@ -158,6 +160,7 @@ class PosixSegments:
     def __init__(self, path: Path, *, is_direct: bool = False) -> None:
         """is_direct: large writes bypass the page cache, and so wait for the device."""
         self._path, self._writer = path, DirectFile if is_direct else PosixFile
+        self._has_nowait = mount_of(path).kind not in KINDS_WITHOUT_NOWAIT
 
     def numbers(self) -> list[int]:
         """Return the numbers of all segments, ascending."""
@@ -179,7 +182,7 @@ class PosixSegments:
 
     def open(self, number: int) -> PosixFile:
         """Open a segment for reading."""
-        return PosixFile(self._file_path(number), os.O_RDONLY)
+        return PosixFile(self._file_path(number), os.O_RDONLY, has_nowait=self._has_nowait)
 
     def release_preallocated(self, number: int) -> None:
         """Release the blocks that are preallocated after a segment's end."""
