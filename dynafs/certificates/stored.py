@@ -11,6 +11,7 @@ from dynafs.certificates.authority import LOOPBACK_HOSTS, KeyPair, alternative_n
 from dynafs.config import Settings, split_address
 from dynafs.config.addresses import is_unspecified
 from dynafs.config.endpoint import CA_FILE
+from dynafs.config.path_checks import exists, lexists
 from dynafs.errors import StoreRefused
 from dynafs.observe.events import get_logger
 from dynafs.observe.failures import LASTING, count_file_failure, end_failures
@@ -31,7 +32,7 @@ def authority_in(directory: Path, now: datetime) -> KeyPair:
     """
     private, public = directory / CA_KEY_FILE, directory / CA_FILE
     # A new authority in place of a lost one would lock out all clients.
-    if not private.exists() and not public.exists():
+    if not lexists(private) and not lexists(public):
         write_durably(private, new_authority().pem)
     try:
         authority = KeyPair.from_pem(private.read_bytes())
@@ -40,7 +41,7 @@ def authority_in(directory: Path, now: datetime) -> KeyPair:
             f"{private} is missing or damaged; copy it from another node or a backup, or delete both it and {CA_FILE} "
             "to create a new certificate authority"
         ) from None
-    if not public.exists() or public.read_bytes() != authority.certificate_pem:
+    if not exists(public) or public.read_bytes() != authority.certificate_pem:
         write_durably(public, authority.certificate_pem)
     return _extended(authority, directory, now)
 

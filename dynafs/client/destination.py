@@ -19,6 +19,7 @@ from pathlib import Path
 from secrets import token_hex
 
 from dynafs.client.portable import IS_WINDOWS, OPEN_FLAGS, is_file_name
+from dynafs.config.path_checks import is_dir, is_file, is_symlink
 
 MODE_DRAFT = 0o600
 MODE_NEW = 0o666
@@ -59,7 +60,7 @@ def local_path(destination: str | None, path: str) -> Path:
     """
     if destination == "":
         raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), "''")
-    if destination is not None and not Path(destination).is_dir():
+    if destination is not None and not is_dir(Path(destination)):
         if destination.endswith(("/", os.sep)):
             raise NotADirectoryError(errno.ENOTDIR, "no such directory", destination)
         return Path(destination)
@@ -117,8 +118,8 @@ def draft(path: Path, *, follows_link: bool = True) -> Iterator[Destination]:
         place = path.resolve() if _stat(path) is not None else _link_target(path)
     else:
         place = path.parent.resolve() / path.name
-    found = place.stat() if place.is_file() else None
-    if found is not None and not place.is_symlink() and not os.access(place, os.W_OK, effective_ids=not IS_WINDOWS):
+    found = place.stat() if is_file(place) else None
+    if found is not None and not is_symlink(place) and not os.access(place, os.W_OK, effective_ids=not IS_WINDOWS):
         raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), str(path))
     directory = _open_directory(place.parent)
     final = place if directory is None else Path(place.name)
@@ -161,7 +162,7 @@ def _stat(path: Path) -> os.stat_result | None:
 
 def _link_target(path: Path) -> Path:
     """Return the target of a dangling symbolic link, else the path."""
-    return path.resolve() if path.is_symlink() else path.parent.resolve() / path.name
+    return path.resolve() if is_symlink(path) else path.parent.resolve() / path.name
 
 
 def _create(name: Path, directory: int | None, place: Path) -> int:
@@ -192,7 +193,7 @@ def _take_mode(descriptor: int, found: os.stat_result | None) -> None:
 
 def _replace(name: Path, final: Path, directory: int | None, place: Path) -> None:
     """Rename the draft to its final path, unless something other than a regular file or link is there by now."""
-    found = None if place.is_symlink() else _stat(place)
+    found = None if is_symlink(place) else _stat(place)
     if found is not None and not stat.S_ISREG(found.st_mode):
         raise OSError(errno.EEXIST, "it is no longer a regular file", str(place))
     try:

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from dynafs.config.file_systems import KINDS_THAT_FORWARD, KINDS_WITHOUT_MODES, mount_of
+from dynafs.config.path_checks import is_dir
 from dynafs.errors import DynafsError
 
 #: A start, or a flush of the index, creates several files at once.
@@ -209,7 +210,7 @@ def _read_only(path: Path) -> Obstacle:
 def _no_space(path: Path) -> Obstacle:
     point = mount_of(path).point
     with suppress(OSError):
-        if (lack := lack_of_inodes(path if path.is_dir() else path.parent)) is not None:
+        if (lack := lack_of_inodes(path if is_dir(path) else path.parent)) is not None:
             return lack
     return Obstacle(f"{path}: no space left on device", f"free space on {point}", is_lack_of_space=True)
 

@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
+from dynafs.config.path_checks import lexists
 from dynafs.errors import StoreRefused
 from dynafs.files import FileName
 from dynafs.storage.directory import PRIVATE_DIRECTORY
@@ -65,7 +66,7 @@ class Target:
         try:
             (path if file is None else path.parent).mkdir(parents=True, exist_ok=True)
             if file is not None:
-                if os.path.lexists(path):
+                if lexists(path):
                     return "the file system takes the name for that of another file"
                 file.rename(path)
         except UnicodeEncodeError:

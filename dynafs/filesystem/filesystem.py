@@ -20,6 +20,7 @@ from dynafs.client import DynafsClient
 from dynafs.client.deletes import delete_all
 from dynafs.client.requests.retries import for_each
 from dynafs.config import HttpSettings
+from dynafs.config.path_checks import is_dir
 from dynafs.config.user_files import user_path
 from dynafs.errors import DynafsError, ServerRefused
 from dynafs.filesystem.entries import folders_between, split
@@ -59,7 +60,7 @@ class DynafsFileSystem(ReadingFileSystem):
     ) -> None:
         """mode: see `_pipe_file`."""
         local, path, is_new = user_path(lpath), self._strip_protocol(rpath), mode == "create"
-        if await to_thread(local.is_dir):
+        if await to_thread(is_dir, local):
             return
         callback.set_size((await to_thread(local.stat)).st_size)
         client = await self.session.open(path)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from dynafs.config import Settings, is_loopback, split_address
 from dynafs.config.interfaces import hosts_to_bind
+from dynafs.config.path_checks import exists
 from dynafs.errors import DynafsError, RemoteProtocolError, StoreRefused
 from dynafs.observe.events import get_logger
 from dynafs.peers.accepting import stop_accepting
@@ -27,7 +28,7 @@ def may_have_former_cluster(settings: Settings) -> bool:
     if [member.node for member in cluster.members] != [node.name] or not cluster.founding_wait_s:
         return False
     is_reachable = bool(node.advertise) or not is_loopback(settings.peer_listen)
-    return is_reachable and not Path(node.data_dir, IDENTITY_FILE).exists()
+    return is_reachable and not exists(Path(node.data_dir, IDENTITY_FILE))
 
 
 async def wait_for_former_member(settings: Settings, credentials: Credentials) -> Hello | None:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from dynafs.config import Settings
 from dynafs.config.obstacles import raise_if_obstacle
+from dynafs.config.path_checks import exists
 from dynafs.errors import DynafsError, StoreRefused
 from dynafs.membership.ring_register import STATE_FACT
 from dynafs.observe.failures import REPEATED, count_file_failure
@@ -27,7 +28,7 @@ def write_ring_file(directory: Path, state: RingState) -> None:
     """Update the file if the disk allows it. A running node does not need it."""
     path, data = directory / RING_FILE, encode_ring_state(state)
     try:
-        if not path.exists() or path.read_bytes() != data:
+        if not exists(path) or path.read_bytes() != data:
             write_durably(path, data)
     except OSError as error:
         # Not LASTING: only the next change of the ring tries again.

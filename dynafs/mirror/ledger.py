@@ -9,6 +9,7 @@ from pathlib import Path
 from threading import Lock
 from typing import Any, NamedTuple
 
+from dynafs.config.path_checks import exists
 from dynafs.errors import RequestInvalid
 from dynafs.mirror.s3.folder import NULL_ID, Entry
 
@@ -77,7 +78,7 @@ class Ledger:
                     _hold(path.with_suffix(".lock"), stack)
                 self._db = sqlite3.connect("" if is_dry_run else path, isolation_level=None, check_same_thread=False)
                 stack.callback(self._db.close)
-                if is_dry_run and path.exists():
+                if is_dry_run and exists(path):
                     with closing(sqlite3.connect(path)) as stored:
                         stored.backup(self._db)
                 self._db.executescript(_SCHEMA)

@@ -10,6 +10,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
+from dynafs.config.path_checks import exists
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.observe.failures import LASTING, count_file_failure, end_failures
@@ -85,7 +86,7 @@ class AuditFile:
         """Append to the file, or to a new one when it is full. Raises OSError, and then has written nothing."""
         if self._witness is not None:
             self._witness.stat()
-        size_bytes = self._path.stat().st_size if self._path.exists() else 0
+        size_bytes = self._path.stat().st_size if exists(self._path) else 0
         if size_bytes and size_bytes + len(data) > self._size_bytes_max:
             self._rotate()
         # Opened each time, so that other programs may move the file away.
@@ -107,7 +108,7 @@ class AuditFile:
             return
         for number in range(self._files_max - 1, 0, -1):
             source = self._numbered(number - 1)
-            if source.exists():
+            if exists(source):
                 source.replace(self._numbered(number))
 
     def _numbered(self, number: int) -> Path:

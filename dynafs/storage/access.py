@@ -12,6 +12,7 @@ from pathlib import Path
 
 from dynafs.config.endpoint import CA_FILE, MANAGED_FOLDER
 from dynafs.config.obstacles import Obstacle, lack_of_inodes, obstacle_of, user_name
+from dynafs.config.path_checks import is_dir
 from dynafs.errors import StoreRefused
 from dynafs.storage.directory import (
     BALLAST_FILE,
@@ -86,7 +87,7 @@ def _check(path: str | Path, needs: int, home: Path) -> None:
 
 def _try(path: Path, needs: int) -> None:
     """Raise the OSError behind a failed access(2), which Python does not pass on."""
-    if not path.is_dir():
+    if not is_dir(path):
         os.close(os.open(path, (os.O_RDWR if needs & os.W_OK else os.O_RDONLY) | os.O_CLOEXEC | os.O_NONBLOCK))
         return
     os.close(os.open(f"{path}/.", os.O_RDONLY | os.O_CLOEXEC if needs & os.R_OK else os.O_PATH))

@@ -18,6 +18,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import NamedTuple
 
+from dynafs.config.path_checks import exists
 from dynafs.errors import StoreCorrupt, StoreFailed, StoreFull
 from dynafs.storage.directory import CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, DataDirectory, make_durably, sync_directory
 from dynafs.storage.disk import FAMILIES
@@ -175,7 +176,7 @@ def _allows_symlinks(folder: Path) -> bool:
 def _supersede(checkpoint: Checkpoint, now_ms: int) -> float:
     """Mark a checkpoint as superseded, and return the time at which that was first done."""
     mark = checkpoint.path / SUPERSEDED_FILE
-    if not mark.exists():
+    if not exists(mark):
         mark.touch(mode=0o600)
         os.utime(mark, (now_ms / 1000, now_ms / 1000))
     return mark.stat().st_mtime * 1000

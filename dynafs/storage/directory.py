@@ -38,6 +38,7 @@ import msgspec
 
 from dynafs.config.endpoint import CA_FILE, MANAGED_FOLDER
 from dynafs.config.obstacles import obstacle_of, reason_of
+from dynafs.config.path_checks import exists, is_dir, lexists
 from dynafs.errors import StoreRefused
 from dynafs.observe.events import get_logger
 from dynafs.storage.listing import files_in
@@ -113,8 +114,8 @@ def read_identity(directory: Path, cluster: str, node: str) -> Identity | None:
     Raises StoreRefused if this node or this version must not open it, and OSError.
     """
     path = directory / IDENTITY_FILE
-    if not path.exists():
-        if files_in(directory / "segments") or (directory / "index").exists():
+    if not exists(path):
+        if files_in(directory / "segments") or exists(directory / "index"):
             raise StoreRefused(f"{path} is missing but the directory holds data; restore the file")
         return None
     try:
@@ -200,7 +201,7 @@ class DataDirectory:
         """Return the private key of the node; `new_key`, durably stored, if it has none yet. Raises StoreRefused."""
         path = self.path / KEY_FILE
         try:
-            if not path.exists():
+            if not lexists(path):
                 write_durably(path, new_key)
             return read_node_key(path)
         except OSError as error:
@@ -229,13 +230,13 @@ class DataDirectory:
         fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         self._opened.callback(os.close, fd)
         pinned = Path(f"/proc/self/fd/{fd}")
-        return pinned if pinned.is_dir() else path
+        return pinned if is_dir(pinned) else path
 
     def _tighten_permissions(self) -> None:
         """Remove the permissions of group and others, except from a data directory that also contains foreign files;
         its subdirectories are still protected."""
         for directory in (self.index_path, self.segments_path, self.path):
-            mode = stat.S_IMODE(directory.stat().st_mode) if directory.exists() else 0
+            mode = stat.S_IMODE(directory.stat().st_mode) if exists(directory) else 0
             if not mode & OTHERS:
                 continue
             is_shared = directory == self.path and any(not _is_ours(entry.name) for entry in self.path.iterdir())
@@ -261,7 +262,7 @@ class DataDirectory:
 
     def _open_index_home(self) -> bool:
         """Return whether the directory's index exists."""
-        return self.index_path.exists()
+        return exists(self.index_path)
 
     def _located(self, identity: Identity) -> Identity:
         return msgspec.structs.replace(identity, index_dir="")
@@ -304,7 +305,7 @@ def _is_ours(name: str) -> bool:
 
 def make_durably(path: Path) -> None:
     """Create a private directory and its missing parents, and sync the new entries."""
-    missing = [one for one in (path, *path.parents) if not one.exists()]
+    missing = [one for one in (path, *path.parents) if not exists(one)]
     path.mkdir(mode=PRIVATE_DIRECTORY, parents=True, exist_ok=True)
     for one in missing:
         sync_directory(one.parent)

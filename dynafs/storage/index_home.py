@@ -17,6 +17,7 @@ import msgspec
 
 from dynafs.config import Settings
 from dynafs.config.obstacles import obstacle_of
+from dynafs.config.path_checks import exists
 from dynafs.errors import StoreRefused
 from dynafs.observe.events import get_logger
 from dynafs.storage.access import check_access
@@ -64,7 +65,7 @@ def has_index_of(home: Path, data: Path, identity: Identity | None) -> bool:
     """Return whether `home` has the index of a data directory. Raises StoreRefused."""
     if identity is None or not data_files(home / "index"):
         return False
-    if (home / MOVING_FILE).exists() and home.resolve() != Path(identity.index_dir or data).resolve():
+    if exists(home / MOVING_FILE) and home.resolve() != Path(identity.index_dir or data).resolve():
         return False
     return home == data or _is_paired(home, identity)
 
@@ -92,7 +93,7 @@ def _write_owner(home: Path, identity: Identity, *former: str) -> None:
 
 def _check_owner(home: Path, cluster: str, node: str) -> None:
     owner = _read_owner(home)
-    if owner is None and ((home / "index").exists() or (home / IDENTITY_FILE).exists()):
+    if owner is None and (exists(home / "index") or exists(home / IDENTITY_FILE)):
         raise StoreRefused(f"{home} is not an index directory: it holds data but no {OWNER_FILE}; use an empty one")
     if owner is not None and (owner.cluster, owner.node) != (cluster, node):
         raise StoreRefused(
@@ -142,7 +143,7 @@ class SplitDirectory(DataDirectory):
         _check_owner(home, self.identity.cluster, self.identity.node)
         if not _is_paired(home, self.identity):
             move_aside(self.index_path)
-        return self.index_path.exists()
+        return exists(self.index_path)
 
     def _located(self, identity: Identity) -> Identity:
         number = max(identity.format, SPLIT_FORMAT)
@@ -171,7 +172,7 @@ def _open_unchecked(settings: Settings, new_generation: str) -> DataDirectory:
 
 def move_aside(index: Path) -> Path | None:
     """Move an index into a new folder that an export can read, and return that; None if there is no index."""
-    if not index.exists():
+    if not exists(index):
         return None
     aside = new_aside(index.parent)
     index.rename(aside / index.name)

@@ -8,6 +8,7 @@ from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 from dynafs.config import StorageSettings
+from dynafs.config.path_checks import exists
 from dynafs.errors import StoreCorrupt, StoreError
 from dynafs.ports.rows import RECOUNT_FACT
 from dynafs.storage.checkpoints import Checkpoint, restore_advice
@@ -103,7 +104,7 @@ def set_index_aside(directory: DataDirectory) -> Path | None:
     The records and the clock's ceiling are lost with the index. So the directory first becomes a new generation: the
     node writes as a new actor, and refills its records before it serves reads.
     """
-    if not directory.index_path.exists():
+    if not exists(directory.index_path):
         return None
     _reserve_segments(directory)
     directory.renew(os.urandom(GENERATION_SIZE_BYTES).hex())

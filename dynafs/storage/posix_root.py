@@ -8,6 +8,7 @@ from contextlib import suppress
 from operator import attrgetter
 from pathlib import Path
 
+from dynafs.config.path_checks import exists
 from dynafs.observe.events import get_logger
 from dynafs.ports.progress import Position
 from dynafs.storage.directory import (
@@ -118,7 +119,7 @@ class PosixRoot:
         """Delete the files that `hold_index` has linked, or set them aside if they are damaged."""
         held = self._directory.index_home / HELD_INDEX
         with suppress(OSError):
-            if is_damaged and held.exists():
+            if is_damaged and exists(held):
                 log.warning("store.set_aside", path=str(held.rename(new_aside(held.parent))))
             else:
                 shutil.rmtree(held)

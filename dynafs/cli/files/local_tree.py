@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from dynafs.client.portable import HAS_CHANGE_TIME, IS_LINUX, IS_WINDOWS, folded, is_file_name
+from dynafs.config.path_checks import exists, is_dir, is_symlink
 
 #: Of each part of a path, on Linux.
 NAME_SIZE_BYTES_MAX = 255
@@ -83,7 +84,7 @@ def scan(root: Path, under: str = "") -> LocalTree:
 
 def scan_if_there(root: Path) -> LocalTree:
     """Return the files of a folder, none if it does not exist yet. Raises OSError."""
-    return scan(root) if root.exists() else LocalTree({}, {}, {})
+    return scan(root) if exists(root) else LocalTree({}, {}, {})
 
 
 def _add(tree: LocalTree, top: str, name: str, entry: os.DirEntry[str]) -> None:
@@ -114,7 +115,7 @@ def _hops(path: Path) -> Iterator[Path]:
     """Yield every folder, link and file that is passed when a path is opened."""
     for part in (path, *path.parents):
         yield (place := part.parent.resolve() / part.name)
-        if place.is_symlink():
+        if is_symlink(place):
             yield from _hops(place.parent / place.readlink())
 
 
@@ -184,7 +185,7 @@ def _is_junction(path: str) -> bool:
 
 def remove_empty_folders(path: Path) -> None:
     """Remove a folder that has no files, also below it: a file is to take its place. Raises OSError."""
-    if not path.is_dir() or path.is_symlink():
+    if not is_dir(path) or is_symlink(path):
         return
     if not any(files or _is_junction(folder) for folder, _, files in os.walk(path)):
         for folder, _, _ in os.walk(path, topdown=False):

@@ -10,6 +10,7 @@ from dynafs.cli.files.local_tree import LocalFile, LocalTree, name_problem, scan
 from dynafs.cli.files.mirror import Report, Wish
 from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.client import DynafsClient
+from dynafs.config.path_checks import exists, is_dir, is_file
 
 
 def folder_of(text: str) -> Folder:
@@ -36,12 +37,12 @@ async def put_folders(client: DynafsClient, sources: Sequence[str], target: str)
 def _named_tree(source: Path, *, keeps_name: bool) -> tuple[str, LocalTree]:
     """Return the beginning of all names of a source, and its files by name."""
     name = os.path.basename(os.path.abspath(source))  # noqa: PTH100, PTH119
-    if source.is_dir():
+    if is_dir(source):
         under = f"{name}/" if keeps_name and name else ""
         return under, scan(source, under)
     if not keeps_name:
         fail(f"{source} is not a folder: leave out -r, or end the target in /", EXIT_USAGE)
-    if source.exists() and not source.is_file():
+    if exists(source) and not is_file(source):
         fail(f"{source} is neither a folder nor a regular file: leave out -r", EXIT_USAGE)
     return name, LocalTree({name: LocalFile(str(source), state_of(str(source)))}, {}, {})
 
@@ -56,7 +57,7 @@ async def get_folder(
 
 def _root_of(folder: Folder, destination: Path) -> Path:
     name = (folder.prefix.rstrip("/") or folder.bucket).rpartition("/")[2]
-    if not destination.is_dir():
+    if not is_dir(destination):
         return destination
     if problem := name_problem(name):
         fail(f"'{folder}': {problem}; name a new folder as the destination", EXIT_USAGE)

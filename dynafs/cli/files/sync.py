@@ -15,6 +15,7 @@ from dynafs.cli.history.undo import say_undo, undo_times
 from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.cli.targets import is_url, without_scheme
 from dynafs.client import DynafsClient
+from dynafs.config.path_checks import is_dir
 from dynafs.config.user_files import expand_home
 
 
@@ -71,7 +72,7 @@ def _is_local(source: str, target: str) -> bool:
     if is_url(source) or is_url(target):
         return is_url(target)
     plain = [is_plainly_local(side) for side in (source, target)]
-    sides = plain if any(plain) else [Path(side).is_dir() for side in (source, target)]
+    sides = plain if any(plain) else [is_dir(Path(side)) for side in (source, target)]
     if sides[0] == sides[1]:
         hint = "write the local one as ./FOLDER, the other one as s3://BUCKET/PREFIX"
         fail(f"'{source}', '{target}': one must be a local folder, the other in a bucket; {hint}", EXIT_USAGE)

@@ -26,6 +26,7 @@ from dynafs.cli.terminal import out, print_json, transfer_bar
 from dynafs.client import DynafsClient, LocalSource, RemoteFile, open_source, open_standard_input
 from dynafs.client.destination import local_path, open_destination
 from dynafs.client.part_upload import PART_SIZE_BYTES
+from dynafs.config.path_checks import is_dir
 from dynafs.config.user_files import expand_home
 from dynafs.files.content_type import guess_content_type
 
@@ -148,7 +149,7 @@ def _opened(source: str) -> Iterator[LocalSource]:
     path = Path(source)
     if str(path).startswith("~"):  # Path has dropped the ./ that keeps it from being expanded
         path = path.absolute()
-    if source not in STANDARD_INPUT and path.is_dir():
+    if source not in STANDARD_INPUT and is_dir(path):
         raise IsADirectoryError(errno.EISDIR, "is a directory; add -r to upload its files", source)
     with open_standard_input() if source in STANDARD_INPUT else open_source(path) as opened:
         yield opened

@@ -8,6 +8,8 @@ from typing import Annotated, Literal, NamedTuple, TypeVar
 
 import msgspec
 
+from dynafs.config.path_checks import is_file
+
 T = TypeVar("T")
 #: For the archive, and for each file in it after decompression.
 SIZE_BYTES_MAX = 16 << 20
@@ -83,7 +85,7 @@ class Archive(NamedTuple):
 def read_archive(path: Path) -> Archive:
     """Return an export. Every file must be there: a missing one might have held a Deny. Raises ArchiveInvalid,
     OSError."""
-    if path.stat().st_size > SIZE_BYTES_MAX or not path.is_file():
+    if path.stat().st_size > SIZE_BYTES_MAX or not is_file(path):
         raise ArchiveInvalid(f"expected a zip file of at most {SIZE_BYTES_MAX >> 20} MiB")
     try:
         with zipfile.ZipFile(path) as files:

@@ -13,6 +13,7 @@ from dynafs.cli.nodes.managed import HOST_FILE, JOIN_FILE, ManagedDirectory
 from dynafs.config import Settings, split_address
 from dynafs.config.addresses import is_unspecified
 from dynafs.config.interfaces import is_own_ip, own_default_ips, own_ips_towards
+from dynafs.config.path_checks import exists
 from dynafs.membership.stored_ring import read_ring_file
 from dynafs.ring.names import is_address
 from dynafs.ring.view import RingView
@@ -38,7 +39,7 @@ def own_host(managed: ManagedDirectory, last: str, option: str, given: Settings)
 
     last: the host that the directory remembers. option: of --advertise. Raises StoreRefused, OSError.
     """
-    if not last or not (managed.path / JOIN_FILE).exists():
+    if not last or not exists(managed.path / JOIN_FILE):
         return None
     if option or host_in(given) == last:
         return OwnHost(option or last, is_chosen=False)

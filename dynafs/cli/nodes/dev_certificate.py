@@ -11,6 +11,7 @@ from typing import NamedTuple
 from cryptography import x509
 
 from dynafs.certificates.authority import LOOPBACK_HOSTS, issue, new_authority
+from dynafs.config.path_checks import exists
 from dynafs.storage.directory import write_durably
 
 #: A certificate that ends sooner is replaced when the cluster starts.
@@ -33,7 +34,7 @@ def certificate_files(data: Path) -> CertificateFiles:
 def prepare_certificate(data: Path, now: datetime | None = None) -> CertificateFiles:
     """Return the files of a valid certificate; make one if there is none. Raises OSError."""
     files, now = certificate_files(data), now or datetime.now(UTC)
-    if all(file.exists() for file in files) and _lasts(files.certificate, now):
+    if all(exists(file) for file in files) and _lasts(files.certificate, now):
         return files
     authority = new_authority()
     server = issue(authority, LOOPBACK_HOSTS, now)

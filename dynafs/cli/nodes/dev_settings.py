@@ -9,6 +9,7 @@ import msgspec
 
 from dynafs.cli.nodes.dev_certificate import certificate_files, prepare_certificate
 from dynafs.cli.nodes.own_ports import bind_error
+from dynafs.config.path_checks import exists
 from dynafs.config.user_files import read_text
 from dynafs.errors import ConfigError
 from dynafs.errors.counts import counted
@@ -58,7 +59,7 @@ def prepare(
     """
     plan_path = data / "dev.json"
     _check_path(data)
-    if plan_path.exists():
+    if exists(plan_path):
         plan = read_plan(data)
         if plan.nodes != nodes:
             held = counted(plan.nodes, "node")
@@ -161,7 +162,7 @@ def prepare_newcomer(data: Path) -> tuple[int, DevPlan, Path]:
     """Write settings for one more node beside those of `data`; return its number, the plan, and the settings' path."""
     plan_path = data / "dev.json"
     _check_path(data)
-    if not plan_path.exists():
+    if not exists(plan_path):
         raise ConfigError([f"--data: {data} has no cluster yet; start one with `dynafs dev`"])
     plan = read_plan(data)
     plan = msgspec.structs.replace(plan, added=plan.added + 1)

@@ -14,6 +14,7 @@ from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, JOIN_FILE, SECRET_FILE, TO
 from dynafs.config import Settings, is_loopback, joined, split_address
 from dynafs.config.interfaces import own_ip_towards
 from dynafs.config.obstacles import exposure_cure, reason_of
+from dynafs.config.path_checks import exists, is_dir, lexists
 from dynafs.config.secret_files import is_exposed
 from dynafs.config.user_files import read_text, user_path
 from dynafs.errors import JoinRefused
@@ -30,7 +31,7 @@ class Enrollment:
         """option: a token, @FILE, or None without --join. Nothing is written before `complete`."""
         self._managed = managed
         self._token = None if option is None else self._read(option)
-        if option is None and not self._has_cluster and (managed.path / JOIN_FILE).exists():
+        if option is None and not self._has_cluster and exists(managed.path / JOIN_FILE):
             raise JoinRefused(f"the join of {managed.data} was interrupted; run the command with --join again")
 
     @property
@@ -63,9 +64,9 @@ class Enrollment:
         with _undone_if_refused(key_file, join_file, *join_file.parents), managed.locked():
             if (token := self.pending) is None:
                 return
-            if not join_file.exists():
+            if not exists(join_file):
                 managed.write_json(JOIN_FILE, token.id)
-            if not key_file.exists():
+            if not lexists(key_file):
                 write_durably(key_file, os.urandom(KEY_SIZE_BYTES))
             # Before the token is spent on a secret that the start would refuse to read.
             if is_exposed(key_file):
@@ -120,11 +121,11 @@ def host_towards(token: JoinToken) -> str:
 @contextmanager
 def _undone_if_refused(*paths: Path) -> Iterator[None]:
     """After JoinRefused, remove those of the files and empty directories that did not exist before."""
-    new = [path for path in paths if not path.exists()]
+    new = [path for path in paths if not lexists(path)]
     try:
         yield
     except JoinRefused:
         for path in new:
             with suppress(OSError):
-                (path.rmdir if path.is_dir() else path.unlink)()
+                (path.rmdir if is_dir(path) else path.unlink)()
         raise

@@ -26,6 +26,7 @@ from dynafs.config.endpoint import ENDPOINT_FILE, endpoint_of
 from dynafs.config.exposure import advertising, listen_host, needs_certificate
 from dynafs.config.loading import draft_settings, read_tables, settings_from
 from dynafs.config.overrides import Tables, from_assignments, from_environment, merged, misspelled_variables
+from dynafs.config.path_checks import lexists
 from dynafs.config.paths import with_expanded_paths
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import SECRETS
@@ -144,7 +145,7 @@ class Launch(msgspec.Struct, frozen=True):
     def _file_in(self, managed: ManagedDirectory) -> Path | None:
         """Return the settings file of a managed node, None if it has none."""
         own = managed.data / SETTINGS_FILE
-        return self.config or (own if os.path.lexists(own) else None)
+        return self.config or (own if lexists(own) else None)
 
     def _store_secrets(self, managed: ManagedDirectory, new: dict[str, str]) -> None:
         """Store new secrets, unless later starts would refuse them, as on a file system that ignores modes."""
@@ -186,7 +187,7 @@ class Launch(msgspec.Struct, frozen=True):
             if environment.get(variable) or getattr(table, field) or getattr(table, f"{field}_file"):
                 continue
             tables = merged(tables, {section: {f"{field}_file": str(managed.path / name)}})
-            if not os.path.lexists(managed.path / name):
+            if not lexists(managed.path / name):
                 environment[variable] = new[name] = secrets.token_hex(32)
                 # A node that ran from a settings file may never have had a token.
                 if managed.has_data and (name == SECRET_FILE or managed.kept()):
@@ -197,7 +198,7 @@ class Launch(msgspec.Struct, frozen=True):
                     )
                 elif name == SECRET_FILE and not token and (table.seeds or len(table.members) > 1):
                     problems.add("cluster.secret", f"all nodes need the same one; set {variable} or {variable}_FILE")
-        has_key = (managed.path / ACCESS_KEY_FILE).exists()
+        has_key = lexists(managed.path / ACCESS_KEY_FILE)
         is_founding = "members" in kept["cluster"] and not managed.has_data
         if Provisions.of(os.environ, problems).key is None and is_founding and not has_key:
             new[ACCESS_KEY_FILE] = new_access_key()

@@ -21,6 +21,7 @@ from dynafs.cli.nodes.memory import has_memory_for
 from dynafs.cli.nodes.seat import seat_in
 from dynafs.config import Settings
 from dynafs.config.defaults import MACHINE_NODES_MAX
+from dynafs.config.path_checks import exists
 from dynafs.errors import DynafsError
 from dynafs.http.request import OBJECTS
 from dynafs.jobs.job import JobRegistry
@@ -109,7 +110,7 @@ def more_nodes(launch: Launch, settings: Settings, cores: float) -> MoreNodes | 
     if launch.data is None or settings.node.machine or settings.node.disk or settings.http.shared_listen:
         return MoreNodes(0)
     own_file = launch.data.absolute() / SETTINGS_FILE
-    return MoreNodes(per_disk, sendable(str(own_file)) if own_file.exists() and not launch.config else "")
+    return MoreNodes(per_disk, sendable(str(own_file)) if exists(own_file) and not launch.config else "")
 
 
 class LoopWatch:

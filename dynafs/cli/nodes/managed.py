@@ -23,6 +23,7 @@ import msgspec
 
 from dynafs.config.endpoint import MANAGED_FOLDER
 from dynafs.config.overrides import Tables, merged
+from dynafs.config.path_checks import exists
 from dynafs.errors import StoreRefused
 from dynafs.storage.directory import IDENTITY_FILE, is_in_use, make_durably, write_durably
 
@@ -44,7 +45,7 @@ class ManagedDirectory:
     @property
     def has_data(self) -> bool:
         """Whether a node has opened the data directory before."""
-        return (self.data / IDENTITY_FILE).exists()
+        return exists(self.data / IDENTITY_FILE)
 
     @contextmanager
     def locked(self) -> Iterator[None]:
@@ -84,5 +85,5 @@ class ManagedDirectory:
     def write(self, name: str, text: str) -> None:
         """Replace a private file atomically. An unchanged one is not written, so that a node starts on a full disk."""
         path, data = self.path / name, f"{text}\n".encode()
-        if not path.exists() or path.read_bytes() != data:
+        if not exists(path) or path.read_bytes() != data:
             write_durably(path, data)

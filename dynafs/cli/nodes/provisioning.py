@@ -12,6 +12,7 @@ from typing import NamedTuple, Self
 from dynafs.access import ANONYMOUS_ID, AccessKey, Credential, check_key_id, check_secret
 from dynafs.access.key import FIRST_KEY_ID
 from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, PROVISIONED_FILE, ManagedDirectory
+from dynafs.config.path_checks import exists
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import secret_in
 from dynafs.errors import BucketClosing, NotFound, OutcomeUnknown, Overloaded, QuorumError
@@ -57,7 +58,7 @@ def provisions_of(managed: ManagedDirectory, environment: Mapping[str, str]) -> 
     problems, path = Problems(), managed.path / ACCESS_KEY_FILE
     wanted = Provisions.of(environment, problems)
     problems.raise_if_any()
-    if wanted.key is not None or not path.exists():
+    if wanted.key is not None or not exists(path):
         return wanted
     key_id, _, secret = path.read_text(errors="replace").strip().partition(".")
     return Provisions(Credential(key_id, secret) if secret else None, wanted.buckets)
@@ -68,7 +69,7 @@ async def provision(services: Services, managed: ManagedDirectory, wanted: Provi
     # A node that joined later cannot know what has been revoked or deleted since the cluster was founded.
     if all(member.node != services.settings.node.name for member in services.settings.cluster.members):
         return
-    if not (managed.path / PROVISIONED_FILE).exists():
+    if not exists(managed.path / PROVISIONED_FILE):
         while services.disk.is_blank and (wanted.key or wanted.buckets):  # noqa: ASYNC110
             await asyncio.sleep(RETRY_S)
         # Nor can a founder that lost this record with its disk.

@@ -21,6 +21,7 @@ from dynafs.cli.nodes.own_ports import bind_error
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
 from dynafs.cli.terminal import err, out, print_json
 from dynafs.config import Settings
+from dynafs.config.path_checks import exists, is_dir
 from dynafs.errors import ConfigError, DynafsError, PeerTimeout, PeerUnreachable
 from dynafs.http import take_descriptors
 from dynafs.http.connections.certificate import ServerCertificate
@@ -127,7 +128,7 @@ def _check(settings: Settings, found: StartCheck, *, with_peers: bool) -> None:
         return
     if identity is None:
         found.warnings.append(f"{path} holds no data, so the node would start empty; peers were not contacted")
-    elif not (path / KEY_FILE).exists():
+    elif not exists(path / KEY_FILE):
         found.warnings.append(
             f"{path} has no node key, so peers were not contacted; if it is from release fdb88d9, stop all nodes "
             "before starting this version"
@@ -138,7 +139,7 @@ def _check(settings: Settings, found: StartCheck, *, with_peers: bool) -> None:
 
 def _check_directory(directory: Path, found: StartCheck) -> None:
     existing = next(one for one in (directory, *directory.parents) if os.path.lexists(one))
-    if not existing.is_dir():
+    if not is_dir(existing):
         found.problems.append(f"{existing} is not a directory")
     elif warning := ownership_warning(directory):
         found.warnings.append(warning)

@@ -14,6 +14,7 @@ from dynafs.cli.options import YesOption, directory_path, shared_options
 from dynafs.cli.output import EXIT_USAGE, GaveUp, confirm, fail, message_of
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
+from dynafs.config.path_checks import is_dir
 
 machine_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
 
@@ -88,7 +89,7 @@ def init_disk(
     """
     from dynafs.storage.directory import INIT_FILE  # noqa: PLC0415  # see `main`
 
-    if not directory.is_dir():
+    if not is_dir(directory):
         fail(f"{directory} is not a directory; create it, for the user that runs dynafs", EXIT_USAGE)
     try:
         (directory / INIT_FILE).touch()

@@ -13,6 +13,7 @@ from dynafs.cli.nodes.errors import message_with_cure
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, human_size
 from dynafs.cli.terminal import err, out
 from dynafs.config import Settings
+from dynafs.config.path_checks import exists
 from dynafs.config.user_files import user_path
 from dynafs.errors import DynafsError
 
@@ -104,9 +105,9 @@ def _stopped_node(
 
     settings = launch_of(context, data, config, assignments, insecure=True).settings()
     path = Path(settings.node.data_dir)
-    if path.exists():
+    if exists(path):
         check_directories(settings)
-    if not (path / IDENTITY_FILE).exists():
+    if not exists(path / IDENTITY_FILE):
         fail(f"{path} is not a data directory: check node.data_dir, and that its disk is mounted", EXIT_USAGE)
     if warning := ownership_warning(path):
         err.warn(warning)

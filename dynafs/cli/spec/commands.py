@@ -24,6 +24,7 @@ from dynafs.cli.spec.toml_text import dotted
 from dynafs.cli.spec.writing import change_lines, spec_text
 from dynafs.cli.terminal import Screen, err, out, print_json, print_text
 from dynafs.client import DynafsClient
+from dynafs.config.path_checks import exists, is_file, lexists
 from dynafs.config.user_files import decode_text, user_path
 from dynafs.errors import RequestInvalid, ServerRefused
 
@@ -129,7 +130,7 @@ def _fill_secrets(spec: Spec, existing: set[str], folder: Path) -> dict[str, str
     for key_id, key in spec.access_keys.items():
         if key.secret is not UNSET or key_id in existing or key_id == ANONYMOUS_ID or not ID_PATTERN.fullmatch(key_id):
             continue
-        if not (folder / key_id).exists():
+        if not lexists(folder / key_id):
             generated[key_id] = secrets.token_urlsafe(SECRET_SIZE_BYTES)
         try:
             secret = generated.get(key_id) or read_key_secret(folder / key_id)
@@ -187,7 +188,7 @@ def export(
         fail("--json only prints; it cannot be combined with --output or --secrets", EXIT_USAGE)
     path = user_path(output)
     # A device or pipe must be written to, not replaced.
-    is_stream = output == "-" or (path.exists() and not path.is_file())
+    is_stream = output == "-" or (exists(path) and not is_file(path))
 
     async def work(client: DynafsClient) -> None:
         spec = await client.export_spec(with_secrets=folder is not None)

@@ -2,6 +2,7 @@
 
 import ssl
 
+from dynafs.config.path_checks import is_file
 from dynafs.config.user_files import read_text, user_path
 from dynafs.errors import RequestInvalid
 
@@ -15,7 +16,7 @@ def trusted(ca: str) -> ssl.SSLContext | bool:
         return True
     path = user_path(ca)
     try:
-        if path.is_file():  # a pipe can be read only once
+        if is_file(path):  # a pipe can be read only once
             read_text(path, errors="replace")  # OpenSSL skips a byte order mark, but does not diagnose UTF-16
         return ssl.create_default_context(cafile=path)
     except ssl.SSLError:

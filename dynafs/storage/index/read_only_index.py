@@ -18,6 +18,7 @@ from typing import Any
 from rocksdict import AccessType, DBRecoveryMode, Options, Rdict
 
 from dynafs.config.obstacles import raise_if_obstacle
+from dynafs.config.path_checks import exists
 from dynafs.errors import StoreError, StoreFailed, StoreRefused
 from dynafs.ports.progress import Position
 from dynafs.storage.directory import POSITION_FILE
@@ -146,7 +147,7 @@ class ReadOnlyIndex(Index):
         try:
             raise_if_obstacle(error)
         except OSError as found:
-            if found.filename and (file := self.path / Path(found.filename).name).exists():
+            if found.filename and exists(file := self.path / Path(found.filename).name):
                 found.filename = str(file)
             raise
 

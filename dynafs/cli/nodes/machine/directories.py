@@ -25,6 +25,7 @@ from dynafs.cli.output import message_of
 from dynafs.config.defaults import MACHINE_NODES_MAX, own_address
 from dynafs.config.master_key import check_apart
 from dynafs.config.obstacles import Obstacle, obstacle_of
+from dynafs.config.path_checks import exists
 from dynafs.config.problems import Problems
 from dynafs.errors import ConfigError, DynafsError, StoreRefused
 from dynafs.observe.service_manager import is_supervised
@@ -320,7 +321,7 @@ class Directories:
         with suppress(OSError):  # a node starts on a full disk, too
             ManagedDirectory(data).write_json(MACHINE_FILE, seat)
         node = self.launch_in(data).settings().node
-        return LocalNode(node.name, own_address(node), public_key_in(data), node.disk, not (data / RING_FILE).exists())
+        return LocalNode(node.name, own_address(node), public_key_in(data), node.disk, not exists(data / RING_FILE))
 
 
 def _problem_of(error: DynafsError | OSError, home: Path) -> str | Obstacle:
@@ -343,4 +344,4 @@ def _folders(volume: Volume) -> dict[int, Path]:
 
 
 def _is_set_up(data: Path) -> bool:
-    return (ManagedDirectory(data).path / KEPT_FILE).exists()
+    return exists(ManagedDirectory(data).path / KEPT_FILE)

@@ -13,6 +13,7 @@ from dynafs.cli.nodes.managed import ManagedDirectory
 from dynafs.cli.nodes.seat import Seat, seat_in
 from dynafs.config import StorageSettings
 from dynafs.config.file_systems import mount_of
+from dynafs.config.path_checks import exists
 from dynafs.errors import ConfigError, StoreRefused
 from dynafs.membership.stored_ring import read_ring_file
 from dynafs.ring.transition import RingState
@@ -49,7 +50,7 @@ def look_at(path: Path, storage: StorageSettings) -> Finding:
     check_mounts(path, storage)
     check_no_other_store(path)
     node = name_in(path) or ManagedDirectory(path).kept().get("node", {}).get("name", "")
-    existing = next(one for one in (path, *path.parents) if one.exists())
+    existing = next(one for one in (path, *path.parents) if exists(one))
     device = existing.stat().st_dev
     return Finding(
         seat_in(path),
@@ -57,8 +58,8 @@ def look_at(path: Path, storage: StorageSettings) -> Finding:
         read_ring_file(path),
         devices_of(existing),
         device == Path("/").stat().st_dev,
-        (path / INIT_FILE).exists(),
-        (path / SETTINGS_FILE).exists(),
+        exists(path / INIT_FILE),
+        exists(path / SETTINGS_FILE),
         ManagedDirectory(path).has_data,
     )
 
@@ -91,7 +92,7 @@ def _kernel_name(source: str) -> str:
 def _whole_disks(number: str) -> set[str]:
     """Return MAJOR:MINOR of the disks below a partition, logical volume, encrypted device or RAID; else its own."""
     entry = BLOCK_DEVICES / number
-    if (entry / "partition").exists():
+    if exists(entry / "partition"):
         return _disks_below(entry.resolve().parent)
     return set[str]().union(*map(_disks_below, entry.glob("slaves/*"))) or {number}
 

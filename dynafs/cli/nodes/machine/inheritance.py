@@ -20,6 +20,7 @@ from dynafs.cli.nodes.managed import (
 from dynafs.cli.nodes.seat import Seat
 from dynafs.config.defaults import own_address
 from dynafs.config.overrides import Tables, merged
+from dynafs.config.path_checks import exists, lexists
 from dynafs.storage.directory import CA_KEY_FILE, KEY_FILE, KEY_SIZE_BYTES, read_node_key, write_durably
 from dynafs.wire.identity import Identity
 
@@ -40,7 +41,7 @@ class Inheritance(NamedTuple):
         for of_founder in ("members", "n", "partitions"):
             kept["cluster"].pop(of_founder, None)
         paths = [managed.path / name for name in (SECRET_FILE, TOKEN_FILE, ACCESS_KEY_FILE, JOIN_FILE, HOST_FILE)]
-        files = {path.name: path.read_text().strip() for path in paths if path.exists()}
+        files = {path.name: path.read_text().strip() for path in paths if exists(path)}
         return cls(kept, files, authority_in(managed.data, datetime.now(UTC)).pem)
 
     def pass_to(self, data: Path, seat: Seat) -> None:
@@ -56,6 +57,6 @@ class Inheritance(NamedTuple):
 
 def public_key_in(data: Path) -> bytes:
     """Return the key of a node that is not running; create it first if necessary. Raises StoreRefused, OSError."""
-    if not (path := data / KEY_FILE).exists():
+    if not lexists(path := data / KEY_FILE):
         write_durably(path, os.urandom(KEY_SIZE_BYTES))
     return Identity(read_node_key(path)).key
