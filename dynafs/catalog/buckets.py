@@ -30,13 +30,14 @@ from dynafs.errors import (
     ReadQuorumLost,
 )
 from dynafs.files import BucketPolicy, FileName, Record, StoredPolicy, Version, VersionKind, acls
-from dynafs.files.bucket_fields import CREATED, GUARD, GUESSED, created_ms
+from dynafs.files.bucket_fields import CREATED, GUARD, GUESSED, KNOWN_SINCE, created_ms
 from dynafs.files.name import ROWS_PREFIX, SYSTEM_BUCKETS
 from dynafs.files.notifications import CHANGING, Rules, rules_of
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.files.versioning import Versioning, versioning_of
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
 from dynafs.jobs.tasks import SharedTasks
+from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock
@@ -129,10 +130,11 @@ class Buckets:
         n: int,
         default: BucketPolicy,
         clock: Clock,
+        disk: DiskHistory,
     ) -> None:
         """n, default: as the cluster was founded."""
         self._cluster, self._records, self._committer, self._clock = cluster, records, committer, clock
-        self._ages = Ages(clock)
+        self._ages, self._disk = Ages(clock), disk
         self._founding = _chosen_for(default, n)
         #: quorum of the cluster's own records
         self.own_quorum = QuorumPolicy(n, default.r, default.w)
@@ -349,6 +351,7 @@ class Buckets:
         # With its own id, a late change of an earlier bucket of this name cannot replace the settings.
         upload_id = self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES) if settings else b""
         metadata = {**settings, GUESSED: "true"} if self._cluster.unmet else dict(settings)
+        metadata[KNOWN_SINCE] = str(self._disk.first_start_ms)
         draft = Version(UNSTAMPED, VersionKind.FILE, upload_id, metadata=metadata, inline=msgspec.json.encode(stored))
         try:
             await self._committer.commit_if(key, draft, IF_ABSENT, self.own_quorum)

@@ -30,6 +30,7 @@ from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.quorum import QuorumPolicy, ReadFold, Verdict, WriteFold
 from dynafs.quorum.read import RepairPlan
+from dynafs.replica.remade_buckets import merge_records
 from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
 from dynafs.timing.latency import HedgeDelay
@@ -107,7 +108,7 @@ class ReplicatedRecords:
                 return await self._read_by(key, policy, started_s, None, view, attempts - 1)
             if fold.verdict is not Verdict.MET:
                 raise ReadQuorumLost(fold.r, fold.answered, fold.failed)
-        plan = fold.plan()
+        plan = fold.plan(partial(merge_records, key))
         if policy.is_available:
             return await self._finish_available(key, plan, fold, policy)
         held = WriteFold.of(policy, view.writers(file_hash(key)))

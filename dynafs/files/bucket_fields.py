@@ -6,6 +6,9 @@ from dynafs.files.version import Version
 CREATED = "created_unix_ms"
 #: Present if the bucket was created while the cluster had a founder that it had never met.
 GUESSED = "founded_without_member"
+#: Unix milliseconds of the first start of the node that created the bucket; 0 if that node has lost a disk, or
+#: was set up before 0.6.0. It could not have found a bucket from before that time if its peers were as new.
+KNOWN_SINCE = "known_since_unix_ms"
 #: Present while the bucket's access policy may have a Deny; see `catalog.policies`.
 GUARD = "policy_guard"
 

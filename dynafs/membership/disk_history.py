@@ -31,7 +31,8 @@ _COPIES = (Doubt.COLD_COPY, Doubt.LIVE_COPY)
 class RefillState(msgspec.Struct):
     """The durable state of a refill. pulled: peers whose records are all copied. is_lost: an earlier disk was lost.
     lost_before: see `DiskHistory`. is_rolled_back: the disk still has its old data. is_swept: without zombies.
-    heals_by_default: see `DiskHistory`. used_until, used_ms: the stamp ceiling and the time of the last change that
+    heals_by_default, first_start_ms: see `DiskHistory`.
+    used_until, used_ms: the stamp ceiling and the time of the last change that
     the disk went back to. is_compared: with all other owners, after the refill."""
 
     is_complete: bool = False
@@ -44,6 +45,7 @@ class RefillState(msgspec.Struct):
     used_until: int = 0
     used_ms: int = 0
     is_compared: bool = False
+    first_start_ms: int = 0
 
 
 def first_state(*, is_new: bool) -> bytes:
@@ -183,6 +185,16 @@ class DiskHistory:
     def pulled(self) -> Sequence[str]:
         """Peers whose records are all copied; only meaningful until the disk is complete."""
         return () if self.is_unchecked_copy else self._state.pulled
+
+    @property
+    def first_start_ms(self) -> int:
+        """When the node started on this disk while it was blank; 0 after a loss, or if that was before 0.6.0."""
+        return self._state.first_start_ms
+
+    def note_start(self, wall_ms: int) -> None:
+        """Note the time of a start. `complete` makes it durable."""
+        if self.is_blank:
+            self._state.first_start_ms = wall_ms
 
     def note_no_peers(self) -> None:
         """Mark a new disk complete: without peers, no record can be missing."""

@@ -4,7 +4,7 @@ One owner sends its whole record, the others a digest. If all digests are equal,
 the fold names the owners to fetch whole records from.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 
 from dynafs.files.version import EMPTY, Record
@@ -107,13 +107,13 @@ class ReadFold:
                 missing.setdefault(digest, node)
         return tuple(missing.values())
 
-    def plan(self) -> RepairPlan:
+    def plan(self, merge: Callable[[Record, Record], Record] = Record.merge) -> RepairPlan:
         """Return the merged record and which nodes hold or need it. Requires that `wanted_records` is empty."""
         assert not self.wanted_records()
         merged = EMPTY
         by_digest = {self._digests[node]: record for node, record in self._records.items()}
         for record in by_digest.values():
-            merged = merged.merge(record)
+            merged = merge(merged, record)
         merged = merged.resolved()
         stamps = merged.stamps
         holders = [node for node, digest in self._digests.items() if by_digest.get(digest, EMPTY).stamps == stamps]

@@ -93,7 +93,10 @@ class RequestServices(GroundServices):
         self.committer = self._make_committer()
         self._sealer = SecretSealer(cluster.secret, [cluster.secret_previous] if cluster.secret_previous else [])
         self.context_tokens = ContextTokens(token_key(cluster.secret, cluster.id))
-        self.buckets = Buckets(self.cluster, self.records, self.committer, cluster.n, settings.bucket_policy, clock)
+        self.disk.note_start(clock.wall_ms())
+        self.buckets = Buckets(
+            self.cluster, self.records, self.committer, cluster.n, settings.bucket_policy, clock, self.disk
+        )
         self.bucket_writes = BucketWrites(self.cluster, self.buckets, self.committer.gate)
         self._promised = PromisedRecords(decider, self.buckets.quorum_of, settings.timeouts.request_s)
 

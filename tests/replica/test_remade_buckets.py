@@ -4,19 +4,22 @@ import pytest
 
 from dynafs.causality.stamp import Stamp, hybrid_time
 from dynafs.files import FileName, Record, Version, VersionKind
-from dynafs.files.bucket_fields import CREATED, GUARD, GUESSED, created_ms
+from dynafs.files.bucket_fields import CREATED, GUARD, GUESSED, KNOWN_SINCE, created_ms
+from dynafs.files.versioning import VERSIONING, Versioning, VersioningMode, versioning_of
 from dynafs.replica.remade_buckets import merge_records
 
 KEY = FileName.of_bucket("demo").key
 FRESH, CHANGED, MARKED = {}, {CREATED: "1000"}, {GUESSED: "true"}
 DENYING, DELETED = CHANGED | {GUARD: "1"}, None
+LOCKED = {VERSIONING: Versioning(VersioningMode.ENABLED, object_lock=True).setting}
+STRONG, AVAILABLE = b'{"r":2,"w":2}', b'{"r":1,"w":1,"consistency":"available"}'
 
 
-def record(actor, wall_ms, metadata):
+def record(actor, wall_ms, metadata, policy=None):
     stamp = Stamp(hybrid_time(wall_ms), actor)
     if metadata is DELETED:
         return Record.of({}, [Version(stamp, VersionKind.TOMBSTONE)])
-    return Record.of({}, [Version(stamp, VersionKind.FILE, metadata=metadata, inline=actor.encode())])
+    return Record.of({}, [Version(stamp, VersionKind.FILE, metadata=metadata, inline=policy or actor.encode())])
 
 
 @pytest.mark.parametrize(
@@ -26,6 +29,11 @@ def record(actor, wall_ms, metadata):
         (DENYING, FRESH, b"first"),
         (DENYING | MARKED, MARKED, b"first"),
         (FRESH, DELETED, b"first"),
+        (LOCKED, FRESH, b"first"),
+        ({"maker": "a"}, FRESH, b"first"),
+        (FRESH, {KNOWN_SINCE: "1500"}, b"first"),
+        ({"maker": "a"}, {KNOWN_SINCE: "500"}, b"last"),
+        (FRESH, {KNOWN_SINCE: "9000"}, b"last"),
         (FRESH, FRESH, b"last"),
         (MARKED, MARKED, b"last"),
         (CHANGED, {GUARD: "1"}, b"last"),
@@ -39,6 +47,17 @@ def test_first_bucket_stays_unless_it_may_have_failed_or_been_deleted(first, las
     assert (merged.newest.inline, created_ms(merged.newest)) == (stays, 1000 if stays == b"first" else 2000)
     # Nodes without the rule come to the same result.
     assert merged.merge(earlier).resolved() == merged.merge(later).resolved() == merged
+
+
+@pytest.mark.parametrize("policy", [STRONG, AVAILABLE])
+@pytest.mark.parametrize(("wall_ms", "metadata"), [(1000, CHANGED), (3000, {"maker": "a"}), (3000, {GUARD: "1"})])
+def test_bucket_that_stays_gets_the_lock_of_the_other(wall_ms, metadata, policy):
+    merged = merge_records(
+        KEY, record("locked", 2000, LOCKED, STRONG), record("other", wall_ms, metadata, policy)
+    ).newest
+    assert versioning_of(merged.metadata).object_lock
+    assert merged.metadata.items() >= metadata.items()
+    assert merged.inline == STRONG
 
 
 def test_files_follow_the_last_write():
