@@ -31,11 +31,13 @@ from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.errors import (
     BucketClosing,
     BucketNotEmpty,
+    BucketStateInvalid,
     DynafsError,
     NotSafe,
     PreconditionFailed,
 )
 from dynafs.files import FileName, StoredPolicy, Version, VersionKind
+from dynafs.files.name import rows_bucket
 from dynafs.jobs.tasks import note_failure
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
@@ -46,6 +48,7 @@ from dynafs.wire.messages.operations import CloseBucket
 log = get_logger()
 
 MARK_SIZE_BYTES = 16
+PAGE_ROWS = 1000
 
 
 class BucketDeleter:
@@ -126,14 +129,31 @@ class BucketDeleter:
             # Any W nodes may have a file, so all are read.
             quorum = quorum.asking(r=ALL_OWNERS)
         is_versioned = (await self._buckets.versioning(bucket)).is_versioned
+        # Not by the bucket's record: it may be one that was created again over versions.
+        has_history = is_versioned or self._cluster.view.state.has_history
         # A failed write that one node has would otherwise appear in the next bucket of this name.
-        first = partial(self._lister.page, bucket, "", "", b"", 1, quorum, with_markers=is_versioned, hears_all=True)
+        first = partial(self._lister.page, bucket, "", "", b"", 1, quorum, with_markers=has_history, hears_all=True)
         while heads := (await first()).files:
             path, head = heads[0]
             if head.is_version:
-                raise BucketNotEmpty(bucket, path, is_versioned=is_versioned)
+                raise BucketNotEmpty(bucket, path, is_versioned=is_versioned or head.has_history)
             # The removal of its last version was interrupted; the row must not outlive the bucket.
             await self._committer.finish_note(FileName(bucket, path).key, quorum)
+        if has_history:
+            await self._check_no_locked_rows(bucket, quorum, is_versioned=is_versioned)
+
+    async def _check_no_locked_rows(self, bucket: str, quorum: QuorumPolicy, *, is_versioned: bool) -> None:
+        """Raise BucketStateInvalid if a locked version has outlived its head, so that no listing shows it."""
+        after: bytes | None = b""
+        while after is not None:
+            page = await self._lister.page(rows_bucket(bucket), "", "", after, PAGE_ROWS, quorum)
+            if locked := [path.partition("\0")[0] for path, row in page.files if row.lock.is_set]:
+                enable = "" if is_versioned else f"dynafs versioning {bucket} on && "
+                raise BucketStateInvalid(
+                    f"bucket {bucket} has a version of {locked[0]!r} with a lock, which listings do not show; "
+                    f"run: {enable}dynafs jobs --start recount"
+                )
+            after = page.after
 
     async def _reopen(self, bucket: str, closed: BucketState) -> None:
         """Open the bucket again, if it was closed."""

@@ -42,7 +42,7 @@ class CommitModes:
         self._cluster, self._buckets, self._settings, self._gate = cluster, buckets, settings, gate
         self._stamps, self._register, self._disk = stamps, register, disk
         self._reads = SharedTasks[tuple[int, Versioning]]()
-        gate.look_up = self._for_commit
+        gate.look_up, gate.forget = self._for_commit, buckets.drop
         # A virtual machine that is reverted to a snapshot gets its old cache back, too.
         disk.observe(buckets.drop_all)
 

@@ -14,6 +14,7 @@ from dynafs.contents.outcomes import Outcomes, RequestKey
 from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import (
+    BucketStateInvalid,
     ClocksDisagree,
     DynafsError,
     KeyReused,
@@ -21,6 +22,7 @@ from dynafs.errors import (
     PreconditionFailed,
     QuotaExceeded,
     RequestUnderWay,
+    VersionLocked,
     WriteQuorumLost,
 )
 from dynafs.events.announcer import Announcer, Cause, Commit
@@ -189,5 +191,13 @@ def _is_not_written(error: DynafsError) -> bool:
     if isinstance(error, WriteQuorumLost):
         return error.evidence["outcome"] == "not_written"
     return isinstance(
-        error, PreconditionFailed | KeyReused | QuotaExceeded | RequestUnderWay | LockNotEnabled | ClocksDisagree
+        error,
+        PreconditionFailed
+        | KeyReused
+        | QuotaExceeded
+        | RequestUnderWay
+        | LockNotEnabled
+        | ClocksDisagree
+        | BucketStateInvalid
+        | VersionLocked,
     )

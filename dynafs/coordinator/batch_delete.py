@@ -101,8 +101,8 @@ class BatchDeleter:
             return outcomes | await self._store(batch, tombstones) if tombstones else outcomes
 
     async def _read(self, batch: DeleteBatch) -> dict[bytes, Context | None]:
-        """Return {key: its context, None without a file} of the records that are the same at R owners. Raises
-        DynafsError if this node cannot read its own."""
+        """Return {key: its context, None without a file} of the records that are plain and the same at R owners.
+        Raises DynafsError if this node cannot read its own."""
         cluster, version = self._cluster, batch.view.version
         wall_ms, offset_ms = self._stamps.wall_ms(), self._stamps.offset_ms
         contexts: dict[bytes, Context | None] = {}
@@ -110,13 +110,16 @@ class BatchDeleter:
         for key in batch.keys:
             answer = await cluster.call(cluster.me, ReadRecord(key, whole=True, ring_version=version))
             record = decode_record(answer.body)
-            contexts[key] = record.context if record.files else None
+            if not record.versions or record.versions[0].history is None:
+                contexts[key] = record.context if record.files else None
             digests.append((key, answer.message.digest))
         differing = await self._confirm(batch, ConfirmRecords(wall_ms, version), msgspec.msgpack.encode(digests))
         if differing is None:
             return {}
         self._stamps.note_checked(offset_ms)
-        return {key: contexts[key] for number, key in enumerate(batch.keys) if number not in differing}
+        return {
+            key: contexts[key] for number, key in enumerate(batch.keys) if number not in differing and key in contexts
+        }
 
     async def _confirm(self, batch: DeleteBatch, request: ConfirmRecords, body: bytes) -> set[int] | None:
         """Return the numbers of the records that differ at the first R - 1 other owners to reply, None if fewer do.

@@ -38,6 +38,8 @@ class CommitGate:
     def __init__(self) -> None:
         #: Returns a bucket's configuration as of the moment it returns. Set by the catalog, which is built on commits.
         self.look_up: Callable[[str], Awaitable[Versioning]] | None = None
+        #: Makes the next look-up of a bucket read its record. Set by the catalog, too.
+        self.forget: Callable[[str], None] = lambda _: None
         #: an ordered set, which keeps simulations deterministic
         self._commits: dict[_InFlight, None] = {}
 

@@ -39,7 +39,8 @@ from dynafs.errors import (
     RingOutdated,
     WriteQuorumLost,
 )
-from dynafs.files.version import EMPTY, Record, Version
+from dynafs.files.history.plain_writes import plain_write_refused
+from dynafs.files.version import EMPTY, NO_VERSIONS, Record, Version
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Answer, Clock
 from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
@@ -302,9 +303,15 @@ class Decider:
         if wanted is not None:
             if not self._cluster.may_commit:
                 raise _lost(goal, view, [], {self._cluster.me: RingChanged.code})
+            if wanted.history is None and newest is not None and newest.has_history:
+                raise plain_write_refused(goal.key)
             version = standing.followed_by(self._stamps.dated(goal.key, wanted, stamp), stamp)
             goal.offer(version)
-            acked = await self._accept(goal, standing.record(version), view)
+            record = standing.record(version)
+            # No client writes a plain tombstone where there is no record; see `promised_records`.
+            if not version.is_file and (version.history is not None or newest is None):
+                record = _noting_no_versions(goal.key, record, view)
+            acked = await self._accept(goal, record, view)
             return None if acked is None else CommitDecision(standing.record(version), is_written=True, stored_on=acked)
         is_written = taken is not None
         if newest is None:
@@ -313,7 +320,7 @@ class Decider:
         if standing.is_held and is_last and not goal.is_fresh:
             return CommitDecision(standing.record(taken or newest), is_written, standing.holders)
         newest = standing.followed_by(self._stamps.dated(goal.key, newest, stamp), stamp)
-        stored_on = await self._accept(goal, standing.record(newest), view)
+        stored_on = await self._accept(goal, _noting_no_versions(goal.key, standing.record(newest), view), view)
         return None if stored_on is None else CommitDecision(standing.record(taken or newest), is_written, stored_on)
 
     async def _accept(self, goal: Goal, record: Record, view: RingView) -> list[str] | None:
@@ -329,10 +336,23 @@ class Decider:
         return None
 
 
+def _noting_no_versions(key: bytes, record: Record, view: RingView) -> Record:
+    """Return a decided record that is no plain write of a client. If it has no versions, its context says so: an
+    earlier head that some replica still holds is removed or has failed, and must not withstand what follows."""
+    version = record.versions[0]
+    if version.has_history or not view.state.has_history or key.startswith((b"\0", b".")):
+        return record
+    return Record(join(record.context, {NO_VERSIONS: version.stamp.time}), record.versions)
+
+
 def _standing(replies: Mapping[str, Answer[RecordReply]], goal: Goal, view: RingView) -> PromisedState:
     records = {node: decode_record(reply.body) for node, reply in replies.items()}
     clocks_ms = {node: reply.message.wall_ms for node, reply in replies.items() if reply.message.wall_ms}
-    versions = {node: record.newest for node, record in records.items()}
+    versions = {
+        node: record.newest
+        for node, record in records.items()
+        if not any(one.withstands(record) for one in records.values())
+    }
     newest = max((one for one in versions.values() if one is not None), key=lambda one: one.stamp, default=None)
     holders = [node for node, one in versions.items() if newest is None or (one and one.stamp == newest.stamp)]
     held = WriteFold.of(goal.policy, view.writers(file_hash(goal.key)))

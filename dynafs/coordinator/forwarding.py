@@ -10,6 +10,7 @@ from dynafs.causality import Context, Stamp
 from dynafs.coordinator.ring_retry import VIEWS_MAX
 from dynafs.errors import (
     BucketClosing,
+    BucketStateInvalid,
     ClocksDisagree,
     ClockSkewed,
     DynafsError,
@@ -235,8 +236,9 @@ def _remote_error(error: PeerRefused, policy: QuorumPolicy) -> DynafsError:
             return Overloaded(f"{error.node} has too many writes of this file")
         case OutcomeUnknown.code:
             return OutcomeUnknown()
-        case NotSupported.code:
-            return NotSupported(error.remote_message)
+        case NotSupported.code | BucketStateInvalid.code:
+            kind = NotSupported if error.remote_code == NotSupported.code else BucketStateInvalid
+            return kind(error.remote_message)
     failures, answered = evidence.get("failures"), evidence.get("answered")
     if error.remote_code == WriteQuorumLost.code and isinstance(failures, dict) and isinstance(answered, list):
         return WriteQuorumLost(policy.w, answered, failures, str(evidence.get("outcome", "unknown")))

@@ -82,7 +82,7 @@ class QuickDeleter:
     async def _delete_held(self, key: bytes, policy: QuorumPolicy, upload_id: bytes) -> Receipt | None:
         try:
             held = decode_record((await self._cluster.call(self._cluster.me, ReadRecord(key, whole=True))).body)
-            if len(held.versions) != 1 or not held.files:
+            if len(held.versions) != 1 or not held.files or held.versions[0].history is not None:
                 return None
             gate = await self._gate.enter(key)
         except DynafsError:

@@ -66,7 +66,7 @@ class FormerRecords:
         if version is None or not name.bucket or name.bucket in SYSTEM_BUCKETS:
             return False
         now_ms = self._clock.wall_ms()
-        if version.stamp.wall_ms + self._skew_ms >= now_ms:
+        if version.stamp.wall_ms + self._skew_ms >= now_ms or version.lock.outlasts(now_ms):
             return False
         bucket = (await self._records.read(FileName.of_bucket(name.bucket).key, self._policy)).newest
         return bucket is not None and (not bucket.is_file or predates(version, bucket, now_ms, self._skew_ms))

@@ -62,6 +62,7 @@ class HistoryRepair:
         self._cluster, self._disk, self._forked = cluster, disk, forked
         self._store, self._requests = store, 0
         self.job = jobs.add("recount", self._recount_all, None)
+        forked.on_kept = self._run_again
         if store.fact(DUE_FACT) or forked.are_expected:
             self.job.run_soon(START_S)
 
@@ -69,6 +70,10 @@ class HistoryRepair:
         """Schedule a run that survives a restart. Raises StoreError."""
         self._requests += 1
         await self._store.put_fact(DUE_FACT, b"1")
+        self.job.run_soon(START_S)
+
+    def _run_again(self) -> None:
+        self._requests += 1
         self.job.run_soon(START_S)
 
     async def finish_note(self, key: bytes, head: Version | None) -> None:

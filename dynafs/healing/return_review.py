@@ -11,7 +11,8 @@ that it was never acknowledged. Their quorum first takes over whatever it had re
 
 An owner that has lost its disk since the version was written can confirm nothing, even once it is refilled: this may be
 the last copy. The version is then withdrawn only if it would destroy a version that the others hold, or if another
-owner confirms it for a bucket or chunks that are gone. The store is set aside first.
+owner confirms it for a bucket or chunks that are gone. The store is set aside first. A version with a lock does not go
+for its bucket's sake then: the bucket's record may be the one that is wrong.
 
 Buckets that acknowledge writes at few nodes (`QuorumPolicy.may_hide`) are not deleted or switched meanwhile, and lose
 only the chunks of versions that an owner has replaced. Nothing is withdrawn in them: a chunk that seems gone may be on
@@ -196,6 +197,7 @@ class ReturnReview:
         try:
             if self._may_have_forked:
                 await self._withdraw_collected_head(key, others)
+            await self._withdraw_rival(key, others)
             own = stored_record(self._store.latest_record(key))
             await self._take(key, others.record)
             held = stored_record(self._store.latest_record(key))
@@ -213,6 +215,14 @@ class ReturnReview:
         if others.failures and not self._services.disk.is_rolled_back:
             # An owner that refills may have another head, which this node will not see before it replaces this one.
             self._keep_version(key, judged)
+
+    async def _withdraw_rival(self, key: bytes, others: _Others) -> None:
+        """Where a plain write meets a head with history, judge this node's side before a merge keeps both."""
+        own = stored_record(judged := self._store.latest_record(key))
+        if own.withstands(others.record) or others.record.withstands(own):
+            version = own.versions[0]
+            if objection := await self._objection(key, version, own, others):
+                await self._withdraw(key, judged, others, objection, version.stamp.time)
 
     async def _withdraw_collected_head(self, key: bytes, others: _Others) -> None:
         """Withdraw a head whose chunks are gone, before a merge keeps it as a version that nobody could read."""
@@ -244,6 +254,10 @@ class ReturnReview:
         confirming = [node for node, status in statuses if status.lost_before <= time]
         is_confirmed = not others.failures and confirming == others.replied
         if not (is_confirmed or objection.is_harmful or (objection.is_void and confirming)):
+            return
+        is_locked = any(one.lock.is_set for one in stored_record(judged).versions)
+        is_certain = is_confirmed and not objection.is_unsure and not self._may_have_forked
+        if is_locked and objection.reason == BUCKET_DELETED and not is_certain:
             return
         if not is_confirmed or objection.is_unsure or self._services.disk.is_rolled_back:
             # With a lost or restored disk among the owners, nothing shows that the version was never acknowledged.

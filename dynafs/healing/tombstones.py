@@ -158,6 +158,7 @@ class TombstoneReaper:
         versions = [one for key in keys for one in stored_record(self._store.latest_record(key)).versions]
         if versions:
             assert not any(one.is_file for one in versions), "a file would be reaped"
+            assert not any(one.is_marker for one in versions), "a delete marker would be reaped, and hide its versions"
             newest_ms = max(one.stamp.wall_ms for one in versions)
             assert newest_ms <= (self._disk.reaped_ms or 0), "a tombstone would go before its time is recorded"
 

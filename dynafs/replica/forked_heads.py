@@ -23,8 +23,10 @@ from dynafs.causality.lineage import Effect
 from dynafs.causality.stamp import hybrid_time
 from dynafs.errors import ReplicaIncomplete
 from dynafs.files import FileName, Record, Version
+from dynafs.files.history.plain_writes import as_versions
 from dynafs.files.history.rows import row_of
 from dynafs.membership import DiskHistory
+from dynafs.membership.facts import put_fact_soon
 from dynafs.ports import Store
 from dynafs.wire.records import encode_record
 
@@ -55,6 +57,8 @@ class ForkedHeads:
         #: false only while `row_to_keep` would do nothing, which saves every write a call
         self.is_wary = self.are_expected or disk.must_sweep
         self._is_ruled_out = False
+        #: called when a head has to be corrected without a review
+        self.on_kept: Callable[[], None] = lambda: None
         disk.observe(self._on_loss)
 
     def _on_loss(self) -> None:
@@ -74,6 +78,18 @@ class ForkedHeads:
         """Begin or end to keep the versions of forked heads, durably. Raises StoreError."""
         self.are_expected, self.is_wary = is_on, True
         await self._store.put_fact(FORK_FACT, b"1" if is_on else b"")
+
+    def rows_of_plain(self, key: bytes, plain: Record, head: Version, *, is_pulled: bool) -> list[Row]:
+        """Return the rows that keep the objects of a plain record, which a head withstands. Raises StoreError, and
+        ReplicaIncomplete until the sweep has shown that the head was not removed long ago."""
+        if self._disk.may_hold_deleted and not is_pulled:
+            raise ReplicaIncomplete(["its peers"])
+        rows = [row for one in as_versions(plain, head) if (row := kept_row(key, one)) is not None]
+        if rows:
+            self.are_expected = self.is_wary = True
+            put_fact_soon(self._store, FORK_FACT, b"1")
+            self.on_kept()
+        return rows
 
     def row_to_keep(self, key: bytes, held: Record, incoming: Record, *, is_pulled: bool) -> Row | None:
         """Return the row to store before a merge, if any. is_pulled: by this node's review or refill.

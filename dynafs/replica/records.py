@@ -15,6 +15,7 @@ import msgspec
 from dynafs.causality.stamp import hybrid_time
 from dynafs.causality.version_set import covers
 from dynafs.errors import ClockSkewed, DynafsError, NewerStored, Promised, Replaced
+from dynafs.files.history.plain_writes import plain_write_refused
 from dynafs.files.history.upkeep import needs_room, survives
 from dynafs.files.validity import check_record
 from dynafs.files.version import Record, Version
@@ -238,7 +239,7 @@ class RecordService:
         is_old: another owner stores it already, or the clock of its sender is right, so its stamps are not checked.
         is_forced: as in StoreRecord. hint: stored with the record. Raises RemoteProtocolError for a damaged record,
         RequestInvalid for one that no file can have,
-        ClockSkewed, Promised, NewerStored, ReplicaIncomplete, StoreError.
+        ClockSkewed, Promised, NewerStored, BucketStateInvalid, ReplicaIncomplete, StoreError.
         """
         incoming = decode_record(data)
         check_record(key, incoming)
@@ -249,6 +250,8 @@ class RecordService:
             self._stamps.check(time_max)
         if time_max > self._stamps.stored_max:  # noqa: PLR1730  saves every write a call
             self._stamps.stored_max = time_max
+        if held_data and (held.withstands(incoming) or incoming.withstands(held)):
+            return self._keep_history(key, held, incoming, origin, hint)
         self._check_promises(key, incoming, held, origin)
         if held_data and origin is Origin.NEWEST and (refusal := _refusal(incoming, held)) is not None:
             return self._refuse(key, held_data, refusal)
@@ -288,6 +291,19 @@ class RecordService:
                 rest.append((key, data))
         self._stamps.stored_max = time_max
         return self._store.put_new_records(new) if new else None, rest
+
+    def _keep_history(
+        self, key: bytes, held: Record, incoming: Record, origin: Origin, hint: Hint | None
+    ) -> "asyncio.Future[None]":
+        """Merge a head with history and a later plain write, whichever of them this node holds."""
+        head, plain = (held, incoming) if held.withstands(incoming) else (incoming, held)
+        if origin not in (Origin.COPY, Origin.REFILL):
+            if plain is incoming:
+                raise plain_write_refused(key)
+            self._check_promises(key, incoming, held, origin)
+        for row in self._forked.rows_of_plain(key, plain, head.versions[0], is_pulled=origin is Origin.REFILL):
+            self.merge_record(*row, Origin.REFILL, is_old=True).add_done_callback(note_failure)
+        return self._store.put_record(key, encode_record(head), hint)
 
     def _keep_forked(self, key: bytes, held: Record, incoming: Record, origin: Origin) -> None:
         if (row := self._forked.row_to_keep(key, held, incoming, is_pulled=origin is Origin.REFILL)) is not None:

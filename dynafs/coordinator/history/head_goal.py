@@ -94,10 +94,18 @@ class HeadGoal(Goal):
             return adopted(head)
         rule = Rule(name, head, self._versioning, await self._services.clocks.agree(self.key, standing.clocks_ms))
         step = rule.add(change.draft) if isinstance(change, Add) else await self._changed(rule, head, row_id, change)
+        if isinstance(change, Add) and head is not None:
+            await self._check_replaced(rule, head, step.head)
         if step.archive is not None:
             await self._archive(step.archive, stamp, is_delete=step.head.is_marker)
         self.results[stamp] = step.result
         return step.head
+
+    async def _check_replaced(self, rule: Rule, head: Version, following: Version) -> None:
+        """Raise VersionLocked if a write in a suspended bucket would replace a null version that is locked."""
+        note = following.history and following.history.note
+        if note and (null := await self._services.rows.version(self._name, head, note.row_id, self.policy)):
+            rule.check_purge(null, Purge(NULL_ID))
 
     async def _archive(self, version: Version, stamp: Stamp, *, is_delete: bool) -> None:
         """Store the row of a version that becomes noncurrent."""

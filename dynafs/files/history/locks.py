@@ -45,5 +45,14 @@ class Lock(msgspec.Struct, frozen=True, array_like=True):
     retention: Retention | None = None
     legal_hold: bool | None = None
 
+    @property
+    def is_set(self) -> bool:
+        """Whether it has a legal hold or a retention. For repairs, which have no agreed time to end a retention by."""
+        return self.retention is not None or bool(self.legal_hold)
+
+    def outlasts(self, time_ms: int) -> bool:
+        """Return whether no request can have removed the version by this time, even with a bypass or after a change."""
+        return self.retention is not None and self.retention.binds(time_ms, bypasses_governance=True)
+
 
 NO_LOCK = Lock()

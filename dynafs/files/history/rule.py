@@ -125,7 +125,7 @@ class Rule:
             check_lockable(self._name.bucket, self._versioning)
         if draft.is_file and lock.retention is None and default is not None:
             lock = replace(lock, retention=Retention(default.mode, default.until_ms(self._now.latest_ms)))
-        # The null version that this replaces has no lock: a bucket with Object Lock cannot be suspended.
+        # The null version that this replaces may be in a row; the caller passes it to `check_purge`.
         note = Note(before.null_id, is_removed=True) if is_null and before.null_id else None
         number = before.revision
         history = History(

@@ -14,7 +14,7 @@ def may_be_deleted(version: Version, owned: Record, reaped_ms: int) -> bool:
     owner's record is missing or was created anew after it. reaped_ms: the time of the newest reaped tombstone."""
     stamp = version.stamp
     is_unknown = not covers(owned.context, stamp) and all(one.stamp > stamp for one in owned.versions)
-    return is_unknown and stamp.wall_ms <= reaped_ms
+    return is_unknown and stamp.wall_ms <= reaped_ms and not version.lock.outlasts(reaped_ms)
 
 
 def survives(version: Version, successor: Version | None) -> bool:

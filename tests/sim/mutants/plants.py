@@ -61,6 +61,7 @@ from tests.sim.mutants.former_plants import FORMER_PLANTS
 from tests.sim.mutants.large_cluster_plants import LARGE_CLUSTER_PLANTS
 from tests.sim.mutants.large_file_plants import LARGE_FILE_PLANTS
 from tests.sim.mutants.link_plants import LINK_PLANTS
+from tests.sim.mutants.lock_plants import LOCK_PLANTS
 from tests.sim.mutants.majority_plants import MAJORITY_PLANTS
 from tests.sim.mutants.move_plants import MOVE_PLANTS
 from tests.sim.mutants.range_plants import RANGE_PLANTS
@@ -317,6 +318,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **BULK_PLANTS,
     **LARGE_CLUSTER_PLANTS,
     **LINK_PLANTS,
+    **LOCK_PLANTS,
     **MAJORITY_PLANTS,
     **MOVE_PLANTS,
     **FORMER_PLANTS,

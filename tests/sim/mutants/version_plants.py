@@ -16,6 +16,7 @@ from dynafs.files.history.rule import Rule
 from dynafs.files.history.times import AgreedTime
 from dynafs.healing import manifest_scan, record_walk, tombstones
 from dynafs.healing.upload_lookup import UploadLookup
+from tests.sim.mutants.lock_plants import UNGUARDED_HEADS
 
 _add, _check_purge, _version_in, _ask = Rule.add, Rule.check_purge, rows.version_in, UploadLookup._ask
 _amend = Rule.amend
@@ -133,8 +134,8 @@ VERSION_PLANTS = {
     "compliance-bypassed": [(Retention, "binds", _bypass_any_mode)],
     "retention-shortened": [(Retention, "is_kept_by", _accept_any_date)],
     "lock-ended-by-one-clock": [(OwnerClocks, "agree", _use_own_clock)],
-    "commits-not-drained": [(CommitGate, "drain", _skip_drain)],
-    "floor-forgotten": [(VersioningSwitch, "_floor", _no_floor)],
+    "commits-not-drained": [(CommitGate, "drain", _skip_drain), UNGUARDED_HEADS],
+    "floor-forgotten": [(VersioningSwitch, "_floor", _no_floor), UNGUARDED_HEADS],
     "promoted-version-expires": [(Candidate, "purge", property(_purge_unguarded))],
     "marker-reaped": [
         (tombstones, "is_reapable", _reap_markers),

@@ -1,0 +1,33 @@
+"""What becomes of a plain write that meets a head with history. `Record.withstands` says when the two conflict.
+
+Problem: a node writes plainly if it takes the bucket for unversioned, and may be wrong: the bucket was created again on
+empty disks, or its record is outdated. As the last write, that would end the current version and hide all others.
+
+Rule: the head stays, whatever the bucket's record says. A plain write that can still be refused is refused. One that
+some replica has stored may have been acknowledged, so its object becomes a version; a plain delete is dropped.
+"""
+
+from msgspec.structs import replace
+
+from dynafs.errors import BucketStateInvalid
+from dynafs.files.history.fields import History
+from dynafs.files.name import FileName
+from dynafs.files.version import Record, Version
+
+
+def plain_write_refused(key: bytes) -> BucketStateInvalid:
+    """Return the error for a plain write or delete of a file that has versions."""
+    name = FileName.from_key(key).file
+    return BucketStateInvalid(
+        f"{name} has versions, which may be locked, but its bucket is not set to keep them; "
+        f"run: dynafs versioning {name.bucket} on"
+    )
+
+
+def as_versions(plain: Record, head: Version) -> list[Version]:
+    """Return the objects of a plain record that has lost to a head, as versions of their file."""
+    return [
+        replace(one, keeps_both=False, history=History(one.number, one.number))
+        for one in plain.files
+        if one.upload_id != head.upload_id
+    ]
