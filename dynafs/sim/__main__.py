@@ -57,7 +57,7 @@ def main(
     if names:
         _list_names()
     elif record:
-        _record(plant, scenario)
+        _record(plant, scenario, workload)
     elif plan is not None:
         loaded = _load(plan)
         _run_one(lambda show: run_plan(loaded, show), trace=trace, plant=plant)
@@ -111,12 +111,14 @@ def _first_line(described: object) -> str:
     return (described.__doc__ or "").partition("\n")[0]
 
 
-def _record(plant: str | None, scenario: str | None) -> None:
+def _record(plant: str | None, scenario: str | None, workload: Workload) -> None:
     if scenario is not None and plant is None:
         _refuse("--record --scenario needs --plant: the bug that the scenario finds")
+    if workload and (plant is None or scenario is not None):
+        _refuse(f"--record{workload} needs --plant, and no --scenario")
     missed = []
     for name in [plant] if plant else _plant_names():
-        failure = record_find(name, scenario, is_new=plant is not None)
+        failure = record_find(name, scenario, is_new=plant is not None, workload=workload.strip())
         out.print(f"{name}: {failure or 'NOT found'}")
         missed += [] if failure else [name]
     if missed:

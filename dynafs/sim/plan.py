@@ -92,7 +92,7 @@ class Plan(msgspec.Struct, frozen=True):
     changes: of the ring. aging: bucket with old files, which a rule deletes; empty for none. prelude: steps before any
     fault; only plans for a versioned bucket have them (`versions.plan`). has_last_loss: after repair, as many disks are
     destroyed at once as the code allows. stock: the form of some files that are stored first; empty for none.
-    has_events: its buckets send events to a webhook.
+    has_events: its buckets send events to a webhook. has_vault: it has a further bucket, see `sim.vault`.
     """
 
     options: WorldOptions
@@ -106,6 +106,7 @@ class Plan(msgspec.Struct, frozen=True):
     has_last_loss: bool = False
     stock: Literal["", "copies", "stripes"] = ""
     has_events: bool = False
+    has_vault: bool = False
 
     @property
     def size(self) -> tuple[int, int, int]:

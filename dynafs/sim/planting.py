@@ -34,10 +34,10 @@ def planted(name: str | None) -> AbstractContextManager[None]:
     return nullcontext() if name is None else cast("AbstractContextManager[None]", _load().planted(name))
 
 
-def record_find(name: str, scenario: str | None, *, is_new: bool) -> str:
+def record_find(name: str, scenario: str | None, *, is_new: bool, workload: str = "") -> str:
     """Find a bug and record its seed and checker; return the failure, empty if no seed finds it. Unless `is_new`, only
-    the recorded checker counts. Raises PlantsMissing."""
-    return cast("str", _load(f"{PACKAGE}.finds").record(name, scenario, is_new=is_new))
+    the recorded checker counts. workload: the option of its random plans. Raises PlantsMissing."""
+    return cast("str", _load(f"{PACKAGE}.finds").record(name, scenario, is_new=is_new, workload=workload))
 
 
 def _load(module: str = PACKAGE) -> Any:

@@ -49,6 +49,7 @@ from dynafs.sim.faults import FaultInjector
 from dynafs.sim.guard import isolated
 from dynafs.sim.operators import Decisions, finish_raises, operate
 from dynafs.sim.plan import HARMLESS, Plan, Step
+from dynafs.sim.vault import VaultClient
 from dynafs.sim.versions.at_rest import RowsAccounted, read_all_versions
 from dynafs.sim.versions.workload import act, run_prelude
 
@@ -91,8 +92,17 @@ Script = Callable[[World, History], Awaitable[None]]
 
 def run_plan(plan: Plan, show: Callable[[str], None] | None = None) -> Outcome:
     """Run a plan. show: called with every line of the trace."""
+    vault: VaultClient | None = None
+
+    async def check_locks() -> None:
+        if vault is not None:
+            await vault.locks.check()
 
     async def script(world: World, history: History) -> None:
+        nonlocal vault
+        if plan.has_vault:
+            vault = VaultClient(world, history, plan)
+            await vault.fill()
         history.available.update(plan.available)
         await _make_buckets(world, plan)
         if plan.has_events:
@@ -101,7 +111,7 @@ def run_plan(plan: Plan, show: Callable[[str], None] | None = None) -> Outcome:
             await store_old_files(world, history, plan.aging)
         if plan.prelude:
             await run_prelude(world, history, plan.prelude)
-        await _run_steps(world, history, await store_stock(world, history, plan) if plan.stock else plan)
+        await _run_steps(world, history, await store_stock(world, history, plan) if plan.stock else plan, vault)
         await finish_raises(world, plan.changes)
         if plan.has_last_loss:
             await _repair(world, history)
@@ -111,23 +121,30 @@ def run_plan(plan: Plan, show: Callable[[str], None] | None = None) -> Outcome:
         history.counts["ring changes"] = world.ring_state.epoch_max - world.founded.epoch
 
     faults: list[str] = [fault.kind for fault in plan.faults]
-    return run_script(plan.options, script, [*faults, "lost_disk"] if plan.has_last_loss else faults, show)
+    return run_script(plan.options, script, [*faults, "lost_disk"] if plan.has_last_loss else faults, show, check_locks)
 
 
-async def _run_steps(world: World, history: History, plan: Plan) -> None:
+async def _run_steps(world: World, history: History, plan: Plan, vault: VaultClient | None) -> None:
     if plan.prelude:
         clients = [act(world, history, f"c{number}", steps) for number, steps in enumerate(plan.clients)]
     else:
         clients = [_act(world, history, number, steps) for number, steps in enumerate(plan.clients)]
+    if vault is not None:
+        clients.append(vault.run(plan))
     seed = plan.options.seed
     injector = FaultInjector(world, seed, min((r for r, _ in plan.buckets.values()), default=plan.options.r))
     await asyncio.gather(injector.run(plan.faults), operate(world, plan.changes, seed), *clients)
 
 
 def run_script(
-    options: WorldOptions, script: Script, faults: list[str], show: Callable[[str], None] | None = None
+    options: WorldOptions,
+    script: Script,
+    faults: list[str],
+    show: Callable[[str], None] | None = None,
+    at_end: Callable[[], Awaitable[None]] | None = None,
 ) -> Outcome:
-    """Run a script in a new world, end all faults, then check. faults: the kinds that explain error events."""
+    """Run a script in a new world, end all faults, then check. faults: the kinds that explain error events.
+    at_end: a further check, once all garbage is removed."""
 
     async def checked(world: World, history: History) -> None:
         watch = asyncio.create_task(_watch_limits(world, history, is_intact=set(faults) <= set(HARMLESS)))
@@ -142,6 +159,8 @@ def run_script(
             await _check_all(faults, world, history, watch)
             await clear_up(world, history)
             await _check_all(faults, world, history, watch)
+            if at_end is not None:
+                await at_end()
         finally:
             watch.cancel()
 
@@ -374,7 +393,7 @@ async def _retry(read: Callable[[], Awaitable[bool]], problem: str) -> None:
 async def _wait_for_clocks(world: World, history: History) -> None:
     """Wait until the true time has passed all stamps from clocks that were ahead; until then owners reject them, and a
     node that lost its disk while its clock was ahead rejects all others."""
-    files = {*history.files, *records_in(world, {*history.versioned, EVENTS_BUCKET})}
+    files = {*history.files, *records_in(world, {*history.versioned, *history.locked, EVENTS_BUCKET})}
     stamps = [version.stamp for name in files if (version := newest_of(world, name)) is not None]
     stamps += [Stamp(world.nodes[name].services.disk.lost_before, name) for name in world.names]
     ahead_ms = max(stamp.wall_ms for stamp in stamps) - world.nodes[world.names[0]].clock.wall_ms()

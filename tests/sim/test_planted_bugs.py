@@ -6,7 +6,7 @@ from dynafs.sim.plan import draw_plan
 from dynafs.sim.run import run_plan
 from dynafs.sim.scenarios import run_scenario
 from dynafs.sim.shrink import Shrinker
-from dynafs.sim.sweep import Workload, run_seed
+from dynafs.sim.sweep import Workload
 from tests.sim.mutants import PLANTS, planted
 from tests.sim.mutants.finds import recorded
 
@@ -15,7 +15,7 @@ from tests.sim.mutants.finds import recorded
 def test_planted_bug_is_found(name: str) -> None:
     """By the checker that `mutants/finds.toml` names, so a plant that merely crashes does not pass for found."""
     known = recorded()[name]
-    outcome = run_seed(known.seed, known.scenario, name)
+    outcome = known.run(known.seed, name)
     advice = f"a change to the order of messages can outdate a seed; renew it: tools/dev sim --record --plant {name}"
     assert (outcome.checker, bool(outcome.failure)) == (known.checker, True), advice
 

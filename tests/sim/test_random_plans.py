@@ -5,7 +5,8 @@ import pytest
 from dynafs.sim.absences.plan import draw_absence_plan
 from dynafs.sim.coding.plan import draw_coded_plan
 from dynafs.sim.events.workload import draw_event_plan
-from dynafs.sim.majorities.workload import run_random_fork
+from dynafs.sim.majorities.plan import draw_plain_fork
+from dynafs.sim.majorities.workload import run_fork
 from dynafs.sim.run import run_plan
 from dynafs.sim.sweep import sweep
 from dynafs.sim.versions.plan import draw_versioned_plan
@@ -54,6 +55,6 @@ def test_plan_with_an_absence_holds_and_gets_work_done(seed: int, step: str) -> 
 def test_fork_holds_and_gets_work_done(seed: int) -> None:
     """Each once lost a version: its row was on lost disks only, or its head at a node that no longer owned it.
     `tools/dev sim --majorities --seeds 50` runs more."""
-    outcome = run_random_fork(seed)
-    assert not outcome.failure, f"tools/dev sim --majorities --seed {seed} --trace: {outcome.failure}"
+    outcome = run_fork(*draw_plain_fork(seed))
+    assert not outcome.failure, outcome.failure
     assert {"objects encrypted", "objects read", "version done", "deny done"} <= set(outcome.counts)

@@ -173,10 +173,15 @@ class Converged:
 
     name: ClassVar[str] = "convergence"
 
+    def __init__(self, buckets: Sequence[str] = ()) -> None:
+        """buckets: to check besides those of the history."""
+        self._buckets = buckets
+
     def check(self, world: World, history: History) -> None:
         """Read every platter."""
         moved = {name.bucket for names in history.moved.values() for name in names}
-        for file in sorted({*history.files, *records_in(world, {*SYSTEM_BUCKETS, *history.versioned, *moved})}):
+        buckets = {*SYSTEM_BUCKETS, *history.versioned, *history.locked, *moved, *self._buckets}
+        for file in sorted({*history.files, *records_in(world, buckets)}):
             records = held_by_owners(world, file)
             if len(set(records.values())) > 1:
                 records_shown = {name: decode_record(data) for name, data in records.items()}

@@ -55,6 +55,8 @@ class History:
     loose: dict[str, list[LooseWrite]] = field(default_factory=dict)
     #: {versioned bucket: its requests}; its files are not among `files`
     versioned: dict[str, BucketLog] = field(default_factory=dict)
+    #: buckets whose requests only `LocksHold` follows
+    locked: set[str] = field(default_factory=set)
     #: {value: the names between which clients move its file}; these are not among `files`
     moved: dict[str, list[FileName]] = field(default_factory=dict)
     #: {bucket: the URLs that get all its events}

@@ -10,21 +10,26 @@ from typing import TypeVar
 from dynafs.config import EncryptionSettings
 from dynafs.config.master_key import key_fingerprint
 from dynafs.config.sections import DAY_S
-from dynafs.errors import DynafsError
+from dynafs.errors import DynafsError, NotFound
 from dynafs.files import FileName, Version
 from dynafs.files.envelope import KEY_SIZE_BYTES
+from dynafs.files.history.locks import NO_LOCK, Lock
 from dynafs.files.versioning import VersioningMode
 from dynafs.gateway import SSE_S3, BodyInfo, Write
 from dynafs.ring.change import Change
 from dynafs.ring.transition import Step
 from dynafs.services import Services
+from dynafs.sim.checks.checkers import Converged, RingSettled
 from dynafs.sim.checks.history import History
+from dynafs.sim.checks.locks_hold import LocksHold
 from dynafs.sim.client import CLIENT_DELAY_S, SimClient, pieces_of
 from dynafs.sim.environment.medium import Platter
 from dynafs.sim.environment.world import HEALING, World
-from dynafs.sim.majorities.plan import GUARDED, LATE, OUT_AFTER_S, REBUILD_AFTER_S, VERSIONED, ForkPlan
+from dynafs.sim.errors import PromiseBroken
+from dynafs.sim.majorities.plan import BUCKETS, GUARDED, LATE, OUT_AFTER_S, REBUILD_AFTER_S, VERSIONED, ForkPlan
 from dynafs.sim.majorities.restorable import StaysRestorable
 from dynafs.sim.operators import moved
+from dynafs.sim.run import CONVERGE_MAX_S, wait_for
 
 T = TypeVar("T")
 
@@ -46,13 +51,14 @@ def deny_of(bucket: str) -> str:
 
 
 class Actors:
-    """Has one method for each `plan.Act`."""
+    """Has, with `lock_acts`, one method for each `plan.Act`."""
 
     def __init__(self, world: World, history: History, plan: ForkPlan, kept: StaysRestorable) -> None:
         self._world, self._history, self._plan, self._kept = world, history, plan, kept
         self._client = SimClient(world, history)
         self._rng = random.Random(f"{world.options.seed} acts")  # noqa: S311
         self._writes = 0
+        self.locks = LocksHold(world, history)
         #: the members that an operator has told to go out
         self.ordered_out: set[str] = set()
         self.snapshots: dict[str, Platter] = {}
@@ -60,7 +66,8 @@ class Actors:
 
     async def _ask(self, what: str, work: Callable[[Services], Awaitable[T]], nodes: Sequence[str] = ()) -> list[T]:
         """Send a request to one of some nodes, by default of those with a master key; return its result, if any."""
-        node = self._rng.choice(nodes or [name for name in self._world.running if name not in self._plan.keyless])
+        keyed = [name for name in self._world.running if name not in self._plan.keyless]
+        node = self._rng.choice(self._gateways(nodes or keyed))
         results: list[T] = []
         try:
             results.append(await self._client.ask(node, work))
@@ -72,6 +79,9 @@ class Actors:
         self._kept.check()
         return results
 
+    def _gateways(self, nodes: Sequence[str]) -> Sequence[str]:
+        return [name for name in nodes if name not in self._plan.idle] or nodes[:1]
+
     async def make_bucket(self, bucket: str) -> None:
         """Create a bucket unless it exists."""
         await self._ask(f"bucket {bucket}", lambda services: services.buckets.find_or_make(bucket))
@@ -79,18 +89,26 @@ class Actors:
     async def write(self, buckets: Sequence[str] = (GUARDED, VERSIONED), nodes: Sequence[str] = ()) -> None:
         """Write to the real cluster's buckets; a majority that lacks them creates them anew."""
         for _ in range(WRITES):
-            self._writes += 1
-            name, value = FileName(self._rng.choice(buckets), self._rng.choice(PATHS)), f"w{self._writes}"
-            body = self._history.new_body(value, self._rng.choice(SIZES_BYTES))
-            self._kept.note_write(name)
-            put = partial(self._put, name, value, body)
-            for version in await self._ask(f"put {name} {value}", put, nodes or self._world.running):
-                self._kept.add(value, name, body, version.version_id)
-                self._history.count("objects plain" if version.envelope is None else "objects encrypted")
+            await self._write(FileName(self._rng.choice(buckets), self._rng.choice(PATHS)), nodes)
 
-    async def _put(self, name: FileName, value: str, body: bytes, services: Services) -> Version:
+    async def _write(
+        self, name: FileName, nodes: Sequence[str] = (), lock: Lock = NO_LOCK
+    ) -> tuple[Version, bytes] | None:
+        """Write a new value; return its version and body if that is acknowledged."""
+        self._writes += 1
+        value = f"w{self._writes}"
+        body = self._history.new_body(value, self._rng.choice(SIZES_BYTES))
+        self._kept.note_write(name)
+        put = partial(self._put, name, value, body, lock=lock)
+        for version in await self._ask(f"put {name} {value}", put, nodes or self._world.running):
+            self._kept.add(value, name, body, version.version_id)
+            self._history.count("objects plain" if version.envelope is None else "objects encrypted")
+            return version, body
+        return None
+
+    async def _put(self, name: FileName, value: str, body: bytes, services: Services, lock: Lock = NO_LOCK) -> Version:
         is_asked = services.keyring.is_on and self._rng.random() < 0.7
-        write = Write(name, creates_bucket=True, encryption=SSE_S3 if is_asked else None)
+        write = Write(name, creates_bucket=True, encryption=SSE_S3 if is_asked else None, lock=lock)
         info = BodyInfo(len(body), metadata={"value": value})
         return (await services.gateway.put(write, info, pieces_of(body, 1024, CLIENT_DELAY_S))).receipt.version
 
@@ -103,13 +121,16 @@ class Actors:
         names = sorted({one.name for one in self._kept.objects.values()})
         for name in self._rng.sample(names, min(len(names), 2)):
             self._kept.note_write(name)
-            await self._ask(f"delete {name}", partial(_delete, name))
+            await self._ask(f"delete {name}", partial(delete_file, name))
 
     async def reap(self) -> None:
         """Leave a tombstone, let its grace pass at once, and have it reaped."""
         name = FileName(LATE if len(self._world.running) < len(self._world.names) else GUARDED, "short-lived")
         await self._ask(f"put {name}", partial(self._put, name, "short-lived", b"short-lived"))
-        await self._ask(f"delete {name}", partial(_delete, name))
+        await self._ask(f"delete {name}", partial(delete_file, name))
+        await self._pass_grace()
+
+    async def _pass_grace(self) -> None:
         # No message may be in flight while the date jumps.
         await asyncio.sleep(2.0)
         # After a lost disk, stamps are ahead of the clocks.
@@ -192,13 +213,60 @@ class Actors:
         await asyncio.sleep(2.0)
         self.snapshots = {name: self._world.nodes[name].platter.snapshot() for name in self._plan.majority}
 
+    async def replace_disks(self) -> None:
+        """Replace the disks of all nodes but the last idle one, each after the repair of the one before."""
+        world = self._world
+        for name in world.running:
+            if name not in self._plan.idle[-1:]:
+                await self._wait_repaired()
+                world.kill(name)
+                world.nodes[name].replace_disk()
+                world.start(name)
+                self._history.count("disks replaced")
+        await self._wait_repaired()
+        await self._pass_grace()
+
+    async def restore_idle(self) -> None:
+        """Restore that node to a time before some deletes whose tombstones are reaped. The files must stay deleted."""
+        world, node = self._world, self._world.nodes[self._plan.idle[-1]]
+        names = [FileName(GUARDED, f"deleted{number}") for number in range(3)]
+        for name in names:
+            await self._ask(f"put {name}", partial(self._put, name, "deleted", b"deleted"))
+        await asyncio.sleep(2.0)
+        snapshot = node.platter.snapshot()
+        deleted = [name for name in names if await self._ask(f"delete {name}", partial(delete_file, name))]
+        await self._pass_grace()
+        world.kill(node.name)
+        node.platter = snapshot
+        world.start(node.name)
+        await self._wait_repaired()
+        for name in deleted:
+            if any(await self._ask(f"head {name}", partial(_exists, name))):
+                raise PromiseBroken("revival", f"{name} was deleted, and is back since {node.name} was restored")
+        self._history.count("idle nodes restored")
+
+    async def _wait_repaired(self) -> None:
+        await asyncio.sleep(2.0)
+        await self._world.wait_connected()
+        for checker in (RingSettled(), Converged(BUCKETS)):
+            await wait_for(checker, CONVERGE_MAX_S, self._world, self._history)
+
     async def wait(self) -> None:
         """Do nothing for longer than self-healing waits."""
         await asyncio.sleep(OUT_AFTER_S + REBUILD_AFTER_S + 10.0)
 
 
-async def _delete(name: FileName, services: Services) -> None:
+async def delete_file(name: FileName, services: Services) -> None:
+    """Delete a file without naming a version."""
     await services.gateway.delete(Write(name))
+
+
+async def _exists(name: FileName, services: Services) -> bool:
+    try:
+        await services.gateway.newest(name, None)
+    except NotFound:
+        return False
+    return True
 
 
 async def _put_out(node: str, services: Services) -> None:

@@ -1,14 +1,20 @@
 """The plan of a fork, and how one is drawn from a seed."""
 
 import random
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Literal
+from typing import Literal, TypeVar
 
 from dynafs.sim.environment.options import WorldOptions, draw_options
+
+T = TypeVar("T")
 
 OUT_AFTER_S, REBUILD_AFTER_S = 5.0, 10.0
 #: The real cluster's bucket with a Deny, the one that may get versions, and one that only the majority's side has.
 GUARDED, VERSIONED, LATE = "guarded", "versioned", "late"
+#: Created with Object Lock. The settings of the first never change; the second gets a default retention.
+VAULT, RETAINED = "vault", "retained"
+BUCKETS = (GUARDED, VERSIONED, LATE, VAULT, RETAINED)
 
 #: What clients and operators do; see the methods of `acts.Actors`.
 Act = Literal[
@@ -28,11 +34,19 @@ Act = Literal[
     "put_out",
     "snapshot",
     "wait",
+    "replace_disks",
+    "restore_idle",
+    "make_vault",
+    "retain_by_default",
+    "write_locked",
+    "overwrite",
+    "purge",
 ]
 Acts = tuple[Act, ...]
 #: A step of the return, for some nodes. start: the minority is switched on. remount: nodes restart on their real disks.
-Move = Literal["start", "remount", "kill", "cut_power", "write", "reap"]
+Move = Literal["start", "remount", "kill", "cut_power", "write", "reap", "write_locked", "overwrite", "purge"]
 _BETWEEN: tuple[Move, ...] = ("kill", "cut_power", "write", "reap")
+_ON_LOCKS: tuple[Move, ...] = ("write_locked", "overwrite", "overwrite", "purge")
 
 
 @dataclass(frozen=True)
@@ -48,13 +62,14 @@ class Step:
 class ForkPlan:
     """majority: the nodes that start without the others; on their snapshots if `before` takes any, else on empty disks.
     Real disks that no step remounts are lost. before: acts in the real cluster. meanwhile: acts on the majority's side.
-    keyless: the nodes without a master key."""
+    keyless: the nodes without a master key. idle: those that get no write while another node can take it."""
 
     majority: tuple[str, ...]
     before: Acts
     meanwhile: Acts
     steps: tuple[Step, ...]
     keyless: tuple[str, ...] = ()
+    idle: tuple[str, ...] = ()
 
     @property
     def is_rollback(self) -> bool:
@@ -74,6 +89,52 @@ def healing_world(nodes: int) -> WorldOptions:
 
 def draw_fork(seed: int) -> tuple[WorldOptions, ForkPlan]:
     """Return the world and the plan of a seed."""
+    rng, (options, plan) = random.Random(f"{seed} variants"), draw_plain_fork(seed)  # noqa: S311
+    names = [f"n{number}" for number in range(1, options.nodes + 1)]
+    founders = tuple(names[: options.founders])
+    if rng.random() < 0.3:
+        steps = _draw_steps(rng, names, founders, rng.choice([0.6, 1.0, 1.0]))
+        if seed % 2:
+            # A rolling restart, which lets each real disk meet all that was written without it.
+            rolling = [Step("remount", (one,)) for one in rng.sample(founders, len(founders))]
+            steps = _scattered(rng, rolling, [one for one in steps if one.move != "remount"])
+        plan = replace(plan, majority=founders, steps=steps)
+    # The other clusters may have no history at all.
+    if rng.random() < 0.85:
+        plan = _with_locks(rng, plan)
+    return options, _with_idle_nodes(rng, plan, founders) if rng.random() < 0.5 else plan
+
+
+def _scattered(rng: random.Random, among: Sequence[T], added: Sequence[T]) -> tuple[T, ...]:
+    """Return two sequences interleaved, each in its order."""
+    sources = [iter(among)] * len(among) + [iter(added)] * len(added)
+    rng.shuffle(sources)
+    return tuple(map(next, sources))
+
+
+def _with_locks(rng: random.Random, plan: ForkPlan) -> ForkPlan:
+    before = _some(rng, {"make_vault": 1.0, "retain_by_default": 0.5, "write_locked": 1.0, "overwrite": 0.3})
+    before += _some(rng, {"write_locked": 0.4})
+    meanwhile = _some(rng, {"make_vault": 0.3, "overwrite": 0.8, "write_locked": 0.5, "purge": 0.3})
+    steps = [Step(move, (), rng.uniform(0.0, 3.0)) for move in rng.choices(_ON_LOCKS, k=rng.randrange(4))]
+    return replace(
+        plan,
+        before=_scattered(rng, plan.before, before),
+        meanwhile=_scattered(rng, plan.meanwhile, meanwhile),
+        steps=_scattered(rng, plan.steps, steps),
+    )
+
+
+def _with_idle_nodes(rng: random.Random, plan: ForkPlan, founders: Sequence[str]) -> ForkPlan:
+    """Clients use one node. In small clusters, where it costs little, disks may have been lost before the fork."""
+    gateway = rng.choice([name for name in founders if name not in plan.keyless])
+    idle = rng.sample([name for name in founders if name != gateway], len(founders) - 1)
+    losses = _some(rng, {"replace_disks": 0.4, "restore_idle": 0.6}) if len(founders) <= 4 else []
+    return replace(plan, idle=tuple(idle), before=_scattered(rng, plan.before, losses))
+
+
+def draw_plain_fork(seed: int) -> tuple[WorldOptions, ForkPlan]:
+    """Return a fork without locks and idle nodes, in which some members keep their disks."""
     rng, usual = random.Random(f"{seed} majorities"), draw_options(seed)  # noqa: S311
     founders = rng.choice([3, 3, 3, 4, 4, 4, 4, 5, 5, 7])
     has_newcomer = founders < 5 and rng.random() < 0.2

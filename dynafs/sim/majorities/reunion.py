@@ -13,16 +13,16 @@ from dynafs.files import FileName, Version
 from dynafs.files.bucket_fields import GUESSED
 from dynafs.files.versioning import Versioning, versioning_of
 from dynafs.ring.transition import RingState
-from dynafs.services import Services
 from dynafs.sim.checks.checkers import RingSettled, held_by_owners, holds, records_in
 from dynafs.sim.checks.history import History
+from dynafs.sim.checks.locks_hold import LocksHold, read_version
 from dynafs.sim.client import SimClient
 from dynafs.sim.environment.medium import Platter
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
 from dynafs.sim.majorities.acts import PROTECTED
 from dynafs.sim.majorities.exports import ring_on
-from dynafs.sim.majorities.plan import GUARDED, LATE, VERSIONED, ForkPlan
+from dynafs.sim.majorities.plan import BUCKETS, VERSIONED, ForkPlan
 from dynafs.sim.majorities.restorable import StaysRestorable, Stored
 from dynafs.wire.records import decode_record
 
@@ -32,7 +32,6 @@ REUNITE_S_MAX = 300
 STATUS_EVERY_S = 20
 #: The command that ends a fork which cannot be merged.
 CHOOSE = "dynafs ring choose"
-BUCKETS = (GUARDED, VERSIONED, LATE)
 #: Its grant allows what the Deny forbids.
 _WRITER = AccessKey(id="writer", grants={"*": ("write",)})
 
@@ -53,15 +52,17 @@ def guards_of(state: RingState) -> set[str]:
 class Reunion:
     """Collects what the disks that stay in use hold, and requires it of the cluster. Checks raise PromiseBroken."""
 
-    def __init__(self, world: World, history: History, plan: ForkPlan, kept: StaysRestorable) -> None:
+    def __init__(self, world: World, history: History, plan: ForkPlan, kept: StaysRestorable, locks: LocksHold) -> None:
+        self._locks = locks
         self._world, self._history, self._plan, self._kept = world, history, plan, kept
         self._client = SimClient(world, history, "last reader")
         self._due: dict[str, Stored] = {}
         self._guards: set[str] = set()
-        #: the buckets with a record on those disks, those of them with a Deny, and those with versioning
+        #: the buckets with a record on those disks, those of them with a Deny, with versioning, and with Object Lock
         self._buckets: set[str] = set()
         self._denying: set[str] = set()
         self._versioned: set[str] = set()
+        self._locking: set[str] = set()
 
     def expect(self, platters: Collection[Platter]) -> None:
         """Add what some disks hold that nobody will replace."""
@@ -75,7 +76,10 @@ class Reunion:
                     self._buckets.add(bucket)
                     if rules_of(bucket, version.metadata).has_deny:
                         self._denying.add(bucket)
-                    if versioning_of(version.metadata).is_versioned and self._has_prevailing_settings(version):
+                    versioning = versioning_of(version.metadata)
+                    if versioning.object_lock:
+                        self._locking.add(bucket)
+                    if versioning.is_versioned and self._has_prevailing_settings(version):
                         self._versioned.add(bucket)
 
     def _has_prevailing_settings(self, bucket: Version) -> bool:
@@ -118,7 +122,8 @@ class Reunion:
         return ""
 
     async def _follow_status(self) -> None:
-        node = next(name for name in self._world.names if name not in self._plan.majority)
+        minority = [name for name in self._world.names if name not in self._plan.majority]
+        node = (minority or self._plan.remounted or self._world.names)[0]
         try:
             status = await self._client.ask(node, lambda services: services.verdict())
             if CHOOSE in status.next_step:
@@ -135,22 +140,27 @@ class Reunion:
             for node in self._world.names:
                 await self._check_deny(node, bucket)
                 self._history.count("denials")
-        has_versions = await self._check_versioning()
+        versioned = [one for one in sorted({VERSIONED, *self._locking}) if await self._check_versioning(one)]
         readers = [name for name in self._world.names if name not in self._plan.keyless]
+        # What only a disk had that is lost or no longer mounted, no node can serve.
+        self._locks.versions = {value: one for value, one in self._locks.versions.items() if value in self._due}
+        await self._locks.check(readers)
         for turn, (value, stored) in enumerate(self._due.items()):
             # A plain write over a history that its side did not know may end in a folder that was set aside.
-            is_served = has_versions if stored.version_id else not stored.is_over_history
+            is_served = stored.name.bucket in versioned if stored.version_id else not stored.is_over_history
             if value in self._kept.objects and is_served:
                 await self._check_object(readers[turn % len(readers)], value, stored)
 
-    async def _check_versioning(self) -> bool:
+    async def _check_versioning(self, bucket: str) -> bool:
         """Return whether the bucket has versioning. Without it, only an export shows the versions."""
         try:
-            found = await self._client.ask(self._world.names[0], lambda services: services.versioning.read(VERSIONED))
+            found = await self._client.ask(self._world.names[0], lambda services: services.versioning.read(bucket))
         except NotFound:
             found = Versioning()
-        if VERSIONED in self._versioned and not found.is_versioned:
-            raise PromiseBroken("guards", f"bucket {VERSIONED} has lost its versioning")
+        if bucket in self._versioned and not found.is_versioned:
+            raise PromiseBroken("guards", f"bucket {bucket} has lost its versioning")
+        if bucket in self._locking and not found.object_lock:
+            raise PromiseBroken("guards", f"bucket {bucket} has lost its Object Lock")
         return found.is_versioned
 
     async def _check_deny(self, node: str, bucket: str) -> None:
@@ -165,18 +175,9 @@ class Reunion:
 
     async def _check_object(self, node: str, value: str, stored: Stored) -> None:
         try:
-            body = await self._client.ask(node, partial(_read, stored))
+            body = await self._client.ask(node, partial(read_version, stored.name, stored.version_id))
         except (DynafsError, TimeoutError) as error:
             raise PromiseBroken("readable", f"{node} cannot read {stored.name} ({value}): {error!r}") from None
         if body != stored.body:
             raise PromiseBroken("readable", f"{node} returns {body[:8]!r} for {stored.name} instead of {value}")
         self._history.count("objects read")
-
-
-async def _read(stored: Stored, services: Services) -> bytes:
-    version = await services.gateway.newest(stored.name, stored.version_id or None)
-    download = await services.gateway.open(stored.name, version, [(0, version.size_bytes)])
-    try:
-        return b"".join([bytes(piece.data) async for piece in download.pieces()])
-    finally:
-        download.close()

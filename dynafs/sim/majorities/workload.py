@@ -6,9 +6,10 @@ from collections.abc import Callable, Iterable
 from dynafs.sim.checks.checkers import Converged, NoErrors, check_limits
 from dynafs.sim.checks.history import History
 from dynafs.sim.environment.medium import Platter
+from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
-from dynafs.sim.majorities.acts import Actors
+from dynafs.sim.majorities.lock_acts import LockActors
 from dynafs.sim.majorities.plan import GUARDED, VERSIONED, Act, ForkPlan, Step, draw_fork
 from dynafs.sim.majorities.restorable import StaysRestorable
 from dynafs.sim.majorities.reunion import Reunion
@@ -22,7 +23,11 @@ COLLECT_S = 120.0
 
 def run_random_fork(seed: int, show: Callable[[str], None] | None = None) -> Outcome:
     """Run the fork of a seed."""
-    options, plan = draw_fork(seed)
+    return run_fork(*draw_fork(seed), show)
+
+
+def run_fork(options: WorldOptions, plan: ForkPlan, show: Callable[[str], None] | None = None) -> Outcome:
+    """Run a plan in a new world."""
     return run_world(options, lambda world, history: Fork(world, history, plan).run(), show)
 
 
@@ -32,8 +37,8 @@ class Fork:
     def __init__(self, world: World, history: History, plan: ForkPlan) -> None:
         self._world, self._history, self._plan = world, history, plan
         self._kept = StaysRestorable(world)
-        self._actors = Actors(world, history, plan, self._kept)
-        self._reunion = Reunion(world, history, plan, self._kept)
+        self._actors = LockActors(world, history, plan, self._kept)
+        self._reunion = Reunion(world, history, plan, self._kept, self._actors.locks)
         #: {node: its real disk}, until it is remounted
         self._real: dict[str, Platter] = {}
         #: the members that a majority on empty disks has never met
@@ -100,7 +105,8 @@ class Fork:
         self._kept.note_loss()
         if not plan.is_rollback:
             self._unmet = [name for name in world.names if name not in plan.majority]
-        self._history.count("majorities rolled back" if plan.is_rollback else "majorities emptied")
+        who = "whole clusters" if len(plan.majority) == len(world.names) else "majorities"
+        self._history.count(f"{who} rolled back" if plan.is_rollback else f"{who} emptied")
         world.start(*plan.majority)
 
     async def _take(self, step: Step) -> None:
@@ -123,8 +129,8 @@ class Fork:
                 world.start(*running)
             case "write" if running:
                 await self._actors.write(nodes=running)
-            case "reap":
-                await self._actors.reap()
+            case "reap" | "write_locked" | "overwrite" | "purge":
+                await getattr(self._actors, step.move)()
         self._kept.check()
         await asyncio.sleep(step.pause_s)
 
@@ -142,6 +148,7 @@ class Fork:
         for bucket in reunion.lost_buckets:
             await self._actors.make_bucket(bucket)
         await reunion.check()
+        await self._actors.overwrite(share=1.0)
         await asyncio.sleep(COLLECT_S)
         await reunion.wait()
         await reunion.check()

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import msgspec
 
-from dynafs.sim.sweep import run_seed
+from dynafs.sim.sweep import Workload, run_seed
 
 PATH = Path(__file__).with_name("finds.toml")
 SEEDS_MAX = 200
@@ -20,6 +20,11 @@ class Find(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_field
     scenario: str | None = None
     seed: int | None = None
     checker: str | None = None
+    #: the option of the random plans, such as --majorities
+    workload: str = ""
+
+    def run(self, seed, plant):
+        return run_seed(seed, self.scenario, plant, workload=Workload(self.workload and f" {self.workload}"))
 
 
 def recorded():
@@ -31,16 +36,20 @@ def find(plant, known):
     """Return the run in which the known checker finds a bug, None if there is none. Any change to the order of
     messages can outdate a seed, so other seeds are tried after the known one."""
     for seed in dict.fromkeys([known.seed or 0, *range(SEEDS_MAX)]):
-        outcome = run_seed(seed, known.scenario, plant)
+        outcome = known.run(seed, plant)
         if outcome.failure and known.checker in (None, outcome.checker):
-            return Find(known.scenario, seed, outcome.checker), outcome.failure
+            return Find(known.scenario, seed, outcome.checker, known.workload), outcome.failure
     return None
 
 
-def record(plant, scenario, *, is_new):
+def record(plant, scenario, *, is_new, workload=""):
     """Find a bug and write down how; return the failure, empty if there was none. is_new: any checker may find it."""
     known = recorded().get(plant, Find())
-    found = find(plant, Find(scenario or known.scenario) if is_new else known)
+    if is_new:
+        known = (
+            Find(scenario, workload=workload) if scenario or workload else Find(known.scenario, workload=known.workload)
+        )
+    found = find(plant, known)
     if found is None:
         return ""
     finds = sorted((recorded() | {plant: found[0]}).items())

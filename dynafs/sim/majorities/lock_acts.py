@@ -1,0 +1,62 @@
+"""What clients do in buckets with Object Lock, on either side of a fork."""
+
+from functools import partial
+
+from dynafs.config.sections import DAY_S
+from dynafs.files import FileName
+from dynafs.files.history.locks import NO_LOCK, Lock, Retention, RetentionMode
+from dynafs.files.versioning import DefaultRetention
+from dynafs.sim.majorities.acts import PATHS, Actors, delete_file
+from dynafs.sim.majorities.plan import RETAINED, VAULT
+
+DEFAULT_DAYS = 90
+#: Few, so that both sides write the same ones.
+LOCKED_PATHS = PATHS[:3]
+LOCKED_WRITES = 4
+#: One ends during the run.
+RETENTIONS_S = (100, 10 * DAY_S, 10_000 * DAY_S, 10_000 * DAY_S)
+
+
+class LockActors(Actors):
+    """Adds the acts that set locks, and those that must not end them."""
+
+    async def make_vault(self, bucket: str = VAULT) -> None:
+        """Create a bucket with Object Lock in one request, as S3 does."""
+        await self._ask(f"vault {bucket}", lambda one: one.versioning.make_locked(bucket, one.buckets.default))
+
+    async def retain_by_default(self) -> None:
+        """Create another one, and give it a default retention."""
+        await self.make_vault(RETAINED)
+        default = DefaultRetention(self._rng.choice(list(RetentionMode)), DEFAULT_DAYS)
+        await self._ask("default", lambda one: one.versioning.set_lock(RETAINED, default))
+
+    async def write_locked(self) -> None:
+        """Write versions with a retention or a legal hold, or leave that to the bucket."""
+        buckets = [VAULT, RETAINED] if "retain_by_default" in self._plan.before else [VAULT]
+        for _ in range(LOCKED_WRITES):
+            name = FileName(self._rng.choice(buckets), self._rng.choice(LOCKED_PATHS))
+            until_ms = round(1000 * (self._world.true_s() + self._rng.choice(RETENTIONS_S)))
+            locks = [Lock(legal_hold=True), *(Lock(Retention(mode, until_ms)) for mode in RetentionMode)]
+            await self._write_locked(name, self._rng.choice(locks) if name.bucket == VAULT else NO_LOCK)
+
+    async def overwrite(self, share: float = 0.6) -> None:
+        """Send plain PUTs and deletes to names with locked versions. A side that lacks the bucket creates it anew."""
+        for name in sorted({one.name for one in self.locks.standing.values()}):
+            if self._rng.random() >= share:
+                continue
+            if self._rng.random() < 0.7:
+                await self._write_locked(name, NO_LOCK)
+            else:
+                self._kept.note_write(name)
+                await self._ask(f"delete {name}", partial(delete_file, name))
+
+    async def purge(self) -> None:
+        """Try to delete the locked versions by their ids."""
+        await self.locks.try_to_purge(self._gateways(self._world.running))
+
+    async def _write_locked(self, name: FileName, lock: Lock) -> None:
+        called_s = self._world.true_s()
+        if (written := await self._write(name, lock=lock)) is not None:
+            version, body = written
+            # Only the response tells whether this side's bucket has the default.
+            self.locks.add(name, version, body, called_s, lock, DEFAULT_DAYS if version.lock.retention else 0)
