@@ -347,7 +347,9 @@ class FramedConnection(asyncio.BufferedProtocol):
     def _write_sealed(self) -> None:
         """Seal what waits as far as there is room for it: unsent bytes exist once, sealed or not."""
         assert self._sealer is not None
-        while not self.is_paused and self._transport is not None and (sealed := self._sealer.take()):
+        assert self._transport is not None
+        # A write that fails closes the transport, and uvloop raises at the next one.
+        while not self.is_paused and not self._transport.is_closing() and (sealed := self._sealer.take()):
             self._transport.write(sealed)
 
     def pause_writing(self) -> None:
@@ -398,10 +400,11 @@ class FramedConnection(asyncio.BufferedProtocol):
         if self._lent_bytes:
             return
         self._uncork()
-        if self._sealer is not None and self._transport is not None:
+        if self._transport is None or self._transport.is_closing():
+            return
+        if self._sealer is not None:
             self._transport.writelines(list(iter(self._sealer.take, b"")))
-        if self._transport is not None:
-            self._transport.close()
+        self._transport.close()
 
     def abort(self) -> None:
         """Close at once, without what is queued."""

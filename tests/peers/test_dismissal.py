@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator
 
 import pytest
+import uvloop
 
 from dynafs.errors import PeerUnreachable
 from dynafs.peers.caller import CallerConnection
@@ -55,3 +56,29 @@ async def test_caller_that_ignores_it_is_served_until_the_timeout(pair: Pair, mo
     monkeypatch.setattr(CallerConnection, "_on_dismissed", lambda _: None)
     await asyncio.wait_for(pair.listener.dismiss_callers(0.05), 30)
     assert (await pair.pool.call("b", ReadRecord(b"k"), timeout_s=30)).message == RecordReply(b"k")
+
+
+@pytest.mark.parametrize("ending", ["the peer gives up", "this end gives up"])
+def test_a_dismissed_connection_that_ends_with_calls_in_flight_raises_no_error(ending: str) -> None:
+    """As behind a slow link. Unlike asyncio's own loop, uvloop refuses to write to a closed transport."""
+    errors = []
+
+    async def scenario() -> None:
+        asyncio.get_running_loop().set_exception_handler(lambda _, context: errors.append(context.get("exception")))
+        pair = Pair()
+        await pair.open()
+        await pair.wait_up()
+        control = pair.control_connection
+        calls = [pair.pool.call("b", SLOW, timeout_s=30) for _ in range(2)]
+        await until(lambda: pair.service.running == 2)
+        await pair.listener.dismiss_callers(0.01)
+        await until(lambda: not control.is_usable)
+        if ending == "this end gives up":
+            control.abort()
+        await pair.stop_b()
+        assert all(isinstance(one, PeerUnreachable) for one in await asyncio.gather(*calls, return_exceptions=True))
+        await pair.close()
+
+    with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+        runner.run(scenario())
+    assert errors == []
