@@ -272,6 +272,7 @@ class Node:
             self._on_members,
             failed_assertions=self.failed_assertions.found,
             detours=self.pool.detours,
+            unreached=self.pool.unreached,
             failures=self.failures,
         )
 

@@ -69,7 +69,7 @@ class Refill:
         self._trees = trees
         self._disk = disk
         self._consensus = consensus
-        self._bulk = bulk
+        self._bulk, self._headway = bulk, bulk.job.progress.headway
         self._note_loss, self._zombies, self._founding = note_loss, zombies, founding
         disk.observe(self._restart)
         self._founds_alone = disk.is_blank and not cluster.others and not founding.has_unknown_peers
@@ -100,6 +100,7 @@ class Refill:
             await asyncio.sleep(RETRY_S_MAX)
         if self._disk.must_refill:
             await self._run()
+            self._headway.clear()
         while True:
             await self._try(self._zombies.start_recording())
             await self._exchange_generations()
@@ -134,6 +135,7 @@ class Refill:
                 await asyncio.sleep(LOOK_S)
         while not await self._try(self._prepare()):  # noqa: ASYNC110  retries
             await asyncio.sleep(RETRY_S_MAX / 2)
+        self._headway.clear()
         pause_s = LOOK_S
         while True:
             done = [await self._try(self._pull(node)) for node in self._cluster.others if self._can_pull(node)]
@@ -176,6 +178,8 @@ class Refill:
             await work
         except DynafsError as error:
             log.debug("node.refill_delayed", code=failure_code(error))
+            if self._disk.must_refill:
+                self._headway.note_error(error)
             return False
         return True
 
@@ -213,3 +217,4 @@ class Refill:
         if not reply.heals_by_default:
             self._disk.note_older_cluster()
         self._answered[node] = None
+        self._headway.note_advance()

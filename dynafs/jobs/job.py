@@ -10,6 +10,7 @@ from dynafs.api.operating.jobs import JobStatus
 from dynafs.errors import DynafsError
 from dynafs.errors.blame import blame_of
 from dynafs.jobs.budget import Allowance, Budget
+from dynafs.jobs.headway import Headway
 from dynafs.jobs.progress import Progress
 from dynafs.jobs.throttle import Throttle
 from dynafs.jobs.turn import Turn
@@ -177,6 +178,7 @@ class Job:
         self._stepped_s = self._clock.monotonic_s()
         if size_bytes:
             self.note_repair()
+            self.progress.headway.note_moved()
 
     def note_repair(self) -> None:
         """Exempt the current step so far from the budget of routine work, because it has restored a copy."""
@@ -217,6 +219,7 @@ class Job:
     def note(self, error: DynafsError) -> None:
         """Record an error that does not end the run."""
         self.status.last_error, self._has_error = error.message, True
+        self.progress.headway.note_error(error)
         self._count(error)
 
     def _count(self, error: BaseException) -> None:
@@ -332,6 +335,9 @@ class Job:
                 end_failures(work_of(self.status.name))
         # A request that arrived during the run starts another one.
         self._next_s = min(self._next_s, self._due_s())
+        # Without another run, what has failed is left to other jobs.
+        if not self._has_error or math.isinf(self._next_s):
+            self.progress.headway.clear()
 
     def _fail(self, error: BaseException) -> None:
         """Finish a run that ended in a bug. Earlier requests for a run wait for the pause, too."""
@@ -365,6 +371,7 @@ class JobRegistry:
         self.budget = budget or Budget(clock)
         self._statuses: dict[str, JobStatus] = {}
         self._jobs: dict[str, Job] = {}
+        self._unscheduled: dict[str, Progress] = {}
 
     def status(self, name: str) -> JobStatus:
         """Return the status of a job. The job may be added later."""
@@ -390,6 +397,11 @@ class JobRegistry:
         job = self._jobs[name] = Job(status, work, self._clock, interval_s, self._throttle, allow)
         return job
 
+    def add_progress(self, name: str) -> Progress:
+        """Show work like a job, although it runs in a task of its own."""
+        progress = self._unscheduled[name] = Progress(self.status(name), self._clock.monotonic_s)
+        return progress
+
     def __getitem__(self, name: str) -> Job:
         """Return a job by name."""
         return self._jobs[name]
@@ -410,6 +422,16 @@ class JobRegistry:
             for one in self._statuses.values()
             if one.progress is not None and one.name in TRANSFER_JOBS
         )
+
+    def repairs(self) -> dict[str, Headway]:
+        """Return {job that restores or moves replicas: its headway}."""
+        found = {name: job.progress for name, job in self._jobs.items()} | self._unscheduled
+        return {name: found[name].headway for name in TRANSFER_JOBS if name in found and name != "conversion"}
+
+    def clear_stalls(self) -> None:
+        """Give repairs new time: a peer is back."""
+        for headway in self.repairs().values():
+            headway.clear()
 
     def start(self) -> None:
         """Start the schedules of all jobs."""

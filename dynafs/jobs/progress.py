@@ -5,6 +5,7 @@ from collections import deque
 from collections.abc import Callable
 
 from dynafs.api.operating.jobs import JobStatus
+from dynafs.jobs.headway import Headway
 
 #: The time left follows from the rate in the last SAMPLES intervals, so that it adapts to a new limit or load.
 SAMPLES, SAMPLE_INTERVAL_S = 60, 1.0
@@ -18,6 +19,7 @@ class Progress:
     def __init__(self, status: JobStatus, monotonic_s: Callable[[], float]) -> None:
         self._status, self._monotonic_s = status, monotonic_s
         self._total = self._done = 0.0
+        self.headway = Headway(monotonic_s)
         #: (time, work done by then)
         self._samples: deque[tuple[float, float]] = deque(maxlen=SAMPLES)
 
@@ -38,6 +40,7 @@ class Progress:
         if now_s - self._samples[-1][0] >= SAMPLE_INTERVAL_S:
             since_s, before = self._samples[0]
             self._samples.append((now_s, self._done))
+            self.headway.note_advance()
             if self._done > before:
                 left_s = (self._total - self._done) * (now_s - since_s) / (self._done - before)
                 self._status.left_s = math.ceil(min(left_s, LEFT_S_MAX))

@@ -95,6 +95,7 @@ CATALOGUE = {
     "lifecycle.applied": "rules of a bucket have deleted files, versions, or uploads that were not complete",
     "peer.connected": "an authenticated connection to a peer is open",
     "peer.disconnected": "the last connection to a peer ended",
+    "peer.unreachable": "two attempts to connect to a peer at an address have failed; logged once until it connects",
     "peer.refused": "incoming connections were rejected: wrong secret, cluster, ring or format, or too many (paced)",
     "peer.key_refused": "a node with the secret does not have the key that the ring has for its name",
     "peer.misbehaved": "a peer violated the protocol; its request or its connection was rejected (paced by peer)",

@@ -26,6 +26,9 @@ from dynafs.ports import Answer, Clock, Store
 from dynafs.ring.view import RingView
 from dynafs.wire.messages.operations import ReadHealth, Report
 
+#: Time without progress after which a repair has stalled, in multiples of `timeouts.request_s`.
+STALL_TIMEOUTS = 5
+
 
 class Directory(msgspec.Struct, frozen=True):
     """Where a node's data is on its machine. problem: why the node cannot run there, else empty.
@@ -58,6 +61,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
     blocked_rebuild: see `Rebuilds.blocked`; None from wire version 7. failing, missed_ago_s: see `Failures`.
     compared_ago_s: see `AntiEntropy`; 0 from wire version 7, which does not tell.
     clock_jump_ms: see `ClockJumps.doubted_ms`. future: see `FutureFiles`. more_nodes: see `LoopWatch`.
+    unreached: see `PeerPool`. moving: its repair jobs that make progress. stalled: {one that does not: its error}.
     error: why the node has not sent its health, if it can."""
 
     directories: dict[str, Directory] = {}
@@ -77,6 +81,9 @@ class NodeHealth(msgspec.Struct, frozen=True):
     clock_jump_ms: int = 0
     future: FutureCount = FutureCount()
     more_nodes: MoreNodes | None = None
+    unreached: dict[str, dict[str, str]] = {}
+    moving: list[str] = []
+    stalled: dict[str, str] = {}
 
 
 class Survey(NamedTuple):
@@ -165,6 +172,7 @@ class OwnHealth(NamedTuple):
     clock_jump_ms: Callable[[], int]
     future: Callable[[], FutureCount]
     more_nodes: Callable[[], MoreNodes | None]
+    unreached: Callable[[], Mapping[str, Mapping[str, str]]]
 
 
 class HealthSurvey:
@@ -184,6 +192,7 @@ class HealthSurvey:
         own, census = self._own, self._own.census()
         if census is not None and not request.lists_lacking:
             census = msgspec.structs.replace(census, lacking=[])
+        repairs, stall_s = own.jobs.repairs(), STALL_TIMEOUTS * self._cluster.timeout_s
         health = NodeHealth(
             own.directories(),
             bool(own.store.progress.failure),
@@ -201,6 +210,9 @@ class HealthSurvey:
             clock_jump_ms=own.clock_jump_ms(),
             future=own.future(),
             more_nodes=own.more_nodes(),
+            unreached={node: {at: sendable(why) for at, why in one.items()} for node, one in own.unreached().items()},
+            moving=[job for job, one in repairs.items() if one.is_moving(stall_s)],
+            stalled={job: error for job, one in repairs.items() if (error := one.stall(stall_s))},
         )
         return Answer(Report(), msgspec.msgpack.encode(health))
 

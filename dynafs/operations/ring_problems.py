@@ -11,6 +11,7 @@ from dynafs.errors import PeerUnreachable
 from dynafs.errors.counts import counted
 from dynafs.membership.ring_register import KeyRefusal
 from dynafs.operations.disk_status import disk_problems
+from dynafs.operations.link_problems import dialled
 from dynafs.operations.node_health import Directory, Survey
 from dynafs.operations.node_status import NodeReport
 from dynafs.operations.remedies import IF_MOVED, give_up
@@ -31,13 +32,28 @@ def ring_problems(survey: Survey, *, has_quorum: bool, clock_skew_ms_max: int) -
     found += _decision_problems(survey, has_quorum=has_quorum)
     found += _starts(survey)
     found += _absences(survey, has_quorum=has_quorum)
-    answering = {node: one for node, one in sorted(reports.items()) if not one.problem and node not in view.state.lost}
+    answering = _answering(survey)
     found += _drained(view, answering)
     found += _waits_for_room(view, answering)
     for node, report in answering.items():
         found += _node_problems(node, report, survey)
     found += _disagreements(answering, clock_skew_ms_max, view.away)
     return [*found, *_placement_problems(view)]
+
+
+def ring_blockers(survey: Survey, *, has_quorum: bool, clock_skew_ms_max: int) -> Iterator[Problem]:
+    """Yield those of the problems that can keep a ring change or a refill from ever ending."""
+    starting = {node for nodes in survey.starting.values() for node in nodes}
+    # A node that is opening its disk may bring the vote that is missing.
+    if not any(one.problem and node in starting for node, one in survey.reports.items()):
+        yield from _decision_problems(survey, has_quorum=has_quorum)
+    yield from _waits_for_room(survey.view, _answering(survey))
+    yield from _disagreements(_answering(survey), clock_skew_ms_max, survey.view.away)
+
+
+def _answering(survey: Survey) -> dict[str, NodeReport]:
+    lost = survey.view.state.lost
+    return {node: one for node, one in sorted(survey.reports.items()) if not one.problem and node not in lost}
 
 
 def refusal_problem(refusal: KeyRefusal) -> Problem:
@@ -140,6 +156,7 @@ def _absences(survey: Survey, *, has_quorum: bool) -> Iterator[Problem]:
         code = reports[nodes[0]].problem
         state = cause or ("cannot be reached" if code == PeerUnreachable.code else f"does not answer ({code})")
         text = f"{what} {state}" + (f"; {', '.join(effects)}" if effects else "")
+        text += "" if cause else dialled(survey, nodes)
         return Problem("warning" if is_healed else "degraded", text, action)
 
     for node, action, cause in _exclusions(survey, sorted(left)):

@@ -17,10 +17,12 @@ from dynafs.operations.code_status import code_status
 from dynafs.operations.data_sizes import by_file_system
 from dynafs.operations.disk_status import disk_problems, has_index_fault
 from dynafs.operations.failure_problems import failure_problems
+from dynafs.operations.link_problems import link_problems
 from dynafs.operations.loop_advice import loop_advice
+from dynafs.operations.next_step import next_step, stall_step
 from dynafs.operations.node_health import Directory, Survey, newest_census
 from dynafs.operations.remedies import REVIEW_STAGED
-from dynafs.operations.ring_problems import ring_problems, room_problems
+from dynafs.operations.ring_problems import ring_blockers, ring_problems, room_problems
 from dynafs.operations.ring_report import unreadable_partitions
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring.ring import disk_count
@@ -70,7 +72,7 @@ def verdict_of(
     """
     view, reports, census = survey.view, survey.reports, newest_census(survey.healths)
     problems = [refusal] if refusal else [*_problems(survey, standards, census), *more]
-    next_step = _next_step(problems, survey)
+    step = _next_step(problems, survey, standards, waiting)
     problems.sort(key=lambda one: RANKS[one.level])
     verdict = "unknown" if refusal else problems[0].level if problems else "healthy"
     survives = None if refusal else _survives(survey, census)
@@ -79,7 +81,7 @@ def verdict_of(
         verdict,
         SUMMARIES.get(verdict) or _calm_summary(survives, has_warnings=bool(problems)),
         problems,
-        next_step if problems else _advice(survey, standards, waiting),
+        step,
         view.reading_ring.n,
         survives,
         _disks(survey),
@@ -91,12 +93,16 @@ def verdict_of(
     )
 
 
-def _next_step(problems: Sequence[Problem], survey: Survey) -> str:
-    """Return the first action: a cause stands before its effects, and a warning after both."""
-    urgent = [one for one in problems if one.level != "warning"] or problems
-    # Waiting is in vain while a job that repairs does not run.
-    candidates = [*urgent, *_job_problems(survey, without=LONG_JOBS), *failure_problems(survey, problems)]
-    return next((one.action for one in candidates if one.action), "wait: the cluster repairs this by itself")
+def _next_step(problems: Sequence[Problem], survey: Survey, standards: Standards, waiting: Collection[str]) -> str:
+    if not problems:
+        return ("" if survey.view.is_stable else stall_step(survey)) or _advice(survey, standards, waiting)
+    is_serving = has_quorum(survey, standards.quorum)
+    blockers = [
+        *_job_problems(survey, without=LONG_JOBS),
+        *ring_blockers(survey, has_quorum=is_serving, clock_skew_ms_max=standards.clock_skew_ms_max),
+        *failure_problems(survey, problems),
+    ]
+    return next_step(survey, problems, blockers)
 
 
 def _calm_summary(survives: Tolerance | None, *, has_warnings: bool) -> str:
@@ -110,6 +116,7 @@ def _problems(survey: Survey, standards: Standards, census: Census | None) -> li
     found = [
         *_reported(survey),
         *ring_problems(survey, has_quorum=is_serving, clock_skew_ms_max=standards.clock_skew_ms_max),
+        *link_problems(survey),
         *_space_problems(survey, standards.quorum, is_serving=is_serving),
         *absence_problems(survey, HealingRules(standards.is_healing, standards.quorum, standards.unmet)),
         *_returns(survey),
@@ -152,7 +159,12 @@ def _returns(survey: Survey) -> Iterator[Problem]:
     if survey.view.n > 1 and (nodes := sorted(survey.behind)):
         who = f"{', '.join(nodes)} {'was' if len(nodes) == 1 else 'were'}"
         text = f"{who} away, and may lack recent writes until the job anti-entropy has run on the other nodes"
-        yield Problem("degraded", text)
+        peers = [peer for peer, one in survey.healths.items() if not set(nodes).isdisjoint(one.behind)]
+        yield Problem("degraded", text, _compare_now(peers))
+
+
+def _compare_now(nodes: Sequence[str]) -> str:
+    return "wait, or run " + ", ".join(f"`dynafs jobs --node {node} --start anti-entropy`" for node in nodes)
 
 
 def _missed_writes(survey: Survey) -> Iterator[Problem]:
@@ -163,8 +175,7 @@ def _missed_writes(survey: Survey) -> Iterator[Problem]:
         if not (is_failing or survey.reports[node].status.is_full or node in survey.view.away):
             until = "until the job anti-entropy has run on the other nodes"
             text = f"{node} has failed to store writes, and may lack them {until}"
-            commands = ", ".join(f"`dynafs jobs --node {peer} --start anti-entropy`" for peer in peers)
-            yield Problem("degraded", text, f"wait, or run {commands}")
+            yield Problem("degraded", text, _compare_now(peers))
 
 
 def _replaced_disks(survey: Survey, standards: Standards) -> Iterator[Problem]:

@@ -2,6 +2,7 @@
 
 import asyncio
 import math
+import os
 import random
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
@@ -63,7 +64,7 @@ class Dialer:
             problem = error.reason
         except (OSError, ValueError, DynafsError, TimeoutError) as error:
             # ValueError: a ring may name an address that no resolver takes.
-            problem = str(error) or f"no connection within {timeout_s} s"
+            problem = _in_words(error) or f"no connection within {timeout_s} s"
         finally:
             if problem:
                 connection.give_up(problem)
@@ -111,6 +112,10 @@ class ControlLane:
         #: None unless it stands
         self.connection: CallerConnection | None = None
         self.problem = "not connected yet"
+        #: {address: why the last attempt failed there}, empty if it did not
+        self.failures: Mapping[str, str] = {}
+        #: the addresses whose failure is in the log, since the last connection
+        self._logged: set[str] = set()
         self.link = PeerLink()
         #: called with the reason when the peer has stopped responding
         self.on_silent: Callable[[str], None] = lambda _: None
@@ -164,7 +169,7 @@ class ControlLane:
     async def _use(self, connection: CallerConnection, ended: "asyncio.Future[str]") -> None:
         """Offer the connection to calls until it ends. A bug met meanwhile ends it, too."""
         self.connection = connection
-        self.taken = []
+        self.taken, self.failures, self._logged = [], {}, set()
         try:
             self._on_change(self.node)
             if self.address not in self._whereabouts.stated:
@@ -220,6 +225,12 @@ class ControlLane:
         self.taken = [address for address, problem in problems.items() if problem.startswith(_OTHER_NODE)]
         self.address = max(problems, key=lambda address: problems[address].startswith(_REFUSALS))
         self._note(problems[self.address])
+        for address, problem in problems.items():
+            # A peer that is just starting or stopping fails one attempt, and perhaps for a misleading reason.
+            if address in self.failures and address not in self._logged and not problem.startswith(_REFUSALS):
+                self._logged.add(address)
+                log.warning("peer.unreachable", peer=self.node, address=address, reason=problem)
+        self.failures = problems
 
     def _note(self, problem: str) -> None:
         """Log why there is no connection, once per reason."""
@@ -356,6 +367,14 @@ class BulkLane:
         await asyncio.gather(*self._opening, return_exceptions=True)
         for connection in self._connections.copy():
             connection.close()
+
+
+def _in_words(error: Exception) -> str:
+    """Return why a connection failed. asyncio says "Connect call failed" whatever the reason."""
+    if isinstance(error, OSError) and error.errno:
+        # The resolver's numbers are negative.
+        return os.strerror(error.errno) if error.errno > 0 else str(error.strerror)
+    return str(error)
 
 
 def _resolve(ended: "asyncio.Future[str]", problem: str) -> None:

@@ -64,6 +64,14 @@ class PeerPool:
         """Return {peer: (its own address, where it is connected)} of those that answer only at a guessed one."""
         return {node: (one.missed_at[0], one.address) for node, (one, _) in self._lanes.items() if one.missed_at}
 
+    def unreached(self) -> dict[str, Mapping[str, str]]:
+        """Return {peer that was dialled and is not up: {address: why not there}}."""
+        return {
+            node: control.failures or {control.address: self.problem(node)}
+            for node, (control, _) in self._lanes.items()
+            if node not in self._up and control.tried.is_set()
+        }
+
     def host_of(self, node: str) -> str:
         """Return the IP address at which a peer is connected, empty when it is not."""
         lanes = self._lanes.get(node)

@@ -57,6 +57,7 @@ class Ground(NamedTuple):
     failed_assertions: Callable[[], Sequence[tuple[str, str]]] = lambda: ()
     detours: Callable[[], Mapping[str, tuple[str, str]]] = dict
     failures: Failures | None = None
+    unreached: Callable[[], Mapping[str, Mapping[str, str]]] = dict
 
 
 class _PeerService(Protocol):

@@ -204,11 +204,18 @@ class OperationServices(HealingServices):
             clock_jump_ms=self.jumps.doubted_ms,
             future=self.future_files.found,
             more_nodes=lambda: self.more_nodes,
+            unreached=self._ground.unreached,
         )
         self.health = HealthSurvey(self.cluster, self.clock, self.surveyor, self.inspector, own)
         self.changes = Changes(self.health, self.newcomers, self.node_jobs, self.activity.log, self.usage)
         wake = (self.handoff.on_peer_up, self.anti_entropy.on_peer_up, self.rebalancer.on_peer_up)
-        on_up = (*wake, self.fragment_refill.wake, self.conversion.wake, self.failures.end_effects)
+        on_up = (
+            *wake,
+            self.fragment_refill.wake,
+            self.conversion.wake,
+            self.failures.end_effects,
+            self.jobs.clear_stalls,
+        )
         self.watch = PeerWatch(self.cluster, on_up, self.anti_entropy.on_peer_down, self.absences.note_missed)
 
     def _compose_absences(self) -> None:

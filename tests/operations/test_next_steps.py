@@ -20,6 +20,7 @@ from tests.support.waiting import until
 PACKAGE = Path(dynafs.__file__).parent
 #: Modules that word advice for others, which make the problem.
 HELPERS = (
+    "operations/next_step.py",
     "operations/remedies.py",
     "operations/rebuilds.py",
     "operations/rollback_report.py",

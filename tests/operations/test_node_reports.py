@@ -89,5 +89,6 @@ async def test_status_says_what_an_absent_node_means(make_cluster, session: Clie
     async with session.get(f"{cluster.url()}/v1/ring/status") as response:
         (problem,) = (await response.json())["problems"]
     assert re.fullmatch(
-        r"n4 (cannot be reached|does not answer \(\w+\)); reads and writes go on, \d+ changes wait for it", problem
+        r"n4 (cannot be reached|does not answer \(\w+\)); reads and writes go on, \d+ changes wait for it; dialled .*",
+        problem,
     )

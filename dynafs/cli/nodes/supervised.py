@@ -8,11 +8,13 @@ import msgspec
 
 from dynafs.errors import DynafsError, RingChanged
 from dynafs.observe.events import get_logger
+from dynafs.observe.failures import BRIEF, REPEATED, count_failure, end_failures
 from dynafs.observe.service_manager import SUPERVISOR_FD
 from dynafs.operations.local_nodes import LocalNode
 from dynafs.services import Services
 
 MESSAGE_SIZE_BYTES_MAX = 1 << 16
+GROWTH = "bring the new disks of its machine into the ring"
 
 
 class SupervisorLink:
@@ -44,7 +46,11 @@ class SupervisorLink:
             self._has_news.clear()
             try:
                 await services.local_nodes.admit(msgspec.json.decode(self._latest, type=list[LocalNode]))
+                end_failures(GROWTH)
             except DynafsError as error:
+                # Else the status would advise waiting for the machine's start.
+                cure = f"let the new disks join: {error.message}"
+                count_failure(GROWTH, error.code, REPEATED._replace(duration_min=BRIEF), cure)
                 if error.message != logged and not isinstance(error, RingChanged):
                     logged = error.message
                     get_logger().warning("machine.growth_delayed", reason=logged)

@@ -20,6 +20,7 @@ from dynafs.sim.scenarios.absence_stage import (
     returned,
     within,
 )
+from dynafs.sim.scenarios.advice import step_if_stuck
 from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.lost_majority import replace_disks
 from dynafs.sim.scenarios.rollback import _restore, _snapshots
@@ -122,6 +123,19 @@ async def member_returns_to_older_nodes(stage: Stage) -> None:
     versions.update(usual)
 
 
+async def _replace_disks_in_absence(stage: Stage) -> str:
+    """Return the next step of the status if that gets stuck: the first disk may go with the rebuild's last step."""
+    world = stage.world
+    cut_off(stage)
+    await within(60.0, lambda: ABSENT in world.nodes["n1"].services.cluster.view.state.ring.vacated, "no rebuild")
+    for name in ("n1", "n2"):
+        replace_disks(stage, name)
+        if step := await step_if_stuck(stage, name):
+            return step
+        await world.wait_connected("n1", "n2", "n4")
+    return ""
+
+
 @scenario(ONE_SPARE, faults=("lost_disk",))
 async def review_asks_every_owner_after_a_fork(stage: Stage) -> None:
     """Two disks were replaced during the absence. The first owner has the member's record, the others a newer one."""
@@ -130,13 +144,10 @@ async def review_asks_every_owner_after_a_fork(stage: Stage) -> None:
     expect(await VersionClient(world, stage.history, "kept").set_mode("n1", VersioningMode.ENABLED), "no versioning")
     expect(await stage.client.put(ABSENT, target, "old", SMALL), "a write fails with all nodes up")
     await asyncio.sleep(1.0)
-    cut_off(stage)
-    await within(60.0, lambda: ABSENT in world.nodes["n1"].services.cluster.view.state.ring.vacated, "no rebuild")
-    # With one member dead and a disk lost, too few could vote for the rebuild's last step again.
-    await asyncio.sleep(1.0)
-    for name in ("n1", "n2"):
-        replace_disks(stage, name)
-        await world.wait_connected("n1", "n2", "n4")
+    while step := await _replace_disks_in_absence(stage):
+        expect(f"bring back {ABSENT}" in step, f"the next step is no cure: {step}")
+        await returned(stage)
+        await world.wait_connected()
     await asyncio.sleep(5.0)
     stop_jobs(stage, "anti-entropy", "handoff", "walk", "absences")
     key, (stale, fresh, _) = target.file.key, _other_owners(stage, target)

@@ -20,7 +20,7 @@ from dynafs.jobs.job import Job
 from dynafs.membership import RingRegister
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.rollback_watch import RollbackWatch
-from dynafs.operations import absences, rebuilds
+from dynafs.operations import absences, rebuilds, verdict
 from dynafs.operations.absences import AbsenceKeeper
 from dynafs.operations.rebuilds import Rebuilds
 from dynafs.replica import absence_gate
@@ -192,7 +192,13 @@ async def _wait_for_others_room(self, *arguments):
     return found
 
 
+def _urgent_action_or_wait(survey, problems, blockers):
+    """Advise waiting unless a problem that is worse than a warning has an action."""
+    return next((one.action for one in problems if one.level != "warning" and one.action), "wait")
+
+
 ABSENCE_PLANTS = {
+    "status-waits-for-a-stuck-rebuild": [(verdict, "next_step", _urgent_action_or_wait)],
     "unknown-bucket-taken-for-deleted": [
         (ReturnReview, "_bucket", _deleted_if_unknown),
         (ReturnReview, "_withdraw", _withdraw_unconfirmed),
