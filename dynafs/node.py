@@ -49,7 +49,8 @@ from dynafs.storage import open_store_in
 from dynafs.storage.checkpoints import CheckpointWriter
 from dynafs.storage.directory import GENERATION_SIZE_BYTES, KEY_SIZE_BYTES, DataDirectory
 from dynafs.storage.index.stored import decode_stored
-from dynafs.storage.index_home import open_directory
+from dynafs.storage.index_home import index_home_of, open_directory
+from dynafs.storage.remains import Remains
 from dynafs.system import SystemClock, keep_freed_memory
 from dynafs.wire.erasure import check_backend
 from dynafs.wire.handshake import WIRE_VERSION, Hello
@@ -273,6 +274,7 @@ class Node:
             failed_assertions=self.failed_assertions.found,
             detours=self.pool.detours,
             unreached=self.pool.unreached,
+            remains=Remains(Path(self.settings.node.data_dir), index_home_of(self.settings)),
             failures=self.failures,
         )
 

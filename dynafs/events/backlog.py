@@ -16,6 +16,7 @@ from dynafs.files.name import EVENTS_BUCKET
 from dynafs.jobs.tasks import BoundedTasks, gather_bounded
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
+from dynafs.observe.failures import LASTING, UNPROVEN, count_failure
 from dynafs.ports import Clock, Store
 from dynafs.storage.index.stored import stored_record
 from dynafs.wire.messages.listings import PathRange
@@ -127,6 +128,9 @@ class BacklogKeeper:
         if dropped.events:
             metrics.events_dropped.labels(queue).inc(dropped.events)
             log.warning("target.events_dropped", target=queue, events=dropped.events)
+            work, error = f"keep the events for the target {queue}", "its backlog is full, and the oldest are lost"
+            cure = f"run `dynafs target test {queue}`, and repair or remove that target"
+            count_failure(work, error, LASTING._replace(quiet=UNPROVEN), cure)
 
     async def _drain(self, queue: str, paths: list[str]) -> None:
         """Deliver pages, until the target takes nothing of one."""

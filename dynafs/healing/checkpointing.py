@@ -8,6 +8,7 @@ from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership import RingRegister
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
+from dynafs.observe.failures import LASTING, NODE, count_failure, end_failures
 from dynafs.ports import Clock, Store
 from dynafs.ports.progress import Position
 from dynafs.ring.transition import RingState
@@ -18,6 +19,7 @@ log = get_logger()
 RATE_BYTES_PER_S_MAX = 32 << 20
 #: Delay of the first checkpoint.
 FIRST_AFTER_S = 60.0
+_WORK = "take a checkpoint of its index"
 
 
 class Checkpointer:
@@ -69,8 +71,12 @@ class Checkpointer:
             else:
                 # An alert on the age of the checkpoint must not fire on an idle node.
                 metrics.index_checkpoint.set(self._clock.wall_ms() / 1000)
+            end_failures(_WORK)
         except StoreError as error:
             log.warning("checkpoint.failed", error=error.message)
+            # The job's own count would take hours, and leaves out a lack of space.
+            cure = f"remove the cause, then run `dynafs jobs --node {NODE} --start checkpoint`"
+            count_failure(_WORK, error.message, LASTING, cure)
             raise
         finally:
             if self._interval_s:

@@ -22,6 +22,7 @@ from dynafs.errors import StoreError
 from dynafs.membership import RingConsensus, RingRegister
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
+from dynafs.observe.failures import LASTING, count_failure, end_failures
 from dynafs.ports import Store
 from dynafs.ring.transition import RingState
 
@@ -29,6 +30,7 @@ log = get_logger()
 
 #: The highest epoch at the time when the store was set aside. Joining again takes a higher one.
 KEPT_FACT = "kept_at_epoch"
+_WORK = "set its old data aside"
 
 
 class RescueGuard:
@@ -91,6 +93,8 @@ class RescueGuard:
             if not self._has_warned:
                 self._has_warned = True
                 log.warning("node.data_not_kept", reason=error.message)
+            count_failure(_WORK, error.message, LASTING, "free space in its data directory, or check its disk")
             raise
+        end_failures(_WORK)
         export = shlex.join(["dynafs", "storage", "export", path, "--to", "FOLDER"])
         log.warning("node.data_kept", path=path, export=export, discard=shlex.join(["rm", "-r", path]))

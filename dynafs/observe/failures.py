@@ -46,7 +46,7 @@ class Rule(NamedTuple):
     successes: counts the times that the work has succeeded. The level "unavailable" needs `count_min` failures since
     the last success, else it is "warning". unproven: replaces `quiet` while nothing has succeeded since the latest
     failure, because an idle node may well be as broken as before.
-    is_effect: the cause is not this node. misses_writes: its replicas fall behind while this is a problem.
+    is_effect: the cause is not this node. misses_writes: its replicas fall behind with each failure.
     """
 
     level: Level
@@ -145,7 +145,7 @@ class Failures:
             streak = self._streaks.setdefault(key, _Streak(rule, self._clock.wall_ms(), now))
             streak.rule, streak.error, streak.cure = rule, error, cure
             streak.add(now)
-            if rule.misses_writes and streak.is_problem:
+            if rule.misses_writes:
                 self.note_missed()
 
     def note_missed(self) -> None:
@@ -156,10 +156,11 @@ class Failures:
         """Return the time since it last did that, None if never."""
         return None if self._missed_s is None else self._clock.monotonic_s() - self._missed_s
 
-    def end(self, work: str) -> None:
+    def end(self, work: str, before_s: float = math.inf) -> None:
         """See `end_failures`."""
         with self._lock:
-            self._streaks.pop((work, False), None)
+            if (streak := self._streaks.get((work, False))) and streak.latest < before_s / self._request_s:
+                del self._streaks[work, False]
 
     def end_effects(self) -> None:
         """End the streaks whose cause lay elsewhere: a peer is back."""
@@ -223,7 +224,7 @@ def count_file_failure(work: str, error: OSError, path: Path, rule: Rule) -> Non
     count_failure(work, obstacle.text, rule, obstacle.cure)
 
 
-def end_failures(work: str) -> None:
-    """End the streak of some work that has now succeeded."""
+def end_failures(work: str, before_s: float = math.inf) -> None:
+    """End the streak of some work that has now succeeded, if its latest failure was before this monotonic time."""
     if (failures := _current.get()) is not None:
-        failures.end(work)
+        failures.end(work, before_s)

@@ -62,7 +62,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
     compared_ago_s: see `AntiEntropy`; 0 from wire version 7, which does not tell.
     clock_jump_ms: see `ClockJumps.doubted_ms`. future: see `FutureFiles`. more_nodes: see `LoopWatch`.
     unreached: see `PeerPool`. moving: its repair jobs that make progress. stalled: {one that does not: its error}.
-    error: why the node has not sent its health, if it can."""
+    aside: see `PastLosses`. error: why the node has not sent its health, if it can."""
 
     directories: dict[str, Directory] = {}
     is_failed: bool = False
@@ -84,6 +84,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
     unreached: dict[str, dict[str, str]] = {}
     moving: list[str] = []
     stalled: dict[str, str] = {}
+    aside: str = ""
 
 
 class Survey(NamedTuple):
@@ -172,6 +173,7 @@ class OwnHealth(NamedTuple):
     clock_jump_ms: Callable[[], int]
     future: Callable[[], FutureCount]
     more_nodes: Callable[[], MoreNodes | None]
+    aside: Callable[[], str]
     unreached: Callable[[], Mapping[str, Mapping[str, str]]]
 
 
@@ -211,6 +213,7 @@ class HealthSurvey:
             future=own.future(),
             more_nodes=own.more_nodes(),
             unreached={node: {at: sendable(why) for at, why in one.items()} for node, one in own.unreached().items()},
+            aside=own.aside(),
             moving=[job for job, one in repairs.items() if one.is_moving(stall_s)],
             stalled={job: error for job, one in repairs.items() if (error := one.stall(stall_s))},
         )

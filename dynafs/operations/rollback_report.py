@@ -30,6 +30,6 @@ def disk_problem(cluster: Cluster, disk: DiskHistory) -> str:
     if disk.loss_reason and cluster.view.n == 1:
         return (
             f"the disk of {me} went back in time{reason}, and no other node has copies: "
-            f"check the files written last, then restart {me} to clear this message"
+            f"check the files written last, then restart {me} and see `dynafs status`"
         )
     return ""

@@ -21,6 +21,7 @@ from dynafs.operations.link_problems import link_problems
 from dynafs.operations.loop_advice import loop_advice
 from dynafs.operations.next_step import next_step, stall_step
 from dynafs.operations.node_health import Directory, Survey, newest_census
+from dynafs.operations.past_losses import aside_advice
 from dynafs.operations.remedies import REVIEW_STAGED
 from dynafs.operations.ring_problems import ring_blockers, ring_problems, room_problems
 from dynafs.operations.ring_report import unreadable_partitions
@@ -256,7 +257,7 @@ def _advice(survey: Survey, standards: Standards, waiting: Collection[str]) -> s
         joins = ", ".join(f"`dynafs ring stage join {name}`" for name in sorted(waiting))
         return f"to store data on what has started outside the ring, run {joins}, then `dynafs ring commit`"
     # The advice below holds for as long as it is not followed, and would hide this.
-    if advice := loop_advice(survey, _disks(survey)):
+    if advice := aside_advice(survey) or loop_advice(survey, _disks(survey)):
         return advice
     if survey.view.ring.n == 1 and survey.view.is_stable:
         return f"to survive the loss of a disk, add disks or machines and run {RAISE_COPIES.format(n=3)}"

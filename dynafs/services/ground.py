@@ -32,6 +32,7 @@ from dynafs.replica.fence import Fence
 from dynafs.replica.hints import HintBook
 from dynafs.replica.stamps import StampSource
 from dynafs.ring import Ring
+from dynafs.storage.remains import Remains
 
 
 class Ground(NamedTuple):
@@ -58,6 +59,7 @@ class Ground(NamedTuple):
     detours: Callable[[], Mapping[str, tuple[str, str]]] = dict
     failures: Failures | None = None
     unreached: Callable[[], Mapping[str, Mapping[str, str]]] = dict
+    remains: Remains | None = None
 
 
 class _PeerService(Protocol):

@@ -31,7 +31,6 @@ from dynafs.healing.tree_comparison import TreeReader
 from dynafs.healing.unconfirmed_records import UnconfirmedRecords
 from dynafs.healing.use_reader import UseReader
 from dynafs.healing.zombies import ZombieSweep
-from dynafs.jobs.progress import Progress
 from dynafs.membership.founding import Founding
 from dynafs.replica.forked_heads import ForkedHeads
 from dynafs.replica.fragments import FragmentService
@@ -119,7 +118,7 @@ class HealingServices(GatewayServices):
             self.window,
         )
         # The sweep is no job, because nobody may pause it, but shows its progress like one.
-        progress = Progress(self.jobs.status("sweep"), clock.monotonic_s)
+        progress = self.jobs.add_progress("sweep")
         zombies = ZombieSweep(
             self.cluster,
             store,

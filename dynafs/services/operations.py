@@ -35,6 +35,7 @@ from dynafs.operations.node_health import Directory, HealthSurvey, MoreNodes, Ow
 from dynafs.operations.node_reports import ActivitySurvey, AuditSurvey, KeyUsage, NodeJobs
 from dynafs.operations.node_status import StatusSurvey
 from dynafs.operations.node_trust import NodeTrust
+from dynafs.operations.past_losses import PastLosses
 from dynafs.operations.range_count import RangeCounter
 from dynafs.operations.rebuilds import Rebuilds
 from dynafs.operations.restart_check import RestartChecks
@@ -190,6 +191,7 @@ class OperationServices(HealingServices):
         """Create what watches the nodes."""
         #: set by whoever has started the node, and knows its machine
         self.more_nodes: MoreNodes | None = None
+        self._past_losses = PastLosses(self.cluster, self.disk, self._ground.remains)
         own = OwnHealth(
             self._store,
             self.jobs,
@@ -205,6 +207,7 @@ class OperationServices(HealingServices):
             future=self.future_files.found,
             more_nodes=lambda: self.more_nodes,
             unreached=self._ground.unreached,
+            aside=self._past_losses.aside,
         )
         self.health = HealthSurvey(self.cluster, self.clock, self.surveyor, self.inspector, own)
         self.changes = Changes(self.health, self.newcomers, self.node_jobs, self.activity.log, self.usage)
@@ -250,9 +253,14 @@ class OperationServices(HealingServices):
         ]
 
     def _reported_problems(self) -> list[Problem]:
-        """Only a restart clears the further ones, so they are not for `ring check`, on which rolling restarts wait."""
+        """Only an operator ends the further ones, so they are not for `ring check`, on which rolling restarts wait."""
         assertions = assertion_problems(self.cluster.me, self._ground.failed_assertions())
-        return [*self.own_problems(), *assertions, *detour_problems(self._ground.detours())]
+        return [
+            *self.own_problems(),
+            *self._past_losses.problems(),
+            *assertions,
+            *detour_problems(self._ground.detours()),
+        ]
 
     def _fork_problems(self) -> list[Problem]:
         if split := split_problem(self.register.state, self.register.forks):

@@ -7,6 +7,7 @@ checkers (`run.settle`, `checkers`). Those in `majorities` bring their own check
 
 from dynafs.sim.scenarios import (
     absence,
+    advice,
     aging,
     agreement,
     assembling,
@@ -68,6 +69,7 @@ from dynafs.sim.scenarios.stage import SCENARIOS, run_scenario
 __all__ = [
     "SCENARIOS",
     "absence",
+    "advice",
     "aging",
     "agreement",
     "assembling",
