@@ -18,6 +18,7 @@ from aiohttp import ClientSession, StreamReader
 from aiohttp.http import HttpRequestParser
 
 from dynafs.errors import ConfigError
+from dynafs.errors.tracebacks import drop_tracebacks
 
 if TYPE_CHECKING:
     from aiohttp.web import RequestHandler, StreamResponse
@@ -92,6 +93,15 @@ class HandlerInternals(RequestHandler):
     def queued_requests(self) -> Sequence[tuple[object, StreamReader]]:
         """The live queue of parsed requests that wait for their handler: a head or the parser's error, and a body."""
         return self._messages
+
+    def drop_queued_requests(self) -> None:
+        """Forget the requests of a connection that has ended."""
+        self._messages.clear()
+
+    def free_parser_error(self) -> None:
+        """Drop the traceback of the error at the end of the queue: its frames hold the error, and the received data."""
+        if isinstance(error := getattr(self._messages[-1][0], "exc", None), BaseException):
+            drop_tracebacks(error)
 
     @property
     def drops_data(self) -> bool:

@@ -20,6 +20,7 @@ TYPED_TOOLS = (
     "tools/bench/freeing.py",
     "tools/bench/job_runs.py",
     "tools/bench/links",
+    "tools/bench/memory.py",
     "tools/bench/minio_cluster.py",
     "tools/bench/mirror.py",
     "tools/bench/peers",

@@ -34,7 +34,7 @@ ATTEMPTS_MAX = 100
 #: In place of a status: the client has left, or the node has closed the connection without a response.
 LEFT, CLOSED = 0, -1
 STORED = (200, 201)
-FULL = {"DYNAFS_STORAGE_SOFT_MARK": "1e-9", "DYNAFS_STORAGE_HARD_MARK": "1e-9"}
+FULL = "\n[storage]\nsoft_mark = 1e-9\nhard_mark = 1e-9\n"
 
 
 class Case(NamedTuple):
@@ -112,7 +112,8 @@ async def _prepare(store: DynafsStore, case: Case) -> None:
     await store.cluster.kill(*case.dead)
     for name in case.full:
         await store.cluster.stop(name)
-        store.cluster.environment[name] = FULL
+        config = store.cluster.configs[name]
+        config.write_text(config.read_text() + FULL)
         await store.cluster.start(name, source=store.source)
 
 

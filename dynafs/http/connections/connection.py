@@ -210,6 +210,11 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
             metrics.http_connections.dec()
             self._limits.remove(self)
             super().connection_lost(exc)
+        # A stream refers to its connection, and that cycle would keep the unread bytes of a body.
+        self._payload = EMPTY_PAYLOAD
+        if self.queued_requests:
+            # Not at once: if aiohttp's task has just been woken, it expects a request.
+            self.loop.call_soon(self.drop_queued_requests)
 
     def data_received(self, data: bytes) -> None:
         """Parse requests, within the limits for incomplete ones."""
@@ -238,6 +243,7 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         if not isinstance(message, RawRequestMessage):
             # The parser failed: the following bytes have no meaning, and aiohttp does not end a body under way.
             self._is_cut = True
+            self.free_parser_error()
             if not self._payload.is_eof():
                 self._payload.set_exception(web.RequestPayloadError("the body is malformed"))
         self._payload = payload

@@ -10,6 +10,7 @@ from aiohttp.http import StreamWriter
 from dynafs.config import HttpSettings
 from dynafs.contents.download import Download
 from dynafs.errors import DynafsError
+from dynafs.errors.tracebacks import drop_tracebacks
 from dynafs.files import FileName
 from dynafs.http.access.callers import share_of
 from dynafs.http.access.permit import recheck
@@ -19,6 +20,7 @@ from dynafs.http.errors import status_of
 from dynafs.http.failures import note_failure
 from dynafs.observe.events import get_logger
 from dynafs.ports import CachedRange
+from dynafs.system import CYCLE_BACKSTOP
 from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN
 from dynafs.threads.sockets import plain_descriptor, unacknowledged_bytes
 
@@ -77,16 +79,24 @@ class Outflow(Pace):
         except DynafsError as error:
             note_failure(request, status_of(error), error)
             self._abort(error.code)
-        except ConnectionError:
+            self._free(error)
+        except ConnectionError as error:
             # The client is gone or was cut off: there is no one to respond to, and nothing more to log.
             response.force_close()
+            self._free(error)
         except Exception:
             self._abort("internal_error")
             raise
         finally:
+            self._download = None  # it refers to its client
             if self._timer is not None:
                 self._timer.cancel()
         return response
+
+    def _free(self, error: Exception) -> None:
+        """Free what a failed download held."""
+        drop_tracebacks(error)
+        CYCLE_BACKSTOP.add_failure(self._offered_bytes)
 
     @property
     def has_outlet(self) -> bool:
@@ -148,7 +158,8 @@ class Outflow(Pace):
         self.begin_wait()
         try:
             await StreamWriter(self._connection, asyncio.get_running_loop()).drain()
-        except ConnectionError:
+        except ConnectionError as error:
+            self._free(error)
             return False
         finally:
             self.end_wait()
