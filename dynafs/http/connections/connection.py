@@ -17,6 +17,7 @@ from dynafs.aiohttp_internals import HandlerInternals, Parsed
 from dynafs.api.headers import REQUEST_ID, SCHEME
 from dynafs.config import HttpSettings
 from dynafs.errors import DynafsError, HeadersTooLarge, Overloaded, RequestInvalid, RequestMalformed, TargetTooLong
+from dynafs.errors.tracebacks import drop_tracebacks
 from dynafs.http.common_fields import COMMON_HEADERS, DEFAULT_CONTENT_SECURITY_POLICY
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
@@ -446,3 +447,6 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
                 self._events.malformed(type(error).__name__, self.address)
         elif not isinstance(error, ConnectionError) and note_bug(error):
             log.error("http.failed", method="", path="", exc_info=error)
+        if isinstance(error, BaseException):
+            # The stream of a broken body holds its error.
+            drop_tracebacks(error)
