@@ -377,3 +377,26 @@ async def last_replica_is_restored_twice(stage: Stage) -> None:
     # For repair, and for the promises of the lost disk, which R = 1 has to wait out.
     await asyncio.sleep(60.0)
     await _expect_delete_to_outlast_a_restore(stage, "n2", "f")
+
+
+@scenario()
+async def idle_nodes_snapshot_has_its_true_age(stage: Stage) -> None:
+    """After a fork, only a disk that is younger than tombstones keeps all its versions. Coordinating no writes does not
+    make it older, and running alone does not make it younger."""
+    world = stage.world
+    await stage.put("n1", "f", "v")
+    young, old = await _snapshots(stage, "n3"), await _snapshots(stage, "n3")
+    await stage.put("n1", "other", "other")
+    await asyncio.sleep(2.0)
+    _restore(stage, young)
+    await asyncio.sleep(3.0)
+    expect(not world.nodes["n3"].services.forked_heads.is_disk_old, "a snapshot of seconds ago counts as old")
+    await world.wait_connected()
+    world.kill(*world.names)
+    world.sleep(days=1)
+    _restore(stage, old)
+    await asyncio.sleep(3.0)
+    world.kill("n3")
+    world.start()
+    await asyncio.sleep(3.0)
+    expect(world.nodes["n3"].services.forked_heads.is_disk_old, "a snapshot of yesterday counts as young")
