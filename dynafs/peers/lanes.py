@@ -86,6 +86,11 @@ class Pauses:
         """Begin with the shortest pause again."""
         self._next_s = self._timeouts.reconnect_min_s
 
+    @property
+    def are_longest(self) -> bool:
+        """Whether they have stopped growing."""
+        return self._next_s >= self._timeouts.reconnect_max_s
+
     async def wait(self, hurry: asyncio.Event) -> None:
         """Take the next pause, or less of it when hurried, also during the attempt before."""
         pause_s = self._next_s * self._jitter.uniform(0.5, 1.5)
@@ -164,6 +169,9 @@ class ControlLane:
                 problems[address] = problem
             else:
                 self._note_failures(problems)
+                # A peer that is just starting or stopping fails a few attempts, perhaps for a misleading reason.
+                if pauses.are_longest:
+                    self._log_failures()
             await pauses.wait(self._hurry)
 
     async def _use(self, connection: CallerConnection, ended: "asyncio.Future[str]") -> None:
@@ -225,12 +233,13 @@ class ControlLane:
         self.taken = [address for address, problem in problems.items() if problem.startswith(_OTHER_NODE)]
         self.address = max(problems, key=lambda address: problems[address].startswith(_REFUSALS))
         self._note(problems[self.address])
-        for address, problem in problems.items():
-            # A peer that is just starting or stopping fails one attempt, and perhaps for a misleading reason.
-            if address in self.failures and address not in self._logged and not problem.startswith(_REFUSALS):
+        self.failures = problems
+
+    def _log_failures(self) -> None:
+        for address, problem in self.failures.items():
+            if address not in self._logged and not problem.startswith(_REFUSALS):
                 self._logged.add(address)
                 log.warning("peer.unreachable", peer=self.node, address=address, reason=problem)
-        self.failures = problems
 
     def _note(self, problem: str) -> None:
         """Log why there is no connection, once per reason."""
