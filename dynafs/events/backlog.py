@@ -129,7 +129,7 @@ class BacklogKeeper:
             metrics.events_dropped.labels(queue).inc(dropped.events)
             log.warning("target.events_dropped", target=queue, events=dropped.events)
             work, error = f"keep the events for the target {queue}", "its backlog is full, and the oldest are lost"
-            cure = f"run `dynafs target test {queue}`, and repair or remove that target"
+            cure = "repair or remove the target that `dynafs target list` shows as failing"
             count_failure(work, error, LASTING._replace(quiet=UNPROVEN), cure)
 
     async def _drain(self, queue: str, paths: list[str]) -> None:

@@ -3,6 +3,7 @@
 from contextlib import suppress
 from pathlib import Path
 
+from dynafs.config.path_checks import exists
 from dynafs.storage.directory import ASIDE_PREFIX, sync_directory
 from dynafs.storage.posix_root import HELD_INDEX
 
@@ -26,7 +27,7 @@ class Remains:
     def loss_file(self) -> str:
         """Return the path of that record, empty without one."""
         with suppress(OSError):
-            if self._loss.exists():
+            if exists(self._loss):
                 return str(self._loss)
         return ""
 
