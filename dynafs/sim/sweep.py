@@ -26,6 +26,7 @@ from dynafs.sim.plan import Plan, draw_plan
 from dynafs.sim.planting import planted
 from dynafs.sim.run import Outcome, run_plan
 from dynafs.sim.scenarios import run_scenario
+from dynafs.sim.vault import with_vault
 from dynafs.sim.versions.plan import draw_versioned_plan
 
 #: Allocations between two garbage collections. Rare collections save a tenth of the time.
@@ -57,6 +58,9 @@ class Workload(StrEnum):
     def draw(self, seed: int) -> Plan:
         """Return the plan of a seed."""
         assert self.has_plans
+        return with_vault(self._draw(seed))
+
+    def _draw(self, seed: int) -> Plan:
         if self is Workload.ABSENCES:
             return draw_absence_plan(seed)
         if self is Workload.EVENTS:
