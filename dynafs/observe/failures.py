@@ -46,7 +46,7 @@ class Rule(NamedTuple):
     successes: counts the times that the work has succeeded. The level "unavailable" needs `count_min` failures since
     the last success, else it is "warning". unproven: replaces `quiet` while nothing has succeeded since the latest
     failure, because an idle node may well be as broken as before.
-    is_effect: the cause is not this node. misses_writes: its replicas fall behind with each failure.
+    is_effect: the cause is not this node. misses_writes: its replicas fall behind while this is a problem.
     """
 
     level: Level
@@ -145,7 +145,7 @@ class Failures:
             streak = self._streaks.setdefault(key, _Streak(rule, self._clock.wall_ms(), now))
             streak.rule, streak.error, streak.cure = rule, error, cure
             streak.add(now)
-            if rule.misses_writes:
+            if rule.misses_writes and streak.is_problem:
                 self.note_missed()
 
     def note_missed(self) -> None:
@@ -211,11 +211,17 @@ def count_failure(work: str, error: str, rule: Rule = REPEATED, cure: str = "") 
 
 def count_replica_failure(error: BaseException, *, is_write: bool) -> None:
     """Count an error in this node's part of a request, if it is to blame. A quorum hides that from the client."""
-    if blame_of(error) == "node":
+    if is_to_blame := blame_of(error) == "node":
         count_failure("serve its replicas", public_text(error), REPLICA._replace(misses_writes=is_write))
-    elif is_write and isinstance(error, StoreFull) and error.evidence["mark"] != "soft" and (own := _current.get()):
-        # Above the soft mark, it refuses only what it would keep for others.
-        own.note_missed()
+    # Above the soft mark, it refuses only what it would keep for others.
+    if is_write and (is_to_blame or (isinstance(error, StoreFull) and error.evidence["mark"] != "soft")):
+        note_missed_write()
+
+
+def note_missed_write() -> None:
+    """See `Failures.note_missed`. A single one leaves an object with too few replicas."""
+    if (failures := _current.get()) is not None:
+        failures.note_missed()
 
 
 def count_file_failure(work: str, error: OSError, path: Path, rule: Rule) -> None:

@@ -15,7 +15,7 @@ from dynafs.errors.blame import blame_of
 from dynafs.errors.tracebacks import drop_tracebacks
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
-from dynafs.observe.failures import LASTING, REPLICA, UNPROVEN, count_failure, public_text
+from dynafs.observe.failures import LASTING, REPLICA, UNPROVEN, count_failure, note_missed_write, public_text
 from dynafs.observe.supervision import log_bug
 from dynafs.storage.disk import Worker
 
@@ -207,9 +207,12 @@ class CommitLane(Generic[P]):
             self._on_settled(write, error)
         if error is None:
             self._durable_count += 1
-        elif error is not self._counted and blame_of(error) == "node":
-            self._counted = error
-            count_failure(f"write {self._name} to its disk", public_text(error), self._failure_rule)
+        elif blame_of(error) == "node":
+            if write.size_bytes:  # else it is housekeeping
+                note_missed_write()
+            if error is not self._counted:
+                self._counted = error
+                count_failure(f"write {self._name} to its disk", public_text(error), self._failure_rule)
         if error is not None or self._take_over is None or not self._take_over(write):
             resolve(write.future, error)
 
