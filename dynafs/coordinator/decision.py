@@ -45,6 +45,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.ports import Answer, Clock
 from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
 from dynafs.replica.promises import PromiseBook
+from dynafs.replica.remade_buckets import kept_bucket, named_stamp, node_actor
 from dynafs.replica.stamps import StampSource
 from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
@@ -195,7 +196,7 @@ class Decider:
         if promised.time > since and (newest is None or newest.stamp < promised):
             return True
         decided = () if newest is None or newest.lineage is None else (newest.stamp, *newest.lineage.below)
-        return any(one.time > since and one.actor != self._stamps.actor for one in (promised, *decided))
+        return any(one.time > since and node_actor(one.actor) != self._stamps.actor for one in (promised, *decided))
 
     async def decide(self, goal: Goal) -> CommitDecision:
         """Decide by the current ring. Raises WriteQuorumLost, OutcomeUnknown, ClockSkewed."""
@@ -298,6 +299,7 @@ class Decider:
 
     async def _settle(self, goal: Goal, stamp: Stamp, standing: PromisedState, view: RingView) -> CommitDecision | None:
         """Judge what stands, and store the result. Returns None if other writes were in the way."""
+        stamp = named_stamp(goal.key, stamp, [*(one.actor for one in goal.offered), *standing.context])
         newest, taken = standing.version, goal.taken(standing.lineage)
         wanted = None if taken is not None else await goal.wanted(standing, stamp)
         if wanted is not None:
@@ -354,9 +356,11 @@ def _standing(replies: Mapping[str, Answer[RecordReply]], goal: Goal, view: Ring
         if not any(one.withstands(record) for one in records.values())
     }
     newest = max((one for one in versions.values() if one is not None), key=lambda one: one.stamp, default=None)
+    context: Context = {}
+    if (kept := kept_bucket(goal.key, records.values())) is not None:
+        newest, context = kept, {kept.stamp.actor: kept.stamp.time}
     holders = [node for node, one in versions.items() if newest is None or (one and one.stamp == newest.stamp)]
     held = WriteFold.of(goal.policy, view.writers(file_hash(goal.key)))
-    context: Context = {}
     for node in holders:
         held.add_ack(node)
     for record in records.values():

@@ -7,7 +7,8 @@ an acknowledged version with it, even a locked one. So does a later head, if the
 Rule: a node whose review finds that a quorum has lost its disks merges with care until it has all records again. The
 version of the head that loses becomes a row. Its stamp is as old as the version, so a removal or a later row wins.
 `healing.histories` then spreads the rows and corrects the heads. A disk that is older than the grace of tombstones may
-hold versions whose removal is forgotten; it keeps none that the winner has followed, and is set aside instead.
+hold versions whose removal is forgotten; of those that the winner has followed it keeps only the locked ones, and is
+set aside instead.
 
 Alternatives: doing so in every merge would turn failed writes into versions, long after readers have missed them.
 
@@ -105,7 +106,7 @@ class ForkedHeads:
             row = None if _effect(other, below=own) is Effect.TAKEN else kept_row(key, other)
         else:
             may_be_removed = self.is_disk_old and _effect(own, below=other) in (Effect.TAKEN, Effect.CUT)
-            row = None if may_be_removed else kept_row(key, own)
+            row = None if may_be_removed and not own.lock.stands(self._wall_ms()) else kept_row(key, own)
         if row is not None and not self.are_expected and not is_pulled:
             raise ReplicaIncomplete(["its peers"])
         return row if self.are_expected else None

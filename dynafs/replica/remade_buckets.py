@@ -9,7 +9,13 @@ this rule take the result for an ordinary later write.
 
 The records do not always show which is the real bucket. So whichever stays also gets the other's versioning and Object
 Lock if its own are weaker: neither can be turned off, and versions may rely on them.
+
+A node that was restored from a snapshot has its old actor name. A bucket that it made again would seem to follow the
+real one, and replace it without a conflict. So a node takes a new name for each bucket's record that it first writes.
 """
+
+from collections.abc import Collection, Iterable
+from functools import partial, reduce
 
 import msgspec
 
@@ -20,6 +26,28 @@ from dynafs.files.versioning import VERSIONING, versioning_of
 
 #: What the keys of the records of buckets begin with.
 _BUCKET_KEYS = FileName("", "").key
+_NAME_MARK = "~b"
+
+
+def node_actor(actor: str) -> str:
+    """Return an actor's name without what `named_stamp` has added."""
+    return actor.partition(_NAME_MARK)[0]
+
+
+def named_stamp(key: bytes, stamp: Stamp, actors: Iterable[str]) -> Stamp:
+    """Return the stamp of a decided write, which is not below the promised one. actors: that have written the record."""
+    if not key.startswith(_BUCKET_KEYS):
+        return stamp
+    own = (actor for actor in actors if node_actor(actor) == stamp.actor)
+    return Stamp(stamp.time, next(own, f"{stamp.actor}{_NAME_MARK}{stamp.time:x}"))
+
+
+def kept_bucket(key: bytes, records: Collection[Record]) -> Version | None:
+    """Return the version that a merge of a bucket's records puts above them all, None if the last write stays."""
+    if not key.startswith(_BUCKET_KEYS):
+        return None
+    merged = reduce(partial(merge_records, key), records)
+    return merged.newest if merged.time_max > max(one.time_max for one in records) else None
 
 
 def merge_records(key: bytes, held: Record, incoming: Record) -> Record:

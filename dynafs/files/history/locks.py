@@ -50,6 +50,10 @@ class Lock(msgspec.Struct, frozen=True, array_like=True):
         """Whether it has a legal hold or a retention. For repairs, which have no agreed time to end a retention by."""
         return self.retention is not None or bool(self.legal_hold)
 
+    def stands(self, time_ms: int) -> bool:
+        """Return whether it forbids a removal without a bypass at this time."""
+        return bool(self.legal_hold) or (self.retention is not None and time_ms < self.retention.until_ms)
+
     def outlasts(self, time_ms: int) -> bool:
         """Return whether no request can have removed the version by this time, even with a bypass or after a change."""
         return self.retention is not None and self.retention.binds(time_ms, bypasses_governance=True)
