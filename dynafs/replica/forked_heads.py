@@ -8,7 +8,7 @@ Rule: a node whose review finds that a quorum has lost its disks merges with car
 version of the head that loses becomes a row. Its stamp is as old as the version, so a removal or a later row wins.
 `healing.histories` then spreads the rows and corrects the heads. A disk that is older than the grace of tombstones may
 hold versions whose removal is forgotten; of those that the winner has followed it keeps only the locked ones, and is
-set aside instead.
+set aside instead. A version that both sides have written keeps its lock (`files.history.forked_locks`).
 
 Alternatives: doing so in every merge would turn failed writes into versions, long after readers have missed them.
 
@@ -20,10 +20,11 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from dynafs.causality import Stamp
-from dynafs.causality.lineage import Effect
+from dynafs.causality.lineage import Effect, lineage_above
 from dynafs.causality.stamp import hybrid_time
 from dynafs.errors import ReplicaIncomplete
 from dynafs.files import FileName, Record, Version
+from dynafs.files.history.forked_locks import with_lock_of
 from dynafs.files.history.plain_writes import as_versions
 from dynafs.files.history.rows import row_of
 from dynafs.membership import DiskHistory
@@ -91,6 +92,27 @@ class ForkedHeads:
             put_fact_soon(self._store, FORK_FACT, b"1")
             self.on_kept()
         return rows
+
+    def relocked(self, held: Record, incoming: Record, *, is_pulled: bool) -> Record | None:
+        """Return a record above both if the last write of a version lacks a lock from the other side of a fork.
+
+        Raises ReplicaIncomplete like `row_to_keep`.
+        """
+        own, other = held.newest, incoming.newest
+        if own is None or other is None:
+            return None
+        loser, winner = (own, other) if own.stamp < other.stamp else (other, own)
+        if (version := with_lock_of(winner, loser, self._wall_ms())) is None:
+            return None
+        # What another node has kept may arrive when this one has corrected its heads.
+        if not self.are_expected and not any(one.stamp.actor.endswith(_ACTOR) for one in (own, other)):
+            if self._disk.must_sweep and not self._is_ruled_out and not is_pulled:
+                raise ReplicaIncomplete(["its peers"])
+            return None
+        # The same at all nodes, and below any later write.
+        stamp = Stamp(winner.stamp.time, f"{winner.stamp.actor}~{loser.stamp.time:x}~{_ACTOR}")
+        lineage = lineage_above(winner.stamp, winner.lineage)
+        return held.merge(incoming).write(replace(version, stamp=stamp, lineage=lineage))
 
     def row_to_keep(self, key: bytes, held: Record, incoming: Record, *, is_pulled: bool) -> Row | None:
         """Return the row to store before a merge, if any. is_pulled: by this node's review or refill.

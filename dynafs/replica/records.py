@@ -257,6 +257,9 @@ class RecordService:
             return self._refuse(key, held_data, refusal)
         if self._forked.is_wary:
             self._keep_forked(key, held, incoming, origin)
+        is_copy = held_data and origin in (Origin.COPY, Origin.REFILL)
+        if is_copy and (relocked := self._forked.relocked(held, incoming, is_pulled=origin is Origin.REFILL)):
+            return self._store.put_record(key, encode_record(relocked), hint)
         if held.absorbs(incoming):
             # Nothing to merge: the local record is durable, or is written again together with the pending one.
             if self._store.read_record(key) == held_data:

@@ -35,7 +35,7 @@ def node_actor(actor: str) -> str:
 
 
 def named_stamp(key: bytes, stamp: Stamp, actors: Iterable[str]) -> Stamp:
-    """Return the stamp of a decided write, which is not below the promised one. actors: that have written the record."""
+    """Return the stamp of a decided write, which is not below the promised one. actors: of its record."""
     if not key.startswith(_BUCKET_KEYS):
         return stamp
     own = (actor for actor in actors if node_actor(actor) == stamp.actor)

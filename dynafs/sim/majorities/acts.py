@@ -21,7 +21,7 @@ from dynafs.ring.transition import Step
 from dynafs.services import Services
 from dynafs.sim.checks.checkers import Converged, RingSettled
 from dynafs.sim.checks.history import History
-from dynafs.sim.checks.locks_hold import LocksHold
+from dynafs.sim.checks.locks_hold import Locked, LocksHold
 from dynafs.sim.client import CLIENT_DELAY_S, SimClient, pieces_of
 from dynafs.sim.environment.medium import Platter
 from dynafs.sim.environment.world import HEALING, World
@@ -59,6 +59,8 @@ class Actors:
         self._rng = random.Random(f"{world.options.seed} acts")  # noqa: S311
         self._writes = 0
         self.locks = LocksHold(world, history)
+        #: {value: its version}, locked after its write. A restored side cannot know that, and would let it be deleted.
+        self.locked_later: dict[str, Locked] = {}
         #: the members that an operator has told to go out
         self.ordered_out: set[str] = set()
         self.snapshots: dict[str, Platter] = {}

@@ -4,14 +4,18 @@ from functools import partial
 
 from dynafs.config.sections import DAY_S
 from dynafs.files import FileName
+from dynafs.files.history.changes import Amendment, SetLegalHold, SetRetention, SetTags
 from dynafs.files.history.locks import NO_LOCK, Lock, Retention, RetentionMode
+from dynafs.files.tags import encoded_tags
 from dynafs.files.versioning import DefaultRetention
+from dynafs.services import Services
+from dynafs.sim.checks.locks_hold import Locked
 from dynafs.sim.majorities.acts import PATHS, Actors, delete_file
 from dynafs.sim.majorities.plan import RETAINED, VAULT
 
 DEFAULT_DAYS = 90
 #: Few, so that both sides write the same ones.
-LOCKED_PATHS = PATHS[:3]
+LOCKED_PATHS, LATER_PATHS = PATHS[:3], PATHS[3:5]
 LOCKED_WRITES = 4
 #: One ends during the run.
 RETENTIONS_S = (100, 10 * DAY_S, 10_000 * DAY_S, 10_000 * DAY_S)
@@ -39,9 +43,30 @@ class LockActors(Actors):
             locks = [Lock(legal_hold=True), *(Lock(Retention(mode, until_ms)) for mode in RetentionMode)]
             await self._write_locked(name, self._rng.choice(locks) if name.bucket == VAULT else NO_LOCK)
 
+    async def write_unlocked(self) -> None:
+        """Write versions for `lock_later`."""
+        for path in (LOCKED_PATHS[0], *LATER_PATHS):
+            await self._write(FileName(VAULT, path))
+
+    async def lock_later(self) -> None:
+        """Give a legal hold or a COMPLIANCE retention to the versions that have no lock."""
+        until_s = round(self._world.true_s() + RETENTIONS_S[-1])
+        for value, one in list(self._kept.objects.items()):
+            if one.name.bucket == VAULT and one.version_id and value not in self.locks.versions:
+                retain = SetRetention(one.version_id, Retention(RetentionMode.COMPLIANCE, 1000 * until_s))
+                change = retain if self._rng.random() < 0.5 else SetLegalHold(one.version_id, is_on=True)
+                if await self._ask(f"lock {one.name} {value}", partial(_amend, one.name, change)):
+                    self.locked_later[value] = Locked(one.name, one.version_id, one.body, until_s, resists_bypass=True)
+
+    async def tag(self) -> None:
+        """Change the tags of those versions, which writes them again with the lock that this side knows."""
+        for value, one in self.locked_later.items():
+            change = SetTags(one.version_id, encoded_tags([("of", value)], 1))
+            await self._ask(f"tag {one.name} {value}", partial(_amend, one.name, change))
+
     async def overwrite(self, share: float = 0.6) -> None:
         """Send plain PUTs and deletes to names with locked versions. A side that lacks the bucket creates it anew."""
-        for name in sorted({one.name for one in self.locks.standing.values()}):
+        for name in sorted({one.name for one in (self.locks.standing | self.locked_later).values()}):
             if self._rng.random() >= share:
                 continue
             if self._rng.random() < 0.7:
@@ -60,3 +85,7 @@ class LockActors(Actors):
             version, body = written
             # Only the response tells whether this side's bucket has the default.
             self.locks.add(name, version, body, called_s, lock, DEFAULT_DAYS if version.lock.retention else 0)
+
+
+async def _amend(name: FileName, change: Amendment, services: Services) -> None:
+    await services.gateway.change(name, change)

@@ -39,6 +39,9 @@ Act = Literal[
     "make_vault",
     "retain_by_default",
     "write_locked",
+    "write_unlocked",
+    "lock_later",
+    "tag",
     "overwrite",
     "purge",
 ]
@@ -102,7 +105,9 @@ def draw_fork(seed: int) -> tuple[WorldOptions, ForkPlan]:
     # The other clusters may have no history at all.
     if rng.random() < 0.85:
         plan = _with_locks(rng, plan)
-    return options, _with_idle_nodes(rng, plan, founders) if rng.random() < 0.5 else plan
+    if rng.random() < 0.5:
+        plan = _with_idle_nodes(rng, plan, founders)
+    return options, _with_later_locks(rng, plan)
 
 
 def _scattered(rng: random.Random, among: Sequence[T], added: Sequence[T]) -> tuple[T, ...]:
@@ -123,6 +128,16 @@ def _with_locks(rng: random.Random, plan: ForkPlan) -> ForkPlan:
         meanwhile=_scattered(rng, plan.meanwhile, meanwhile),
         steps=_scattered(rng, plan.steps, steps),
     )
+
+
+def _with_later_locks(rng: random.Random, plan: ForkPlan) -> ForkPlan:
+    """Where the snapshots have the bucket, lock some of their versions only afterwards."""
+    at = plan.before.index("snapshot") if plan.is_rollback else 0
+    if "make_vault" not in plan.before[:at]:
+        return plan
+    later: Acts = _scattered(rng, plan.before[at + 1 :], ["lock_later"])
+    meanwhile = _scattered(rng, plan.meanwhile, _some(rng, {"tag": 0.5}))
+    return replace(plan, before=(*plan.before[:at], "write_unlocked", "snapshot", *later), meanwhile=meanwhile)
 
 
 def _with_idle_nodes(rng: random.Random, plan: ForkPlan, founders: Sequence[str]) -> ForkPlan:

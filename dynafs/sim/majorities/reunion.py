@@ -15,12 +15,12 @@ from dynafs.files.versioning import Versioning, versioning_of
 from dynafs.ring.transition import RingState
 from dynafs.sim.checks.checkers import RingSettled, held_by_owners, holds, records_in
 from dynafs.sim.checks.history import History
-from dynafs.sim.checks.locks_hold import LocksHold, read_version
+from dynafs.sim.checks.locks_hold import read_version
 from dynafs.sim.client import SimClient
 from dynafs.sim.environment.medium import Platter
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
-from dynafs.sim.majorities.acts import PROTECTED
+from dynafs.sim.majorities.acts import PROTECTED, Actors
 from dynafs.sim.majorities.exports import ring_on
 from dynafs.sim.majorities.plan import BUCKETS, VERSIONED, ForkPlan
 from dynafs.sim.majorities.restorable import StaysRestorable, Stored
@@ -52,12 +52,14 @@ def guards_of(state: RingState) -> set[str]:
 class Reunion:
     """Collects what the disks that stay in use hold, and requires it of the cluster. Checks raise PromiseBroken."""
 
-    def __init__(self, world: World, history: History, plan: ForkPlan, kept: StaysRestorable, locks: LocksHold) -> None:
-        self._locks = locks
+    def __init__(self, world: World, history: History, plan: ForkPlan, kept: StaysRestorable, actors: Actors) -> None:
+        self._locks, self._locked_later = actors.locks, actors.locked_later
         self._world, self._history, self._plan, self._kept = world, history, plan, kept
         self._client = SimClient(world, history, "last reader")
         self._due: dict[str, Stored] = {}
         self._guards: set[str] = set()
+        #: the values that have a lock on those disks
+        self._locked: set[str] = set()
         #: the buckets with a record on those disks, those of them with a Deny, with versioning, and with Object Lock
         self._buckets: set[str] = set()
         self._denying: set[str] = set()
@@ -70,6 +72,8 @@ class Reunion:
         for platter in platters:
             if (state := ring_on(platter)) is not None:
                 self._guards |= guards_of(state)
+            versions = (one for data in platter.index.tables["records"].values() for one in decode_record(data).files)
+            self._locked |= {one.metadata["value"] for one in versions if one.lock.is_set}
             for bucket in BUCKETS:
                 data = platter.index.record(FileName.of_bucket(bucket).key)
                 for version in decode_record(data).files if data else ():
@@ -142,6 +146,7 @@ class Reunion:
                 self._history.count("denials")
         versioned = [one for one in sorted({VERSIONED, *self._locking}) if await self._check_versioning(one)]
         readers = [name for name in self._world.names if name not in self._plan.keyless]
+        self._locks.versions |= {value: one for value, one in self._locked_later.items() if value in self._locked}
         # What only a disk had that is lost or no longer mounted, no node can serve.
         self._locks.versions = {value: one for value, one in self._locks.versions.items() if value in self._due}
         await self._locks.check(readers)

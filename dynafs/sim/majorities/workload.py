@@ -38,7 +38,7 @@ class Fork:
         self._world, self._history, self._plan = world, history, plan
         self._kept = StaysRestorable(world)
         self._actors = LockActors(world, history, plan, self._kept)
-        self._reunion = Reunion(world, history, plan, self._kept, self._actors.locks)
+        self._reunion = Reunion(world, history, plan, self._kept, self._actors)
         #: {node: its real disk}, until it is remounted
         self._real: dict[str, Platter] = {}
         #: the members that a majority on empty disks has never met
