@@ -299,6 +299,8 @@ class ReturnReview:
             if state.versioning.is_versioned and version.history is None and not name.is_row and is_late:
                 has_history = theirs is not None and theirs.history is not None
                 return _Objection("its bucket keeps history now", is_harmful=has_history)
+        if self._may_have_forked and theirs and version.lock.is_set and version.internal_id == theirs.internal_id:
+            return None  # it replaces no other version, and theirs may lack its lock
         if version.lineage is not None and self._cluster.me not in self._cluster.owners(file_hash(key)):
             # An owner has refilled without this node, perhaps, and lost the promise that the write relied on.
             is_overtaken = theirs is not None and not covers(own.context, theirs.stamp)

@@ -73,3 +73,25 @@ async def restored_majority_rebuilds_after_a_ring_change(stage: Stage) -> None:
     the Deny the last write."""
     before: Acts = ("reweigh", "write", "snapshot", "deny")
     await _run(stage, ForkPlan(THREE, before, ("wait",), (Step("start", ("n4",)),)))
+
+
+@scenario(healing_world(3), is_forked=True)
+async def restored_node_creates_its_bucket_again(stage: Stage) -> None:
+    """The snapshots lack a bucket with Object Lock. An upload creates it through the node that made the real one."""
+    before: Acts = ("snapshot", "make_vault", "write_locked")
+    await _run(stage, ForkPlan(TWO, before, ("write_unlocked",), (Step("start", ("n3",)),), idle=("n2", "n3")))
+
+
+@scenario(healing_world(4), is_forked=True)
+async def restored_majority_has_missed_a_lock(stage: Stage) -> None:
+    """It tags and overwrites versions that were locked after its snapshots, and rebuilds around the one that knows."""
+    before: Acts = ("make_vault", "write_unlocked", "snapshot", "lock_later")
+    await _run(stage, ForkPlan(THREE, before, ("tag", "overwrite", "wait"), (Step("start", ("n4",)),)))
+
+
+@scenario(healing_world(4), is_forked=True)
+async def old_disks_have_the_last_locked_heads(stage: Stage) -> None:
+    """The rows of some locked versions go with the disks that have run for longer than tombstones stay."""
+    before: Acts = ("make_vault", "write_locked", "snapshot", "deny")
+    steps = (Step("remount", ("n1", "n3", "n4")),)
+    await _run(stage, ForkPlan((*THREE, "n4"), before, ("reap", "write_locked"), steps))

@@ -1,8 +1,10 @@
 """Planted bugs that let a lock depend on the record of its bucket."""
 
+from dynafs.coordinator import decision
 from dynafs.files import Record, Version
+from dynafs.files.history.locks import Lock
 from dynafs.membership import DiskHistory
-from dynafs.replica import remade_buckets
+from dynafs.replica import forked_heads, remade_buckets
 
 
 def _yield_to_any_write(self, other):
@@ -19,9 +21,26 @@ def _own_history(kept, other):
     return kept
 
 
+def _same_actor(key, stamp, actors):
+    """Let a bucket that a restored node creates again seem to follow the real one."""
+    return stamp
+
+
+def _last_lock(winner, loser, now_ms):
+    """Let the last write of a version lift a lock that its side has missed."""
+
+
+def _never_stands(self, time_ms):
+    """Let an old disk give up a locked head that another has followed."""
+    return False
+
+
 #: For bugs whose damage the guards of coordinators and replicas would prevent.
 UNGUARDED_HEADS = (Version, "has_history", property(lambda _: False))
 LOCK_PLANTS = {
+    "restored-node-covers-its-bucket": [(decision, "named_stamp", _same_actor)],
+    "lock-lifted-by-restored-nodes": [(forked_heads, "with_lock_of", _last_lock)],
+    "old-disk-gives-up-a-locked-head": [(Lock, "stands", _never_stands)],
     "plain-write-replaces-history": [(Record, "withstands", _yield_to_any_write)],
     "unchanged-bucket-taken-for-failed": [(DiskHistory, "note_start", _note_no_start)],
     "lock-dropped-by-a-merge-of-buckets": [(remade_buckets, "_with_history_of", _own_history)],
