@@ -127,11 +127,11 @@ async def _statuses(cluster: Cluster, nodes: Sequence[str]) -> list[NodeStatus]:
     return [one.message for one in answers]
 
 
-async def may_have_forked(cluster: Cluster, disk: DiskHistory, peers: Sequence[str]) -> bool:
-    """Return whether so many nodes have lost their disks since this one was last used that they may have changed the
-    heads of versioned files without it. Raises DynafsError."""
+async def lost_in_fork(cluster: Cluster, disk: DiskHistory, peers: Sequence[str]) -> int:
+    """Return how many nodes have lost their disks since this one was last used; 0 if they are too few to have changed
+    the heads of versioned files without it. Raises DynafsError."""
     if not cluster.view.state.has_history:
-        return False
+        return 0
     absence = cluster.view.state.away.get(cluster.me)
 
     def is_lost_since(node: str, status: NodeStatus) -> bool:
@@ -142,7 +142,8 @@ async def may_have_forked(cluster: Cluster, disk: DiskHistory, peers: Sequence[s
 
     statuses = zip(peers, await _statuses(cluster, peers), strict=True)
     lost = [node for node, status in statuses if not status.is_whole or is_lost_since(node, status)]
-    return 2 * (len(lost) + (1 if disk.is_rolled_back else 0)) > cluster.view.n
+    count = len(lost) + (1 if disk.is_rolled_back else 0)
+    return count if 2 * count > cluster.view.n else 0
 
 
 class ReturnReview:
@@ -160,7 +161,9 @@ class ReturnReview:
         cluster = self._cluster
         peers = [node for node in cluster.others if cluster.is_up(node) and node not in cluster.view.away]
         told = await self._services.consensus.tell(peers)
-        if not self._may_have_forked and await may_have_forked(cluster, self._services.disk, told):
+        if not self._may_have_forked and (lost := await lost_in_fork(cluster, self._services.disk, told)):
+            if lost >= cluster.view.n:
+                self._services.disk.note_total_loss()
             await self._services.expect_forks()
             self._may_have_forked = True
         await self._unconfirmed.run(told, partial(self._review_all, job), job, asks_all=self._may_have_forked)

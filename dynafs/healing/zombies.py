@@ -23,7 +23,7 @@ from dynafs.files.version import Record, Version
 from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.record_comparison import differing_keys
 from dynafs.healing.rescue import RescueGuard
-from dynafs.healing.return_review import may_have_forked
+from dynafs.healing.return_review import lost_in_fork
 from dynafs.healing.unconfirmed_records import UnconfirmedRecords
 from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
@@ -82,7 +82,7 @@ class ZombieSweep:
         if not set(await self._rescue.checked_peers()).issuperset(self._cluster.witnesses):
             raise ReplicaIncomplete(self._cluster.witnesses)
         intact, reaped_ms = await self._survey()
-        if not await may_have_forked(self._cluster, self._disk, self._cluster.witnesses):
+        if not await lost_in_fork(self._cluster, self._disk, self._cluster.witnesses):
             # The sweep may take long, and writes at all owners need this one.
             self._rule_out_forks()
         if intact:

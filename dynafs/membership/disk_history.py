@@ -46,6 +46,7 @@ class RefillState(msgspec.Struct):
     used_ms: int = 0
     is_compared: bool = False
     first_start_ms: int = 0
+    is_loss_total: bool = False
 
 
 def first_state(*, is_new: bool) -> bytes:
@@ -225,6 +226,15 @@ class DiskHistory:
                 await self._keep()
                 self._is_loss_kept = True
                 self.progress.clear_doubt()
+
+    @property
+    def is_loss_total(self) -> bool:
+        """Of a disk that went back in time: whether so many were lost with it that a record may have no replica."""
+        return self._state.is_loss_total
+
+    def note_total_loss(self) -> None:
+        """Note that as many disks were lost as a record has replicas. `note_swept` makes it durable."""
+        self._state.is_loss_total = True
 
     async def note_swept(self) -> None:
         """Record that the disk holds no deleted files any more."""

@@ -7,8 +7,9 @@ an acknowledged version with it, even a locked one. So does a later head, if the
 Rule: a node whose review finds that a quorum has lost its disks merges with care until it has all records again. The
 version of the head that loses becomes a row. Its stamp is as old as the version, so a removal or a later row wins.
 `healing.histories` then spreads the rows and corrects the heads. A disk that is older than the grace of tombstones may
-hold versions whose removal is forgotten; of those that the winner has followed it keeps only the locked ones, and is
-set aside instead. A version that both sides have written keeps its lock (`files.history.forked_locks`).
+hold versions whose removal is forgotten. It is set aside, and keeps one that the winner has followed only if it is
+locked, or if its row may have gone with the lost disks. A version that both sides have written keeps its lock
+(`files.history.forked_locks`).
 
 Alternatives: doing so in every merge would turn failed writes into versions, long after readers have missed them.
 
@@ -81,6 +82,11 @@ class ForkedHeads:
         self.are_expected, self.is_wary = is_on, True
         await self._store.put_fact(FORK_FACT, b"1" if is_on else b"")
 
+    def _may_be_last(self, own: Version, successor: Version) -> bool:
+        """Return whether a head must stay a version although it was followed, and may have been removed since."""
+        has_older = successor.history is not None and successor.history.older > 0
+        return (self._disk.is_loss_total and has_older) or own.lock.stands(self._wall_ms())
+
     def rows_of_plain(self, key: bytes, plain: Record, head: Version, *, is_pulled: bool) -> list[Row]:
         """Return the rows that keep the objects of a plain record, which a head withstands. Raises StoreError, and
         ReplicaIncomplete until the sweep has shown that the head was not removed long ago."""
@@ -128,7 +134,7 @@ class ForkedHeads:
             row = None if _effect(other, below=own) is Effect.TAKEN else kept_row(key, other)
         else:
             may_be_removed = self.is_disk_old and _effect(own, below=other) in (Effect.TAKEN, Effect.CUT)
-            row = None if may_be_removed and not own.lock.stands(self._wall_ms()) else kept_row(key, own)
+            row = None if may_be_removed and not self._may_be_last(own, other) else kept_row(key, own)
         if row is not None and not self.are_expected and not is_pulled:
             raise ReplicaIncomplete(["its peers"])
         return row if self.are_expected else None

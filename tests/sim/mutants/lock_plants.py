@@ -2,7 +2,6 @@
 
 from dynafs.coordinator import decision
 from dynafs.files import Record, Version
-from dynafs.files.history.locks import Lock
 from dynafs.membership import DiskHistory
 from dynafs.replica import forked_heads, remade_buckets
 
@@ -30,7 +29,7 @@ def _last_lock(winner, loser, now_ms):
     """Let the last write of a version lift a lock that its side has missed."""
 
 
-def _never_stands(self, time_ms):
+def _never_last(self, own, successor):
     """Let an old disk give up a locked head that another has followed."""
     return False
 
@@ -38,9 +37,10 @@ def _never_stands(self, time_ms):
 #: For bugs whose damage the guards of coordinators and replicas would prevent.
 UNGUARDED_HEADS = (Version, "has_history", property(lambda _: False))
 LOCK_PLANTS = {
+    "random-fork-replaces-history": [(Record, "withstands", _yield_to_any_write)],
     "restored-node-covers-its-bucket": [(decision, "named_stamp", _same_actor)],
     "lock-lifted-by-restored-nodes": [(forked_heads, "with_lock_of", _last_lock)],
-    "old-disk-gives-up-a-locked-head": [(Lock, "stands", _never_stands)],
+    "old-disk-gives-up-a-locked-head": [(forked_heads.ForkedHeads, "_may_be_last", _never_last)],
     "plain-write-replaces-history": [(Record, "withstands", _yield_to_any_write)],
     "unchanged-bucket-taken-for-failed": [(DiskHistory, "note_start", _note_no_start)],
     "lock-dropped-by-a-merge-of-buckets": [(remade_buckets, "_with_history_of", _own_history)],

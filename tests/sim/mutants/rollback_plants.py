@@ -66,6 +66,7 @@ def _forget_generation(self, node, generation):
 
 ROLLBACK_PLANTS = {
     "earlier-loss-voids-evidence": [(DiskHistory, "note_refilled_peer", _forget_generation)],
+    "random-restore-ignores-evidence": [(DiskHistory, "note_refilled_peer", _forget_generation)],
     "peer-counts-before-repair": [(DiskHistory, "must_compare", False)],
     "idle-node-commits": [(RollbackWatch, "_must_advance", _always_advance)],
     "idle-reports-echo": [(RollbackWatch, "_announce", _announce_latest)],
