@@ -20,11 +20,13 @@ updates need none.
 Tested in the simulator: all owners must agree within a bounded time after every fault, before any read.
 """
 
+import asyncio
 import math
 from collections.abc import Callable
 from functools import partial
 
 from dynafs.config import HealingSettings
+from dynafs.errors import RemoteProtocolError, RequestInvalid
 from dynafs.healing.cold_rows import LOAD_ROWS, load_rows
 from dynafs.healing.leaf_exchange import LeafExchange
 from dynafs.healing.rescue import RescueGuard
@@ -35,6 +37,7 @@ from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
 from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
+from dynafs.observe.failures import LASTING, NODE, count_failure, end_failures
 from dynafs.ports import Clock, Store
 from dynafs.ring import BRANCH_LEAVES, LEAF_COUNT
 from dynafs.ring.transition import Step
@@ -47,6 +50,7 @@ log = get_logger()
 PAGE_RECORDS = 256
 #: A node that refills is asked again within this many times `anti_entropy_after_return_s`.
 REFILL_DELAYS = 5
+_COPYING = "copy some records of its peers"
 
 
 class AntiEntropy:
@@ -84,7 +88,20 @@ class AntiEntropy:
         #: a job of its own, so that comparisons do not wait for routine work
         self._rebuild_job = jobs.add("tree-rebuild", self._run_rebuild, None, within_s=self._rebuild_interval_s)
         self._trees = TreeReader(self.job, cluster, store, transfers.window)
-        self._exchange = LeafExchange(self.job, cluster, store, self._trees, merge, transfers)
+        self._merge = merge
+        self._exchange = LeafExchange(self.job, cluster, store, self._trees, self._merge_or_report, transfers)
+
+    def _merge_or_report(self, key: bytes, data: bytes) -> "asyncio.Future[None]":
+        """Every run meets a record that `merge_pulled` leaves out, so the first one that meets none ends the report."""
+        try:
+            return self._merge(key, data)
+        except (RequestInvalid, RemoteProtocolError):
+            cure = (
+                "upload again or delete the objects that `record.refused` names in the log, "
+                f"then run `dynafs jobs --node {NODE} --start anti-entropy`"
+            )
+            count_failure(_COPYING, "they are invalid", LASTING._replace(level="degraded"), cure)
+            raise
 
     def on_peer_up(self) -> None:
         """Run soon: the peer may have missed writes."""
@@ -120,6 +137,7 @@ class AntiEntropy:
         if not job.has_error:
             self.behind.difference_update(self._catching_up)
             self._compared_s = began_s
+            end_failures(_COPYING, before_s=began_s)
 
     async def _run_rebuild(self, job: Job) -> None:
         """Rebuild the trees. After a failure, the next comparison starts it again."""
