@@ -5,6 +5,7 @@ from collections.abc import Mapping
 import msgspec
 
 from dynafs.api.older_clients import CURRENT_SPEC_FORMAT
+from dynafs.api.operating.clocks import DateConfirmation, TodaysDate
 from dynafs.api.operating.encryption import (
     BucketEncryption,
     BucketEncryptionChoice,
@@ -104,6 +105,10 @@ class OperatorCalls(Connection):
     async def set_healing(self, *, is_on: bool) -> Healing:
         """Choose whether absent members go out, and have their data rebuilt, by themselves."""
         return await self.json("PUT", "/v1/ring/healing", Healing, data=encoded(HealingChoice(is_on)))
+
+    async def confirm_date(self, date: str) -> DateConfirmation:
+        """Tell the nodes whose clocks went back that these are right. date: today's in UTC, such as 2026-12-24."""
+        return await self.json("POST", "/v1/cluster/confirm-date", DateConfirmation, data=encoded(TodaysDate(date)))
 
     async def put_node_out(self, node: str) -> Healing:
         """Stop waiting for a node or a machine that is down. It returns by itself."""

@@ -158,13 +158,14 @@ class Goal:
 
 class PromisedState(NamedTuple):
     """What the owners that promised hold. version: the newest, None if the file never existed. is_held: W owners have
-    it. context: of all their records. clocks_ms: {owner: its wall clock}."""
+    it. context: of all their records. clocks_ms: {owner: its wall clock}. reached_ms: see `AgreedTime`."""
 
     version: Version | None
     context: Context
     is_held: bool
     holders: list[str]
     clocks_ms: Mapping[str, int]
+    reached_ms: int
 
     @property
     def lineage(self) -> Lineage:
@@ -365,7 +366,8 @@ def _standing(replies: Mapping[str, Answer[RecordReply]], goal: Goal, view: Ring
         held.add_ack(node)
     for record in records.values():
         context = join(context, record.context)
-    return PromisedState(newest, context, held.verdict is Verdict.MET, holders, clocks_ms)
+    reached_ms = max([reply.message.reached_ms for reply in replies.values()], default=0)
+    return PromisedState(newest, context, held.verdict is Verdict.MET, holders, clocks_ms, reached_ms)
 
 
 def _check_is_contended(goal: Goal, view: RingView, fold: WriteFold) -> None:

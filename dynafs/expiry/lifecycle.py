@@ -40,6 +40,7 @@ from dynafs.files.notifications import DELETE
 from dynafs.files.write_condition import WriteCondition
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.peer_clocks import PeerClocks
 from dynafs.multipart.open_uploads import OpenUpload
 from dynafs.multipart.upload_sessions import UploadSessions
 from dynafs.observe import metrics
@@ -80,11 +81,13 @@ class LifecycleKeeper:
         versions: VersionLister,
         upgrade: UpgradeGate,
         events: Announcer,
+        clocks: PeerClocks,
     ) -> None:
         """policy: quorum of the records of buckets."""
         self._cluster, self._lister, self._policy, self._upgrade = cluster, lister, policy, upgrade
         self._buckets, self._settings, self._versions = buckets, settings, versions
         self._files, self._uploads, self._committer, self._events = files, uploads, committer, events
+        self._clocks, self._counted_ms = clocks, clocks.last_run.counted_ms
         self.job = jobs.add("lifecycle", self._apply, INTERVAL_S, within_s=WITHIN_S, frees_space=True)
         self._own = OwnFiles(cluster, store, self.job)
 
@@ -115,10 +118,11 @@ class LifecycleKeeper:
         after: bytes | None = b""
         while after is not None:
             page = await self._lister.page("", "", "", after, PAGE_BUCKETS, self._policy)
-            for bucket, version in page.files:
-                rules = Lifecycle.of(version.metadata)
-                if rules.rules:
-                    await self._apply_to(bucket, rules, job)
+            ruled = {bucket: rules for bucket, version in page.files if (rules := Lifecycle.of(version.metadata)).rules}
+            if ruled:
+                await self._clocks.learn_early_dates()
+            for bucket, rules in ruled.items():
+                await self._apply_to(bucket, rules, job)
             after = page.after
 
     async def _apply_to(self, bucket: str, rules: Lifecycle, job: Job) -> None:
@@ -128,15 +132,15 @@ class LifecycleKeeper:
             await self._own.begin(bucket)
             for prefix in rules.file_prefixes():
                 async for path, version in self._own.under(bucket, prefix):
-                    if await self._has_passed(rules.file_due(path, version.modified_ms, version)):
+                    if await self._has_passed(rules.file_due(path, self._counted_ms(version.modified_ms), version)):
                         await self._try(self._delete(FileName(bucket, path), version), "files", job, deleted)
             for prefix in rules.upload_prefixes():
                 async for name, _ in self._own.under(UPLOADS_BUCKET, f"{bucket}\0{prefix}"):
                     one = OpenUpload(*name.split("\0")[1:])
-                    if await self._has_passed(rules.upload_due(one.path, one.began_unix_ms)):
+                    if await self._has_passed(rules.upload_due(one.path, self._counted_ms(one.began_unix_ms))):
                         await self._try(self._abort(bucket, one), "uploads", job, deleted)
             async for candidate in self._candidates(bucket, rules, job):
-                if await self._has_passed(candidate.due(rules)):
+                if await self._has_passed(candidate.due(rules, self._counted_ms)):
                     await self._try(self._purge(candidate), "versions", job, deleted)
         except DynafsError as error:
             job.note(error)
@@ -180,7 +184,7 @@ class LifecycleKeeper:
     async def _delete(self, name: FileName, version: Version) -> None:
         """Delete a file if this is its version, and still due. Raises NotFound, PreconditionFailed, QuorumError."""
         rules = await self._rules_now(name.bucket)
-        due = rules.file_due(name.path, version.modified_ms, version)
+        due = rules.file_due(name.path, self._counted_ms(version.modified_ms), version)
         if due is None or not await self._has_passed(due):
             raise NotFound("file", str(name))
         policy = self._buckets.quorum(await self._buckets.find(name.bucket), is_write=True)
@@ -190,7 +194,7 @@ class LifecycleKeeper:
     async def _purge(self, candidate: Candidate) -> None:
         """Remove a version if it is still due. Raises NotFound, PreconditionFailed, VersionLocked, QuorumError."""
         name = candidate.name
-        if not await self._has_passed(candidate.due(await self._rules_now(name.bucket))):
+        if not await self._has_passed(candidate.due(await self._rules_now(name.bucket), self._counted_ms)):
             raise NotFound("version", str(name))
         policy = self._buckets.quorum(await self._buckets.find(name.bucket), is_write=True)
         purge = candidate.purge
@@ -201,7 +205,7 @@ class LifecycleKeeper:
 
     async def _abort(self, bucket: str, one: OpenUpload) -> None:
         """Delete an upload if it is not complete, and still due. Raises NotFound, QuorumError."""
-        due = (await self._rules_now(bucket)).upload_due(one.path, one.began_unix_ms)
+        due = (await self._rules_now(bucket)).upload_due(one.path, self._counted_ms(one.began_unix_ms))
         if not await self._has_passed(due) or (await self._uploads.find(one.upload_id)).result:
             raise NotFound("upload", one.upload_id)
         await self._uploads.abort(one.upload_id)

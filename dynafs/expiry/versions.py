@@ -10,7 +10,7 @@ the bucket's record takes the files before the first one. If a boundary comes or
 twice, or in the next run.
 """
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from typing import NamedTuple
 
 from dynafs.catalog.versions import START, Position, VersionLister
@@ -41,11 +41,13 @@ class Candidate(NamedTuple):
     replaced_ms: int | None = None
     newer: int = 0
 
-    def due(self, rules: Lifecycle) -> Due | None:
-        """Return when it is removed: not before its retention ends, and never under a legal hold."""
+    def due(self, rules: Lifecycle, counted_ms: Callable[[int], int]) -> Due | None:
+        """Return when it is removed: not before its retention ends, and never under a legal hold. counted_ms: see
+        `LastRun`."""
         if self.replaced_ms is None:
-            return rules.marker_due(self.name.path, self.version.modified_ms)
-        due, lock = rules.version_due(self.name.path, self.replaced_ms, self.newer, self.version), self.version.lock
+            return rules.marker_due(self.name.path, counted_ms(self.version.modified_ms))
+        due = rules.version_due(self.name.path, counted_ms(self.replaced_ms), self.newer, self.version)
+        lock = self.version.lock
         if due is None or lock.legal_hold:
             return None
         return due if lock.retention is None else max(due, Due(lock.retention.until_ms, due.rule_id))

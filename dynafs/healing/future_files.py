@@ -77,6 +77,7 @@ class FutureFiles:
 
     async def finish(self) -> None:
         """Keep the count, unless this node's clock is the wrong one. Raises StoreError."""
+        self._peers.note_run()
         counted = self._counting
         if counted.count and await self._peers.is_behind():
             counted = FutureCount()

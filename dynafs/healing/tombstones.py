@@ -32,6 +32,7 @@ from dynafs.jobs.tasks import gather_bounded
 from dynafs.membership import DiskHistory
 from dynafs.membership.clock_jumps import ClockJumps
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.last_run import LastRun
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.peers.dispatcher import Dispatcher
@@ -58,10 +59,11 @@ class TombstoneReaper:
         disk: DiskHistory,
         promises: PromiseBook,
         clock: ClockJumps,
+        last_run: LastRun,
         grace_s: float,
     ) -> None:
         self._cluster, self._store, self._disk, self._promises = cluster, store, disk, promises
-        self._clock, self._grace_ms = clock, 1000 * grace_s
+        self._clock, self._last_run, self._grace_ms = clock, last_run, 1000 * grace_s
         self._strays = StraySurvey(cluster)
 
     def register(self, dispatcher: Dispatcher) -> None:
@@ -124,7 +126,7 @@ class TombstoneReaper:
         return self._is_past_grace(max(written_by_ms(one.stamp) for one in versions))
 
     def _is_past_grace(self, wall_ms: int) -> bool:
-        return self._clock.steady_ms() - wall_ms > self._grace_ms
+        return self._clock.steady_ms() - self._last_run.counted_ms(wall_ms) > self._grace_ms
 
     async def _objections(self, node: str, digests: dict[bytes, bytes]) -> list[bytes]:
         """Return the keys whose removal a node rejects, since it holds another record than it should; all if it is

@@ -1,12 +1,14 @@
 """What the clocks of the other members say about this node's, and about one another."""
 
 import math
-from statistics import median_high
+from statistics import median_high, median_low
 
 from dynafs.causality.clock import EARLIEST_MS, check_skew
 from dynafs.causality.stamp import hybrid_time
+from dynafs.errors import ReadQuorumLost
 from dynafs.membership.clock_jumps import ClockJumps
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.last_run import LastRun
 from dynafs.membership.stragglers import has_replied, wait_for_enough
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock
@@ -21,9 +23,11 @@ REUSED_S = 1.0
 class PeerClocks:
     """Reads the clocks of members, and tells them this node's."""
 
-    def __init__(self, cluster: Cluster, clock: Clock, jumps: ClockJumps, max_clock_skew_ms: int) -> None:
+    def __init__(
+        self, cluster: Cluster, clock: Clock, jumps: ClockJumps, last_run: LastRun, max_clock_skew_ms: int
+    ) -> None:
         self._cluster, self._clock, self._jumps, self._skew_ms = cluster, clock, jumps, max_clock_skew_ms
-        self.me = cluster.me
+        self.me, self.last_run = cluster.me, last_run
         #: monotonic seconds at which the members were asked by `is_behind` and by `steady_ms`
         self._compared_s = self._asked_s = -math.inf
         self._is_behind = self._has_majority = False
@@ -33,7 +37,26 @@ class PeerClocks:
         dispatcher.register(ReadClock, lambda _peer, _request, _body: self._serve())
 
     def _serve(self) -> Answer[ClockReply]:
-        return Answer(ClockReply(self._clock.wall_ms(), is_steady=not self._jumps.doubted_ms()))
+        is_steady, reached_ms = not self._jumps.doubted_ms(), self.last_run.reached_ms()
+        return Answer(ClockReply(self._clock.wall_ms(), is_steady, reached_ms, self.last_run.early))
+
+    def note_run(self) -> None:
+        """Store the time that this node has reached. Its own clock counts only if there is no other."""
+        self.last_run.note(self._clock.wall_ms() if self._cluster.view.only_node == self.me else 0)
+
+    async def learn_early_dates(self) -> None:
+        """Ask the members which dates were too early: this node may have been away, or has a new disk. Raises
+        ReadQuorumLost without a majority."""
+        cluster = self._cluster
+        nodes = sorted({self.me, *cluster.required})
+        calls = {node: cluster.call(node, ReadClock()) for node in nodes if node == self.me or cluster.is_up(node)}
+        majority = len(nodes) // 2 + 1
+        await wait_for_enough(calls.values(), lambda: sum(map(has_replied, calls.values())) >= majority, MEDIAN_WAIT_S)
+        replies = {node: call.result().message for node, call in calls.items() if has_replied(call)}
+        self.last_run.learn(one for reply in replies.values() for one in reply.early)
+        if len(replies) < majority:
+            raise ReadQuorumLost(majority, list(replies), {node: "silent" for node in nodes if node not in replies})
+        self.last_run.rise(median_low(reply.wall_ms for reply in replies.values()))
 
     async def median_ms(self) -> int:
         """Return the median clock of the members that answer. Unlike this node's own, it is comparable with the numbers

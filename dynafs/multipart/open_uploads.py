@@ -6,7 +6,7 @@ from typing import NamedTuple
 from dynafs.catalog.listing import ListingReader
 from dynafs.files import FileName
 from dynafs.files.name import UPLOADS_BUCKET, common_prefix
-from dynafs.multipart.upload_sessions import ID_TIME_SIZE_BYTES
+from dynafs.multipart.upload_sessions import began_ms_of
 from dynafs.quorum import QuorumPolicy
 
 #: Greater than any byte of UTF-8.
@@ -24,7 +24,7 @@ class OpenUpload(NamedTuple):
     @property
     def began_unix_ms(self) -> int:
         """When it began."""
-        return int(self.upload_id[: 2 * ID_TIME_SIZE_BYTES], 16)
+        return began_ms_of(self.upload_id)
 
 
 class OpenUploads:

@@ -40,6 +40,7 @@ from dynafs.files.name import UPLOADS_BUCKET
 from dynafs.files.version import CHECKSUM_FIELDS, ETAG_DIGEST
 from dynafs.jobs.tasks import BoundedTasks, gather_bounded
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.last_run import LastRun
 from dynafs.multipart.joining import Joiner
 from dynafs.multipart.part_choice import EVERY_PART, Completion, ListedPart, choose_parts
 from dynafs.multipart.stored_parts import PARTS_AT_ONCE, PartReader
@@ -104,6 +105,11 @@ class UploadSession(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
 _decoder = msgspec.msgpack.Decoder(UploadSession)
 
 
+def began_ms_of(upload_id: str) -> int:
+    """Return when an upload began. The name of a part will do as well."""
+    return int(upload_id[: 2 * ID_TIME_SIZE_BYTES], 16)
+
+
 class UploadSessions:
     """Begins, continues and completes uploads in parts."""
 
@@ -115,10 +121,11 @@ class UploadSessions:
         lister: ListingReader,
         policy: QuorumPolicy,
         keys: FileKeys,
+        last_run: LastRun,
     ) -> None:
         """policy: quorum of the records of uploads."""
         self._services, self._uploader, self._lister, self._policy = assembly, uploader, lister, policy
-        self._keys = keys
+        self._keys, self._last_run = keys, last_run
         self._reader = PartReader(cluster, assembly.files, policy, assembly.inline_limit_bytes)
         self.cleanups = BoundedTasks("deletion of uploaded parts", CLEANUPS_MAX)
 
@@ -148,7 +155,7 @@ class UploadSessions:
         version = record.files[0]
         assert version.inline is not None
         session = _decoder.decode(version.inline)
-        if session.began_unix_ms + LIFETIME_S * 1000 <= self._services.clock.wall_ms():
+        if self._last_run.counted_ms(session.began_unix_ms) + LIFETIME_S * 1000 <= self._services.clock.wall_ms():
             # Its parts are being deleted, in any order.
             raise NotFound("upload", upload_id)
         return session, record.context

@@ -17,6 +17,7 @@ IN_STATUS = {
     "chunk.repair_failed": "has failed to store writes",
     "clock.jumped": "has jumped ahead",
     "clock.rewound": "a wrong clock has dated",
+    "clock.went_back": "went back by",
     "commit.failed": "has failed to store writes",
     "commit.stopped": "has failed to store writes",
     "disk.filled": "will soon be full",

@@ -6,6 +6,7 @@ from datetime import UTC
 from dynafs.api.operating.status import Problem
 from dynafs.api.times import iso_time
 from dynafs.membership.clock_jumps import DOUBT_MS_MAX, HOUR_MS
+from dynafs.operations.date_confirmation import utc_date
 from dynafs.operations.node_health import Survey
 
 
@@ -15,13 +16,36 @@ def clock_problems(survey: Survey) -> Iterator[Problem]:
     yield from _future_files(survey)
 
 
+def setback_problems(survey: Survey) -> list[Problem]:
+    """Return that clocks have gone back. It can explain any other problem, so the status begins with it."""
+    behind_ms = {node: one.clock_behind_ms for node, one in survey.healths.items() if one.clock_behind_ms}
+    if not behind_ms:
+        return []
+    nodes, date = ", ".join(behind_ms), utc_date(min(survey.reports[node].status.wall_ms for node in behind_ms))
+    text = (
+        f"the clock of {nodes} went back by {_size(max(behind_ms.values()))}; "
+        "new objects are kept that much longer by default retentions"
+    )
+    action = (
+        f"check the clock of {nodes}, and correct it if it is wrong; "
+        f"only if its date and time are right, run `dynafs cluster confirm-date {date}`"
+    )
+    return [Problem("warning", text, action)]
+
+
+def _size(size_ms: int) -> str:
+    if size_ms < HOUR_MS:
+        return f"{round(size_ms / 60_000)} min"
+    hours = round(size_ms / HOUR_MS)
+    return f"{hours} h" if hours < 48 else f"{round(hours / 24)} days"
+
+
 def _jumps(survey: Survey) -> Iterator[Problem]:
     jumps_ms = {node: one.clock_jump_ms for node, one in survey.healths.items() if one.clock_jump_ms}
     steady = [node for node, one in survey.reports.items() if not one.problem and node not in jumps_ms]
     # Otherwise the others confirm the time, or `ring_problems` names the clock that differs.
     if jumps_ms and 2 * len(steady) < len(survey.reports):
-        nodes, hours = ", ".join(jumps_ms), round(max(jumps_ms.values()) / HOUR_MS)
-        size = f"{hours} h" if hours < 48 else f"{round(hours / 24)} days"
+        nodes, size = ", ".join(jumps_ms), _size(max(jumps_ms.values()))
         text = (
             f"the clock of {nodes} has jumped ahead by {size}; for up to {DOUBT_MS_MAX // HOUR_MS} h, "
             "lifecycle rules and locks go by the earlier time"
@@ -31,7 +55,8 @@ def _jumps(survey: Survey) -> Iterator[Problem]:
 
 def _future_files(survey: Survey) -> Iterator[Problem]:
     counts = {node: one.future for node, one in survey.healths.items() if one.future.count}
-    if not counts:
+    # After a setback, those dates may be the right ones.
+    if not counts or setback_problems(survey):
         return
     count, last = max(one.count for one in counts.values()), max(counts.values(), key=lambda one: one.modified_ms)
     text = (

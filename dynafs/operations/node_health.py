@@ -62,7 +62,8 @@ class NodeHealth(msgspec.Struct, frozen=True):
     compared_ago_s: see `AntiEntropy`; 0 from wire version 7, which does not tell.
     clock_jump_ms: see `ClockJumps.doubted_ms`. future: see `FutureFiles`. more_nodes: see `LoopWatch`.
     unreached: see `PeerPool`. moving: its repair jobs that make progress. stalled: {one that does not: its error}.
-    aside: see `PastLosses`. error: why the node has not sent its health, if it can."""
+    aside: see `PastLosses`. clock_behind_ms: see `LastRun`.
+    error: why the node has not sent its health, if it can."""
 
     directories: dict[str, Directory] = {}
     is_failed: bool = False
@@ -85,6 +86,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
     moving: list[str] = []
     stalled: dict[str, str] = {}
     aside: str = ""
+    clock_behind_ms: int = 0
 
 
 class Survey(NamedTuple):
@@ -171,6 +173,7 @@ class OwnHealth(NamedTuple):
     failures: Failures
     compared_ago_s: Callable[[], float]
     clock_jump_ms: Callable[[], int]
+    clock_behind_ms: Callable[[], int]
     future: Callable[[], FutureCount]
     more_nodes: Callable[[], MoreNodes | None]
     aside: Callable[[], str]
@@ -210,6 +213,7 @@ class HealthSurvey:
             own.failures.missed_ago_s(),
             own.compared_ago_s(),
             clock_jump_ms=own.clock_jump_ms(),
+            clock_behind_ms=own.clock_behind_ms(),
             future=own.future(),
             more_nodes=own.more_nodes(),
             unreached={node: {at: sendable(why) for at, why in one.items()} for node, one in own.unreached().items()},

@@ -11,7 +11,7 @@ from dynafs.jobs.job import work_of
 from dynafs.operations.absence_problems import TURN_ON, HealingRules, absence_problems
 from dynafs.operations.background import LONG_JOBS, background_work
 from dynafs.operations.capacity import capacity_of
-from dynafs.operations.clock_problems import clock_problems
+from dynafs.operations.clock_problems import clock_problems, setback_problems
 from dynafs.operations.code_plan import tolerance_of
 from dynafs.operations.code_status import code_status
 from dynafs.operations.data_sizes import by_file_system
@@ -72,10 +72,11 @@ def verdict_of(
     waiting: the nodes and machines that run outside the ring.
     """
     view, reports, census = survey.view, survey.reports, newest_census(survey.healths)
-    problems = [refusal] if refusal else [*_problems(survey, standards, census), *more]
+    setbacks = setback_problems(survey)
+    problems = [refusal] if refusal else [*setbacks, *_problems(survey, standards, census), *more]
     step = _next_step(problems, survey, standards, waiting)
-    problems.sort(key=lambda one: RANKS[one.level])
-    verdict = "unknown" if refusal else problems[0].level if problems else "healthy"
+    problems.sort(key=lambda one: (one not in setbacks, RANKS[one.level]))
+    verdict = "unknown" if refusal else min((one.level for one in problems), key=RANKS.__getitem__, default="healthy")
     survives = None if refusal else _survives(survey, census)
     return ClusterStatus(
         seen_by,
@@ -99,6 +100,7 @@ def _next_step(problems: Sequence[Problem], survey: Survey, standards: Standards
         return ("" if survey.view.is_stable else stall_step(survey)) or _advice(survey, standards, waiting)
     is_serving = has_quorum(survey, standards.quorum)
     blockers = [
+        *setback_problems(survey),
         *_job_problems(survey, without=LONG_JOBS),
         *ring_blockers(survey, has_quorum=is_serving, clock_skew_ms_max=standards.clock_skew_ms_max),
         *failure_problems(survey, problems),

@@ -148,7 +148,8 @@ class RecordService:
         newest = stored_record(data).newest
         if newest is not None and newest.stamp > stamp:
             raise Promised(newest.stamp.time)
-        return Answer(RecordReply(record_digest(data), wall_ms=self._stamps.wall_ms()), data)
+        wall_ms, reached_ms = self._stamps.wall_ms(), self._clocks.last_run.reached_ms()
+        return Answer(RecordReply(record_digest(data), wall_ms=wall_ms, reached_ms=reached_ms), data)
 
     def store(self, peer: str, request: StoreRecord, body: bytes | bytearray) -> Storing:
         """Merge a record into the local one, and store the hint of the request."""
@@ -250,6 +251,8 @@ class RecordService:
             self._stamps.check(time_max)
         if time_max > self._stamps.stored_max:  # noqa: PLR1730  saves every write a call
             self._stamps.stored_max = time_max
+        if time_max not in self._stamps.noted:
+            self._stamps.note_stored(time_max)
         if held_data and (held.withstands(incoming) or incoming.withstands(held)):
             return self._keep_history(key, held, incoming, origin, hint)
         self._check_promises(key, incoming, held, origin)
@@ -267,11 +270,9 @@ class RecordService:
             return self._store.put_record(key, held_data, hint)
         if needs_room(incoming.newest, held.newest) and origin is not Origin.REFILL and not is_forced:
             self._store.check_room(is_for_others=hint is not None)
-        if not held_data:
-            return self._store.put_record(key, data, hint, is_forced=is_forced)
-        if incoming.absorbs(held):
+        if not held_data or incoming.absorbs(held):
             stored = self._store.put_record(key, data, hint, is_forced=is_forced)
-            return self._releasing(stored, key, held.versions, incoming)
+            return self._releasing(stored, key, held.versions, incoming) if held_data else stored
         merged = merge_records(key, held, incoming)
         stored = self._store.put_record(key, encode_record(merged), hint, is_forced=is_forced)
         return self._releasing(stored, key, (*held.versions, *incoming.versions), merged)

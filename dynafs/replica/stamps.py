@@ -31,6 +31,7 @@ from dynafs.membership.clock_ceiling import REWOUND_CEILING_FACT, stored_ceiling
 from dynafs.membership.clock_jumps import ClockJumps
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.disk_history import REAPED_FACT, DiskHistory
+from dynafs.membership.last_run import STORED_EVERY_MS
 from dynafs.membership.peer_clocks import PeerClocks
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock, Store
@@ -102,6 +103,8 @@ class StampSource:
         self._checked_ms = -math.inf
         #: the greatest hybrid time in the records that this node has stored since its start
         self.stored_max = 0
+        #: the hybrid times of records that tell `note_stored` nothing new
+        self.noted = range(0)
         #: 0 if no earlier run has used the disk
         self._started_ms = clock.wall_ms() if store.fact(REAPED_FACT) is not None else 0
 
@@ -128,8 +131,9 @@ class StampSource:
         now_ms = self._clock.wall_ms()
         if (above >> COUNTER_BITS) - now_ms > self._max_clock_skew_ms:
             return await self._next_ahead(above)
-        if self._present.hybrid.ceiling >> COUNTER_BITS > now_ms + self._ceiling_ahead_ms_max:  # saves a call
+        if not 0 < (self._present.hybrid.ceiling >> COUNTER_BITS) - now_ms <= self._ceiling_ahead_ms_max:  # saves calls
             await self.rewind()
+            above = max(above, await self._floor())
             now_ms = self._clock.wall_ms()
         while (stamp := self._present.hybrid.tick(now_ms, above)) is None:
             await asyncio.shield(self._rewinding or self._present.raise_ceiling(now_ms, above))
@@ -137,6 +141,18 @@ class StampSource:
         if self._present.hybrid.needs_ceiling(now_ms) and self._rewinding is None:
             self._present.raise_ceiling(now_ms, above)
         return stamp
+
+    async def _floor(self) -> int:
+        """Return the hybrid time that this node has reached, if its clock alone went back: no other node would
+        know that its dates are too early. The ceiling stands still while a node coordinates no writes."""
+        if self._peers.last_run.behind_ms() and await self._peers.is_behind():
+            return hybrid_time(self._peers.last_run.reached_ms())
+        return 0
+
+    def note_stored(self, time: int) -> None:
+        """Take in the hybrid time of a record that this node stores, unless it is in `noted`."""
+        self.noted = range(time - hybrid_time(self._max_clock_skew_ms), time + hybrid_time(STORED_EVERY_MS))
+        self._peers.last_run.note(time >> COUNTER_BITS)
 
     async def _next_ahead(self, above: int) -> Stamp:
         if not self.can_exceed_future or await self._peers.is_behind():

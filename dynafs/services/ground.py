@@ -19,6 +19,7 @@ from dynafs.membership import Calls, DiskHistory, Gossip, Liveness, RingConsensu
 from dynafs.membership.clock_ceiling import stored_ceiling
 from dynafs.membership.clock_jumps import ClockJumps
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.last_run import LastRun, last_shown_ms
 from dynafs.membership.peer_clocks import PeerClocks
 from dynafs.membership.peer_keys import PeerKeys
 from dynafs.membership.rollback_watch import RollbackWatch
@@ -118,8 +119,10 @@ class GroundServices:
 
     def _compose_clocks(self) -> None:
         store, clock, skew_ms = self._store, self.clock, self.settings.cluster.max_clock_skew_ms
-        self.jumps = ClockJumps(clock, store, max(Stamp(stored_ceiling(store), "").wall_ms, last_walk_ms(store)))
-        self.clocks = PeerClocks(self.cluster, clock, self.jumps, skew_ms)
+        ran_ms = max(Stamp(stored_ceiling(store), "").wall_ms, last_walk_ms(store), last_shown_ms(store))
+        self.jumps = ClockJumps(clock, store, ran_ms)
+        self.last_run = LastRun(clock, store, self.jumps, ran_ms, skew_ms)
+        self.clocks = PeerClocks(self.cluster, clock, self.jumps, self.last_run, skew_ms)
         self.stamps = StampSource(self.cluster, self.disk, clock, store, self.clocks, self.jumps, skew_ms)
         self._serve(self.clocks)
 

@@ -151,7 +151,9 @@ class HealingServices(GatewayServices):
         """Create the jobs that repair and expire records."""
         healing, clock, store, jobs = self.settings.healing, self.clock, self._store, self.jobs
         self.handoff = Handoff(self.cluster, store, self._hints, self._rescue, self._transfers, clock, jobs, healing)
-        self.expiry = LeftoverKeeper(self.cluster, store, self.files, self.committer, jobs, self.own_quorum)
+        self.expiry = LeftoverKeeper(
+            self.cluster, store, self.files, self.committer, jobs, self.own_quorum, self.clocks
+        )
         self.lifecycle = LifecycleKeeper(
             self.cluster,
             store,
@@ -166,9 +168,10 @@ class HealingServices(GatewayServices):
             self.versions,
             self.upgrade,
             self.announcer,
+            self.clocks,
         )
         self.reaper = TombstoneReaper(
-            self.cluster, store, self.disk, self._promises, self.jumps, healing.tombstone_grace_s
+            self.cluster, store, self.disk, self._promises, self.jumps, self.last_run, healing.tombstone_grace_s
         )
         transfers, is_refilling = self._transfers, self._bulk_refill.is_fetching
         self.anti_entropy = AntiEntropy(

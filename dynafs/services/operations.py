@@ -21,6 +21,7 @@ from dynafs.operations.absences import AbsenceKeeper
 from dynafs.operations.census import Census
 from dynafs.operations.changes import Changes
 from dynafs.operations.copies import CopyInspector
+from dynafs.operations.date_confirmation import DateConfirmer
 from dynafs.operations.disk_status import obstacle_problems
 from dynafs.operations.encryption import EncryptionControl
 from dynafs.operations.explain import Explainer
@@ -87,6 +88,7 @@ class OperationServices(HealingServices):
             self.rebalancer,
             self.surveyor,
             self.maintenance,
+            self.dates,
             self.activity,
             self.node_jobs,
             self.audit,
@@ -146,6 +148,7 @@ class OperationServices(HealingServices):
         self.restart_checks = RestartChecks(self.cluster, self.status)
         self.health_metrics = HealthMetrics(self.cluster, self._store, self.disk, jobs, clock)
         self.node_jobs = NodeJobs(self.cluster, jobs)
+        self.dates = DateConfirmer(self.cluster, clock, self.last_run)
 
     def _compose_ring_changes(self) -> None:
         """Create what admits, trusts and replaces members."""
@@ -204,6 +207,7 @@ class OperationServices(HealingServices):
             self.failures,
             self.anti_entropy.compared_ago_s,
             clock_jump_ms=self.jumps.doubted_ms,
+            clock_behind_ms=self.last_run.behind_ms,
             future=self.future_files.found,
             more_nodes=lambda: self.more_nodes,
             unreached=self._ground.unreached,

@@ -165,7 +165,7 @@ class RequestServices(GroundServices):
         self.blocked_encryption = BlockedEncryption(self.bucket_settings, self.upgrade)
         self.file_keys = FileKeys(self.keyring, self.blocked_encryption, self.upgrade, clock)
         self.uploads = UploadSessions(
-            self.cluster, self.assembly, self.uploader, self.lister, self.own_quorum, self.file_keys
+            self.cluster, self.assembly, self.uploader, self.lister, self.own_quorum, self.file_keys, self.last_run
         )
         self.open_uploads = OpenUploads(self.lister, self.own_quorum)
         self.bucket_deleter = BucketDeleter(

@@ -14,6 +14,7 @@ class Services(OperationServices):
         """Start background work; peers can be called now."""
         if self.cluster.view.reading_ring.n > 1:
             self.gate.hold_own_reads()
+        self.clocks.note_run()
         self.rollbacks.start()
         self.refill.start()
         self.watch.start()
@@ -80,6 +81,7 @@ class Services(OperationServices):
 
     async def close(self) -> None:
         """Stop background work and wait for running repairs."""
+        self.clocks.note_run()
         await self.secret_change.close()
         await self.target_sealing.close()
         await self.watch.close()

@@ -1,4 +1,5 @@
-"""Locked versions and an idle node, for the plans of any workload in which a disk is lost or goes back in time.
+"""Locked versions and an idle node, for the plans of any workload in which a disk is lost or goes back in time,
+or a clock jumps.
 
 Repairs judge by what they find on a disk. A bucket whose settings never changed and a node that has coordinated no
 write leave the least there, and plans that spread their requests at random have neither.
@@ -33,7 +34,7 @@ REQUESTS = 3
 
 
 def _losses(plan: Plan) -> list[Fault]:
-    return [one for one in plan.faults if one.kind in ("lost_disk", "restored_disk", "lost_log")]
+    return [one for one in plan.faults if one.kind in ("lost_disk", "restored_disk", "lost_log", "clock_jump")]
 
 
 def with_vault(plan: Plan) -> Plan:
@@ -62,6 +63,7 @@ class VaultClient:
         self._world, self._history, self._client = world, history, SimClient(world, history, BUCKET)
         self._rng = random.Random(f"{plan.options.seed} vault client")  # noqa: S311
         self._nodes = [name for name in world.names if all(name not in one.nodes for one in _losses(plan))]
+        self._nodes = self._nodes or list(world.names)
         self._default_days, self._writes = self._rng.choice([0, 0, RETENTION_DAYS]), 0
         self.locks = LocksHold(world, history)
 

@@ -122,7 +122,7 @@ FOR_OPERATORS = {
     "POST /v1/ring/commit", "POST /v1/ring/cancel", "POST /v1/ring/expel", "POST /v1/ring/trust",
     "GET /v1/encryption", "PUT /v1/encryption", "POST /v1/encryption/rotate",
     "GET /v1/encryption/give-up", "POST /v1/encryption/give-up", "POST /v1/ring/choose",
-    "GET /v1/ring/healing", "PUT /v1/ring/healing", "POST /v1/ring/out",
+    "GET /v1/ring/healing", "PUT /v1/ring/healing", "POST /v1/ring/out", "POST /v1/cluster/confirm-date",
     "POST /v1/ring/recovery-plan", "POST /v1/ring/recover", "GET /metrics", "GET /v1/activity", "GET /v1/audit",
     "GET /v1/cluster", "POST /v1/nodes/{node}/drain", "POST /v1/nodes/{node}/resume", "POST /v1/nodes/{node}/restart",
     "GET /v1/nodes/{node}/restart-check", "POST /v1/ring/throttle", "GET /v1/jobs", "POST /v1/jobs/{name}/start",

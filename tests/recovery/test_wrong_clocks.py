@@ -12,6 +12,7 @@ from dynafs.errors import BucketClosing, DynafsError
 from dynafs.files import FileName
 from dynafs.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.files.versioning import DefaultRetention, RetentionMode
+from dynafs.operations.date_confirmation import utc_date
 from tests.support.clocks import let_time_pass, set_wall_clocks
 from tests.support.waiting import until
 
@@ -56,6 +57,8 @@ async def test_single_node_writes_again_and_status_names_what_remains(make_clust
         began_s = time.time()
         await client.put("demo", "new", b"new")
         assert began_s - 1 < await modified_s(cluster, "demo", "new") < began_s + 3600
+        assert (await texts(client))[0].startswith("the clock of n1 went back by 24 h")
+        await client.confirm_date(utc_date(int(1000 * time.time())))
         await until(lambda: is_named(client, "dated at least 2 objects in the future"))
         assert "`dynafs jobs --node n1 --start walk`" in (await client.status()).next_step
 

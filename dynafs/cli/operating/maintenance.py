@@ -8,6 +8,7 @@ from typing import Annotated
 
 import typer
 
+from dynafs.api.operating.clocks import DateConfirmation
 from dynafs.api.operating.nodes import NodeAction
 from dynafs.api.operating.ring import MemberStatus, RingStatus
 from dynafs.cli.arguments import node_callback, parse_timeout_s
@@ -16,7 +17,7 @@ from dynafs.cli.operating.census import census_with_bar, missing_in
 from dynafs.cli.operating.preflight import needed_members, preflight
 from dynafs.cli.operating.staging import COPIES_ADVISED
 from dynafs.cli.options import YesOption, shared_options
-from dynafs.cli.output import EXIT_USAGE, GaveUp, confirm, fail
+from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, GaveUp, confirm, fail
 from dynafs.cli.terminal import err, out, print_json
 from dynafs.client import DynafsClient
 from dynafs.errors import NotSafe, ServerRefused, ServerUnreachable
@@ -70,6 +71,31 @@ def resume(connection: Connection, node: NodeArgument) -> None:
     """Put a drained node back into service. A restart of the node does the same."""
     found = connection.talk(lambda client: client.act_on_node(node, "resume"))
     connection.show(found, lambda _: out.say(f"{node} is in service"))
+
+
+@cluster_app.command()
+@connected
+def confirm_date(
+    connection: Connection, date: Annotated[str, typer.Argument(help="Today's date in UTC, such as 2026-12-24.")]
+) -> None:
+    """Confirm that clocks which went back are right, because they were ahead before.
+
+    Until then, default retentions count from the nodes' last run. If the clocks are wrong, correct them instead: what
+    is written after a wrong date was confirmed loses its lock and expires too early. Exit code 1 if a node was not
+    reached.
+    """
+
+    def render(found: DateConfirmation) -> None:
+        if found.confirmed:
+            out.say(f"{', '.join(found.confirmed)}: retentions count from the clock's date again")
+        else:
+            out.say("no clock of a node that answered went back")
+
+    found = connection.talk(lambda client: client.confirm_date(date))
+    connection.show(found, render)
+    if found.failed:
+        nodes = ", ".join(f"{node} ({code})" for node, code in found.failed.items())
+        fail(f"not confirmed at {nodes}; run this command again if `dynafs status` names their clocks", EXIT_REFUSED)
 
 
 @cluster_app.command()

@@ -92,7 +92,8 @@ class HeadGoal(Goal):
         row_id = target_id(name, head, change)
         if head is not None and head.is_file and head.history is None:
             return adopted(head)
-        rule = Rule(name, head, self._versioning, await self._services.clocks.agree(self.key, standing.clocks_ms))
+        now = await self._services.clocks.agree(self.key, standing.clocks_ms)
+        rule = Rule(name, head, self._versioning, now._replace(reached_ms=standing.reached_ms))
         step = rule.add(change.draft) if isinstance(change, Add) else await self._changed(rule, head, row_id, change)
         if isinstance(change, Add) and head is not None:
             await self._check_replaced(rule, head, step.head)

@@ -5,7 +5,6 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from dynafs.causality.stamp import hybrid_time
 from dynafs.errors import LockNotEnabled, NotFound, PreconditionFailed, VersionIsMarker, VersionLocked
 from dynafs.files.acls import acl_of
 from dynafs.files.history.changes import (
@@ -115,7 +114,7 @@ class Rule:
         self._name, self._versioning, self._now = name, versioning, now
         self._head = head or Version(UNSTAMPED, VersionKind.TOMBSTONE)
         before = self._head.history or History()
-        self._next = replace(before, revision=max(before.revision + 1, hybrid_time(now.latest_ms)))
+        self._next = replace(before, revision=now.revision_after(before.revision))
 
     def add(self, draft: Version) -> HistoryStep:
         """Make a draft the current version; a tombstone becomes a delete marker. Raises LockNotEnabled."""
@@ -124,7 +123,7 @@ class Rule:
         if lock != NO_LOCK:
             check_lockable(self._name.bucket, self._versioning)
         if draft.is_file and lock.retention is None and default is not None:
-            lock = replace(lock, retention=Retention(default.mode, default.until_ms(self._now.latest_ms)))
+            lock = replace(lock, retention=Retention(default.mode, default.until_ms(self._now.counted_ms)))
         # The null version that this replaces may be in a row; the caller passes it to `check_purge`.
         note = Note(before.null_id, is_removed=True) if is_null and before.null_id else None
         number = before.revision

@@ -32,6 +32,7 @@ from dynafs.api.notifications import NewTarget, Notifications, TargetList, Targe
 from dynafs.api.oidc import LoginChoices, LoginCode, LoginUrl, Providers, RevokedUser
 from dynafs.api.operating.activity import Activity
 from dynafs.api.operating.audit import AuditEntries
+from dynafs.api.operating.clocks import DateConfirmation, TodaysDate
 from dynafs.api.operating.encryption import (
     BucketEncryption,
     BucketEncryptionChoice,
@@ -87,6 +88,7 @@ from dynafs.http.native.history.versioning import VersioningRoutes
 from dynafs.http.native.history.versions import VersionRoutes
 from dynafs.http.native.notifications import NotificationRoutes
 from dynafs.http.native.openapi import DocumentRoutes
+from dynafs.http.native.operating.clocks import ClockRoutes
 from dynafs.http.native.operating.encryption import EncryptionRoutes
 from dynafs.http.native.operating.events import EventRoutes
 from dynafs.http.native.operating.healing import HealingRoutes
@@ -319,6 +321,11 @@ HEALING = Resource(HealingRoutes, (
           takes=JsonBody(HealingChoice, '{"is_on": true}')),
     Route("POST", "/v1/ring/out", Action.OPERATE, HealingRoutes.put_out, "Stop waiting for a member", Healing,
           takes=JsonBody(OutNode, '{"node": "n3"}')),
+))  # fmt: skip
+
+CLOCKS = Resource(ClockRoutes, (
+    Route("POST", "/v1/cluster/confirm-date", Action.OPERATE, ClockRoutes.confirm, "Believe clocks that went back",
+          DateConfirmation, takes=JsonBody(TodaysDate, '{"date": "2026-12-24"}')),
 ))  # fmt: skip
 
 TRUST = Resource(TrustRoutes, (
@@ -564,8 +571,8 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 ))  # fmt: skip
 
 RESOURCES: tuple[Resource[Any], ...] = (
-    FILES, DELETES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, STATUS, RING, HEALING, TRUST, RECOVERY, NODES,
-    JOBS, ENCRYPTION,
+    FILES, DELETES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, STATUS, RING, HEALING, CLOCKS, TRUST,
+    RECOVERY, NODES, JOBS, ENCRYPTION,
     EVENTS, KEYS, POLICIES, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS,
     TAGS, ACLS, NOTIFICATIONS, TARGETS, OUTCOMES, SESSIONS, PROVIDERS, LOGINS, DOCUMENT,
 )  # fmt: skip

@@ -27,7 +27,8 @@ YEAR_MS = 365 * DAY_MS
 CAUGHT_UP_DAYS = 3700
 
 
-async def _set_clocks(stage: Stage, names: Sequence[str], offset_ms: int, *, restarts: bool = False) -> None:
+async def set_clocks(stage: Stage, names: Sequence[str], offset_ms: int, *, restarts: bool = False) -> None:
+    """Make some clocks wrong by an offset; 0 corrects them."""
     for name in names:
         if restarts:
             stage.world.kill(name)
@@ -37,7 +38,7 @@ async def _set_clocks(stage: Stage, names: Sequence[str], offset_ms: int, *, res
         await stage.world.wait_connected()
 
 
-async def _catch_up(stage: Stage) -> None:
+async def catch_up(stage: Stage) -> None:
     """Require that the owners agree while the wrong times are still to come; then let these pass for the last checks,
     which wait for tombstones."""
     await wait_for(Converged(), CONVERGE_MAX_S, stage.world, stage.history)
@@ -60,7 +61,7 @@ async def clocks_are_corrected(stage: Stage) -> None:
     await _make_available(stage, "both", "keep-both")
     expect(await stage.put("n1", "f", "before"), "a write fails")
     wrong = rng.sample(world.names, (3, 1, 3, 2)[world.options.seed % 4])
-    await _set_clocks(stage, wrong, rng.choice([2 * HOUR_MS, DAY_MS, 10 * YEAR_MS]), restarts=rng.random() < 0.5)
+    await set_clocks(stage, wrong, rng.choice([2 * HOUR_MS, DAY_MS, 10 * YEAR_MS]), restarts=rng.random() < 0.5)
     await _compete(stage, rng, 0)
     for node in world.names:
         for target in available:
@@ -69,7 +70,7 @@ async def clocks_are_corrected(stage: Stage) -> None:
     clients = asyncio.create_task(_compete(stage, rng, 3))
     for name in wrong:
         await asyncio.sleep(rng.expovariate(1 / 0.1))
-        await _set_clocks(stage, [name], 0, restarts=rng.random() < 0.5)
+        await set_clocks(stage, [name], 0, restarts=rng.random() < 0.5)
     await clients
     await asyncio.gather(restart_some(stage, rng, loses_disk=False), _compete(stage, rng, 6))
     await world.wait_connected()
@@ -79,7 +80,7 @@ async def clocks_are_corrected(stage: Stage) -> None:
     # In an available bucket, a write replaces only what its node has seen.
     await wait_for(Converged(), CONVERGE_MAX_S, world, stage.history)
     await check_writable(world, stage.history, available)
-    await _catch_up(stage)
+    await catch_up(stage)
 
 
 async def _make_available(stage: Stage, bucket: str, conflict: Literal["last-writer-wins", "keep-both"]) -> None:
@@ -103,9 +104,9 @@ async def writes_meet_above_a_wrong_time(stage: Stage) -> None:
     """A file has a stamp from a wrong clock. One node replaces it twice, with a restart in between. Only another owner
     stores the first write, and is down during the second. The two must not have the same stamp."""
     world, (first, second, third) = stage.world, stage.owners("f")
-    await _set_clocks(stage, world.names, YEAR_MS)
+    await set_clocks(stage, world.names, YEAR_MS)
     expect(await stage.put(first, "f", "ahead"), "a write fails though the clocks agree")
-    await _set_clocks(stage, world.names, 0, restarts=True)
+    await set_clocks(stage, world.names, 0, restarts=True)
     expect(await stage.put(first, "f", "corrected"), "a write fails after the correction")
     await asyncio.sleep(1.0)
     stop_jobs(stage, "anti-entropy")
@@ -124,7 +125,7 @@ async def writes_meet_above_a_wrong_time(stage: Stage) -> None:
     expect(await stage.put(first, "f", "last"), "two owners of three cannot write")
     world.start(second)
     await world.wait_connected()
-    await _catch_up(stage)
+    await catch_up(stage)
 
 
 @scenario(SMALL_WORLD, faults=("lost_disk",))
@@ -132,10 +133,10 @@ async def disk_is_lost_after_a_correction(stage: Stage) -> None:
     """Two owners have a version from a wrong clock, and one of them loses its disk. While it refills, the third writes
     the file in one round. The empty disk must not count as having nothing newer."""
     world, (first, second, third) = stage.world, stage.owners("f")
-    await _set_clocks(stage, world.names, YEAR_MS)
+    await set_clocks(stage, world.names, YEAR_MS)
     expect(await stage.put(first, "other", "ahead"), "a write fails though the clocks agree")
     await _put_without(stage, third, "f")
-    await _set_clocks(stage, world.names, 0)
+    await set_clocks(stage, world.names, 0)
     world.kill(second)
     world.nodes[second].replace_disk()
     world.start(second)
@@ -152,26 +153,26 @@ async def disk_is_lost_after_a_correction(stage: Stage) -> None:
     resume_jobs(stage)
     await world.wait_connected()
     expect(await stage.get(first, "f"), "a read fails")
-    await _catch_up(stage)
+    await catch_up(stage)
 
 
 @scenario(SMALL_WORLD, faults=("lost_disk",))
 async def disk_is_lost_under_wrong_clocks(stage: Stage) -> None:
     """A disk is replaced while all clocks are ahead. After the correction, its node counts for writes."""
     world = stage.world
-    await _set_clocks(stage, world.names, YEAR_MS)
+    await set_clocks(stage, world.names, YEAR_MS)
     expect(await stage.put("n1", "f", "ahead"), "a write fails though the clocks agree")
     world.kill("n2")
     world.nodes["n2"].replace_disk()
     world.start("n2")
     await world.wait_connected()
-    await _set_clocks(stage, world.names, 0, restarts=True)
+    await set_clocks(stage, world.names, 0, restarts=True)
     world.kill("n3")
     for path in ("f", "new"):
         expect(await stage.put("n1", path, f"{path} corrected"), "two owners of three cannot write")
     world.start("n3")
     await world.wait_connected()
-    await _catch_up(stage)
+    await catch_up(stage)
 
 
 @scenario(SMALL_WORLD, faults=("lost_disk",))
@@ -179,9 +180,9 @@ async def promise_above_a_wrong_time_is_lost(stage: Stage) -> None:
     """A file has a stamp from a wrong clock. An owner loses its disk, and with it what it may have promised above that
     stamp. For a while it must not count for conditional writes of the file, as for those of any other."""
     world, (first, second, third) = stage.world, stage.owners("f")
-    await _set_clocks(stage, world.names, YEAR_MS)
+    await set_clocks(stage, world.names, YEAR_MS)
     expect(await stage.put(first, "f", "ahead"), "a write fails though the clocks agree")
-    await _set_clocks(stage, world.names, 0)
+    await set_clocks(stage, world.names, 0)
     world.kill(second)
     world.nodes[second].replace_disk()
     world.start(second)
@@ -193,7 +194,7 @@ async def promise_above_a_wrong_time_is_lost(stage: Stage) -> None:
     expect(await swap("late"), "the node still does not count")
     world.start(third)
     await world.wait_connected()
-    await _catch_up(stage)
+    await catch_up(stage)
 
 
 @scenario(SMALL_WORLD)
@@ -201,12 +202,12 @@ async def one_owner_has_promised_a_wrong_time(stage: Stage) -> None:
     """Only one owner has promised a stamp from a wrong clock. It gets the later versions of the file nevertheless."""
     world, (first, _, last) = stage.world, stage.owners("f")
     expect(await stage.put(first, "f", "before"), "a write fails")
-    await _set_clocks(stage, world.names, YEAR_MS)
+    await set_clocks(stage, world.names, YEAR_MS)
     request = PrepareRecord(FileName("demo", "f").key, await world.nodes[first].services.stamps.next(above=0), 0)
     await world.nodes[last].services.record_service.prepare(first, request)
-    await _set_clocks(stage, world.names, 0)
+    await set_clocks(stage, world.names, 0)
     expect(await stage.put(first, "f", "corrected"), "a write fails after the correction")
-    await _catch_up(stage)
+    await catch_up(stage)
 
 
 @scenario(SMALL_WORLD)
@@ -216,7 +217,7 @@ async def versioning_begins_after_a_correction(stage: Stage) -> None:
     client = VersionClient(world, stage.history, "demo")
     await stage.client.ask(first, lambda services: services.buckets.find_or_make("demo"))
     stop_jobs(stage, "anti-entropy", "walk", "handoff")
-    await _set_clocks(stage, world.names, YEAR_MS)
+    await set_clocks(stage, world.names, YEAR_MS)
     others = [world.nodes[name].platter for name in world.names if name != last]
     for platter in others:
         platter.used_share = 0.96
@@ -224,7 +225,7 @@ async def versioning_begins_after_a_correction(stage: Stage) -> None:
     expect(not await client.put(last, "f", "failed", 30), "two full disks have stored a write")
     for platter in others:
         platter.used_share = 0.0
-    await _set_clocks(stage, world.names, 0)
+    await set_clocks(stage, world.names, 0)
     await asyncio.sleep(10.0)
     expect(await client.set_mode(first, VersioningMode.ENABLED), "versioning cannot be enabled after the correction")
     world.kill(last)
@@ -233,7 +234,7 @@ async def versioning_begins_after_a_correction(stage: Stage) -> None:
     world.start(last)
     resume_jobs(stage)
     await world.wait_connected()
-    await _catch_up(stage)
+    await catch_up(stage)
 
 
 @scenario(SMALL_WORLD)
@@ -249,9 +250,9 @@ async def all_clocks_jump_ahead(stage: Stage) -> None:
     for node in world.names:
         expect(await stage.put(node, node, "young"), "a write fails")
     expect(await stage.client.delete("n1", Target("demo", "n3")), "a delete fails")
-    await _set_clocks(stage, world.names, YEAR_MS, restarts=world.options.seed % 2 == 1)
+    await set_clocks(stage, world.names, YEAR_MS, restarts=world.options.seed % 2 == 1)
     for restarts in (False, True):
-        await _set_clocks(stage, world.names, YEAR_MS, restarts=restarts)
+        await set_clocks(stage, world.names, YEAR_MS, restarts=restarts)
         for node in world.names:
             expect(await stage.put(node, "ahead", f"{node} {restarts}"), "a write fails though the clocks agree")
             await locked.change(node, "f", Purge(kept))
@@ -259,8 +260,8 @@ async def all_clocks_jump_ahead(stage: Stage) -> None:
             world.nodes[node].services.walker.job.run_now()
         await asyncio.sleep(10.0)
     expect(not holds(TombstonesGone(), world, stage.history), "a young tombstone was removed")
-    await _set_clocks(stage, world.names, 0)
+    await set_clocks(stage, world.names, 0)
     for path in ("n1", "n2"):
         expect(await stage.get("n3", path) and stage.last(path) == "young", "a young file has expired")
     await stage.client.ask("n1", lambda services: services.lifecycle.set("demo", Lifecycle(())))
-    await _catch_up(stage)
+    await catch_up(stage)

@@ -38,6 +38,14 @@ class AcceptKey(Question[Stored], frozen=True):
     replaces: bytes | None
 
 
+class ConfirmDate(Question[Stored], frozen=True):
+    """Believe a wall clock that has gone back, if it shows this date in UTC."""
+
+    since: ClassVar[int] = 9
+
+    date: str
+
+
 class Report(Message, frozen=True):
     """Body: what was asked for, as one of the structs in `api`."""
 
@@ -153,5 +161,5 @@ class DropBuckets(Question[Stored], frozen=True):
 
 
 #: Commands from operators, and what they read.
-OperatorRequest = SetDraining | RestartNode | LimitJob | CheckRestart | AcceptKey
+OperatorRequest = SetDraining | RestartNode | LimitJob | CheckRestart | AcceptKey | ConfirmDate
 ReportRequest = ReadActivity | ReadAudit | ReadKeyUses | ReadJobs | ControlJob | ReadHealth | ShareLedger

@@ -5,6 +5,7 @@ from typing import ClassVar, Literal
 import msgspec
 
 from dynafs.causality import Stamp
+from dynafs.causality.early_dates import EarlyDates
 from dynafs.files.write_condition import WriteCondition
 from dynafs.wire.messages.message import Count, Message, Question, Stored
 from dynafs.wire.messages.trees import Differing
@@ -13,12 +14,13 @@ from dynafs.wire.messages.trees import Differing
 class RecordReply(Message, frozen=True):
     """digest: empty when there is no record. Body: the encoded record when requested, otherwise the encoded context
     when `context_in_body`, for contexts that may be too large for a head. wall_ms: the owner's clock in the reply to
-    PrepareRecord, since wire version 5."""
+    PrepareRecord, since wire version 5. reached_ms: there too, as in ClockReply."""
 
     digest: bytes
     context: dict[str, int] = msgspec.field(default_factory=dict)
     context_in_body: bool = False
     wall_ms: int = 0
+    reached_ms: Count = 0
 
 
 class ReadRecord(Question[RecordReply], frozen=True):
@@ -161,10 +163,13 @@ class CommitChange(Question[CommitReply], frozen=True):
 
 
 class ClockReply(Message, frozen=True):
-    """A node's wall clock, in Unix milliseconds. is_steady: it doubts no jump of it; since wire version 8."""
+    """A node's wall clock, in Unix milliseconds. is_steady: it doubts no jump of it; since wire version 8.
+    Since wire version 9: reached_ms, early: see `membership.last_run`."""
 
     wall_ms: Count
     is_steady: bool = False
+    reached_ms: Count = 0
+    early: tuple[EarlyDates, ...] = ()
 
 
 class ReadClock(Question[ClockReply], frozen=True):

@@ -1,10 +1,14 @@
 """Bugs after a wrong clock was corrected, and while all clocks are wrong."""
 
 from dynafs.causality import Stamp
+from dynafs.causality.stamp import hybrid_time
 from dynafs.coordinator.decision import Decider
 from dynafs.errors import ClockSkewed
+from dynafs.files.history.rule import Rule
+from dynafs.files.history.times import AgreedTime
 from dynafs.membership import clock_jumps
 from dynafs.membership.clock_jumps import ClockJumps
+from dynafs.membership.last_run import LastRun
 from dynafs.membership.peer_clocks import PeerClocks
 from dynafs.replica.promises import PromiseBook
 from dynafs.replica.stamps import StampSource
@@ -52,7 +56,34 @@ def _no_wrong_time(self):
     return 0
 
 
+def _count_from_the_clock(self, draft, add=Rule.add):
+    """Begin a default retention at the date that the clocks show."""
+    self._now = self._now._replace(reached_ms=0)
+    return add(self, draft)
+
+
+def _inherit_any_date(self, revision):
+    """Date a version by its predecessor, however far the clocks went back."""
+    return max(revision + 1, hybrid_time(self.latest_ms))
+
+
+def _believe_dates(self, date_ms):
+    """Count a lifetime from a date that was too early."""
+    return date_ms
+
+
+async def _no_floor(self):
+    """Stamp by a clock that has gone back alone."""
+    return 0
+
+
 CLOCK_PLANTS = {
+    "retention-from-slow-clock": [(Rule, "add", _count_from_the_clock)],
+    "version-inherits-early-date": [(AgreedTime, "revision_after", _inherit_any_date)],
+    "lifetime-from-slow-clock": [(LastRun, "counted_ms", _believe_dates)],
+    "early-dates-not-shared": [(PeerClocks, "learn_early_dates", _do_nothing)],
+    "idle-node-stamps-by-slow-clock": [(StampSource, "_floor", _no_floor)],
+    "date-never-confirmed": [(LastRun, "confirm", _do_nothing)],
     "clock-never-rewound": [(StampSource, "rewind", _do_nothing)],
     "future-stamp-not-exceeded": [(StampSource, "_next_ahead", _stamp_by_own_clock)],
     "future-stamp-issued-twice": [(StampSource, "_next_ahead", _stamp_next_time)],

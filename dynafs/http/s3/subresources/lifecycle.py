@@ -83,11 +83,13 @@ async def expiration_of(services: Services, name: FileName, version: Version) ->
         # No rule deletes its files, and it can be read while the rules cannot.
         return {}
     lifecycle = await services.lifecycle.find(name.bucket)
-    due = lifecycle.file_due(name.path, version.modified_ms, version) if lifecycle.rules else None
+    if not lifecycle.rules:
+        return {}
+    due = lifecycle.file_due(name.path, services.last_run.counted_ms(version.modified_ms), version)
     return {} if due is None else expiration_field(due)
 
 
 async def abortion_of(services: Services, name: FileName, began_ms: int) -> dict[str, str]:
     """Return the header fields that show when an upload is deleted; none without a rule for it."""
-    due = (await services.lifecycle.find(name.bucket)).upload_due(name.path, began_ms)
+    due = (await services.lifecycle.find(name.bucket)).upload_due(name.path, services.last_run.counted_ms(began_ms))
     return {} if due is None else abort_fields(due)

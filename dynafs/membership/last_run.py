@@ -1,0 +1,156 @@
+"""The latest time at which a node has run. A wall clock that shows less must not shorten what cannot be restored.
+
+Problem: a clock that goes back has either been corrected or become wrong, and no node can tell which. If it is wrong,
+a default retention ends too soon, and new objects look old as soon as the clock is right again.
+
+Rule: a node keeps the time that it has *reached*. That advances with the uptime, rises to every time that another node
+has shown too, and survives restarts. Only an operator lowers it. While the wall clock is behind it, there is a
+*setback*: writes go on and get the clock's date, default retentions count from the time reached, and the status warns.
+When the clock comes forward again, the dates that it has shown are kept as too early (`causality.early_dates`), and
+members tell each other of these before they expire anything (`membership.peer_clocks`).
+
+Alternatives: to refuse writes would stop every cluster whose clocks were ahead. To mark each version would need a new
+record format, and an operator could not take the marks back.
+
+Tested in the simulator (`sim.scenarios.slow_clocks`), and with nodes in `tests/recovery`.
+"""
+
+from collections.abc import Iterable
+
+import msgspec
+
+from dynafs.causality.clock import CEILING_LEAD_MS, EARLIEST_MS
+from dynafs.causality.early_dates import EarlyDates, counted_ms, union
+from dynafs.files.history.times import INHERITED_MS_MAX
+from dynafs.membership.clock_jumps import ClockJumps
+from dynafs.membership.facts import put_fact_soon
+from dynafs.observe.events import get_logger
+from dynafs.ports import Clock, Store
+
+log = get_logger()
+
+LAST_RUN_FACT = "last_run"
+#: A node that writes stores the time this often. An idle one stores it with each walk, so that its disk can sleep.
+STORED_EVERY_MS = 10_000
+
+
+class _Setback(msgspec.Struct, frozen=True):
+    """behind_ms: how far the wall clock is behind. shown: its dates so far, and how far it was behind at most."""
+
+    behind_ms: int
+    shown: EarlyDates
+
+
+class _Stored(msgspec.Struct, frozen=True):
+    reached_ms: int
+    setback: _Setback | None = None
+    early: tuple[EarlyDates, ...] = ()
+
+
+def _read(store: Store) -> _Stored | None:
+    try:
+        return msgspec.json.decode(store.fact(LAST_RUN_FACT) or b"", type=_Stored)
+    except msgspec.DecodeError:  # never stored, or damaged
+        return None
+
+
+def last_shown_ms(store: Store) -> int:
+    """Return what the wall clock showed when the time reached was last stored; 0 if unknown, or it was not set."""
+    stored = _read(store) or _Stored(0)
+    shown_ms = stored.reached_ms - (stored.setback.behind_ms if stored.setback else 0)
+    return shown_ms if shown_ms >= EARLIEST_MS else 0
+
+
+class LastRun:
+    """Compares one node's wall clock with the time that it has reached, whenever it is asked."""
+
+    def __init__(self, clock: Clock, store: Store, jumps: ClockJumps, earlier_ms: int, max_clock_skew_ms: int) -> None:
+        """earlier_ms: when the node last ran, for a disk on which that was not stored; 0 if it never has."""
+        self._clock, self._store, self._jumps = clock, store, jumps
+        self._tolerance_ms = max_clock_skew_ms + CEILING_LEAD_MS
+        #: Other nodes date by their own clocks, and a crash loses the latest look.
+        self._margin_ms = max_clock_skew_ms + INHERITED_MS_MAX + 2 * STORED_EVERY_MS
+        self._stored = _read(store) or _Stored(earlier_ms)
+        self._setback, self.early = self._stored.setback, self._stored.early
+        #: the time reached at the last look, and that time minus the uptime
+        self._looked_ms = self._stored.reached_ms
+        self._offset_ms = self._looked_ms - self._uptime_ms()
+        self.behind_ms()
+
+    def _uptime_ms(self) -> int:
+        return round(1000 * self._clock.uptime_s())
+
+    def behind_ms(self) -> int:
+        """Return how far the wall clock is behind the time reached, 0 without a setback."""
+        reached_ms = self._offset_ms + self._uptime_ms()
+        behind_ms, before = reached_ms - self._clock.wall_ms(), self._setback
+        if 0 < behind_ms <= self._tolerance_ms:
+            # Or the small steps of a time service would add up.
+            self._offset_ms -= behind_ms
+        if behind_ms <= self._tolerance_ms:
+            behind_ms = 0
+        if behind_ms or before is not None:
+            self._follow(reached_ms, behind_ms)
+        self._looked_ms = reached_ms
+        if (self._setback and self._setback.behind_ms) != (before and before.behind_ms):
+            self._put()
+        return behind_ms
+
+    def _follow(self, reached_ms: int, behind_ms: int) -> None:
+        """Note the dates that the clock can have shown since the last look."""
+        if (before := self._setback) is None:
+            log.warning("clock.went_back", behind_ms=behind_ms)
+            before = _Setback(behind_ms, EarlyDates(reached_ms - behind_ms, 0, behind_ms))
+        shown = EarlyDates(
+            min(before.shown.first_ms, self._looked_ms - behind_ms),
+            max(before.shown.last_ms, reached_ms - before.behind_ms),
+            max(before.shown.early_ms, behind_ms),
+        )
+        if behind_ms and abs(behind_ms - before.behind_ms) <= self._tolerance_ms:
+            behind_ms = before.behind_ms
+        elif behind_ms < before.behind_ms:
+            margin_ms, gained_ms = self._margin_ms, shown.early_ms - behind_ms
+            self.learn([EarlyDates(shown.first_ms - margin_ms, shown.last_ms + margin_ms, gained_ms)])
+        self._setback = _Setback(behind_ms, shown) if behind_ms else None
+
+    def reached_ms(self) -> int:
+        """Return the time reached during a setback, otherwise 0."""
+        return self._looked_ms if self.behind_ms() else 0
+
+    def counted_ms(self, date_ms: int) -> int:
+        """Return the time from which the age of something with this date counts."""
+        if self._setback is not None:
+            self.behind_ms()
+        return counted_ms(self.early, date_ms)
+
+    def rise(self, shown_ms: int) -> None:
+        """Take in a time that a stamp or the other members show. It counts as far as this node's clock agrees, so one
+        clock that is ahead, or a jump that is in doubt, leaves no setback when it is corrected."""
+        self.behind_ms()
+        if (agreed_ms := min(shown_ms, self._jumps.steady_ms())) > self._looked_ms:
+            self._offset_ms, self._looked_ms = agreed_ms - self._uptime_ms(), agreed_ms
+
+    def note(self, shown_ms: int) -> None:
+        """Like `rise`, when the disk is at work anyway: also store the time reached."""
+        self.rise(shown_ms)
+        if self._looked_ms >= max(self._stored.reached_ms + STORED_EVERY_MS, EARLIEST_MS):
+            self._put()
+
+    def learn(self, early: Iterable[EarlyDates]) -> None:
+        """Take in dates that were too early."""
+        if (known := union([*self.early, *early])) != self.early:
+            self.early = known
+            self._put()
+
+    async def confirm(self) -> None:
+        """Believe the wall clock from now on. Raises StoreError."""
+        if behind_ms := self.behind_ms():
+            confirmed = _Stored(self._looked_ms - behind_ms, None, self.early)
+            self._offset_ms, self._looked_ms = self._offset_ms - behind_ms, confirmed.reached_ms
+            self._setback, self._stored = None, confirmed
+            log.info("clock.confirmed", behind_ms=behind_ms)
+        await self._store.put_fact(LAST_RUN_FACT, msgspec.json.encode(self._stored))
+
+    def _put(self) -> None:
+        self._stored = _Stored(self._looked_ms, self._setback, self.early)
+        put_fact_soon(self._store, LAST_RUN_FACT, msgspec.json.encode(self._stored))

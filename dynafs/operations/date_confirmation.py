@@ -1,0 +1,72 @@
+"""An operator's word that clocks which have gone back are right (`membership.last_run`).
+
+The order names the date, so that a command from an old message or a script cannot confirm another one.
+"""
+
+import asyncio
+from datetime import UTC, datetime
+
+from dynafs.api.operating.clocks import DateConfirmation
+from dynafs.api.times import fixed_time
+from dynafs.errors import DynafsError, PeerOutdated, RequestInvalid, failure_code
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.last_run import LastRun
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer, Clock
+from dynafs.wire.messages.message import Stored
+from dynafs.wire.messages.operations import ConfirmDate
+from dynafs.wire.messages.records import ReadClock
+
+
+def utc_date(unix_ms: int) -> str:
+    """Return a date as the order takes it."""
+    return datetime.fromtimestamp(unix_ms // 1000, UTC).date().isoformat()
+
+
+def _check_date(node: str, wall_ms: int, date: str) -> None:
+    if (shown := utc_date(wall_ms)) != date:
+        raise RequestInvalid("date", f"the clock of {node} shows {shown} in UTC, not {date}; correct it if wrong")
+
+
+class DateConfirmer:
+    """Carries out the order at this node, and passes it on to the others."""
+
+    def __init__(self, cluster: Cluster, clock: Clock, last_run: LastRun) -> None:
+        self._cluster, self._clock, self._last_run = cluster, clock, last_run
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Answer peers that pass on the order."""
+        dispatcher.register(ConfirmDate, lambda _, request, _body: self._serve(request))
+
+    async def _serve(self, request: ConfirmDate) -> Answer[Stored]:
+        _check_date(self._cluster.me, self._clock.wall_ms(), request.date)
+        await self._last_run.confirm()
+        return Answer(Stored())
+
+    async def confirm(self, text: str) -> DateConfirmation:
+        """End the setbacks of all nodes that answer. Raises RequestInvalid, and changes nothing, if one of those clocks
+        shows another date."""
+        date, cluster = fixed_time(text, "date").astimezone(UTC).date().isoformat(), self._cluster
+        behind: dict[str, int] = {}
+        failed: dict[str, str] = {}
+
+        async def read(node: str) -> None:
+            try:
+                if (reply := (await cluster.call(node, ReadClock())).message).reached_ms:
+                    behind[node] = reply.wall_ms
+            except PeerOutdated:  # its release keeps no setback
+                return
+            except DynafsError as error:
+                failed[node] = failure_code(error)
+
+        async def order(node: str) -> None:
+            try:
+                await cluster.call(node, ConfirmDate(date))
+            except DynafsError as error:
+                failed[node] = failure_code(error)
+
+        await asyncio.gather(*map(read, sorted({cluster.me, *cluster.view.nodes})))
+        for node, wall_ms in sorted(behind.items()):
+            _check_date(node, wall_ms, date)
+        await asyncio.gather(*map(order, sorted(behind)))
+        return DateConfirmation(sorted(behind.keys() - failed.keys()), dict(sorted(failed.items())))
