@@ -79,8 +79,8 @@ class ForkedProcess:
         self._ended = asyncio.create_task(self._watch(reports))
 
     async def _watch(self, reports):
-        self.returncode = int(await reports.readline())
-        await reports.read()
+        # To the end of the pipe, which closes it: a test that sees the exit code may end its event loop at once.
+        self.returncode = int(await reports.read())
 
     async def wait(self):
         await asyncio.shield(self._ended)
