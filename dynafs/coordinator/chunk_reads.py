@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Awaitable
 
 from dynafs.errors import ChunkMismatch, ChunkUnavailable, DynafsError, PeerTimeout, failure_code
+from dynafs.errors.tracebacks import drop_tracebacks
 from dynafs.jobs.tasks import note_failure
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Answer, Store
@@ -113,6 +114,7 @@ class HedgedChunkRead:
                 body = task.result()
             except DynafsError as error:
                 self.failures[node] = failure_code(error)
+                drop_tracebacks(error)  # this frame has its task, and a damaged copy is in the others
             else:
                 self._note_source(node)
                 return body

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from dynafs.causality.version_set import join
 from dynafs.errors import DynafsError, RemoteProtocolError
+from dynafs.errors.tracebacks import drop_tracebacks
 from dynafs.files.version import Record
 from dynafs.jobs.tasks import note_failure
 from dynafs.membership.cluster import Cluster
@@ -162,7 +163,8 @@ class FastRead:
             return
         try:
             answer = future.result()
-        except (DynafsError, asyncio.CancelledError):
+        except (DynafsError, asyncio.CancelledError) as error:
+            drop_tracebacks(error)  # this frame has its future, and the other replies
             self._decide(is_complete=False)
             return
         if node != self._cluster.me:

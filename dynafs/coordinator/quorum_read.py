@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from dynafs.coordinator.fast_read import FastRead, PendingRead, context_of
 from dynafs.errors import DynafsError, ReadQuorumLost, failure_code
+from dynafs.errors.tracebacks import drop_tracebacks
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.ports import Answer
@@ -124,6 +125,7 @@ class QuorumReader:
         try:
             self._fold_reply(node, future.result(), whole=whole)
         except (DynafsError, asyncio.CancelledError) as error:
+            drop_tracebacks(error)  # this frame has its future, and the other replies
             self.fold.add_failure(node, failure_code(error))
             # If this node was to return the whole record, the next one returns it instead.
             self._whole |= whole

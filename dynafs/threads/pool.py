@@ -54,7 +54,7 @@ class Pool:
         loop = asyncio.get_running_loop()
         job = _Job(loop.create_future(), function, arguments)
         if isinstance(loop, Threadless):
-            _settle(job.done, *_outcome(job))
+            _settle(job.done, *_outcome(function, arguments))
             return job.done
         with self._lock:
             self._jobs.append(job)
@@ -89,9 +89,11 @@ class Pool:
                 self._bells.append(bell)
         if job is None:
             return bell.acquire(timeout=IDLE_S) or self._is_needed(bell)
-        outcome = _outcome(job)
+        outcome = _outcome(job.function, job.arguments)
         with suppress(RuntimeError):  # the loop is closed
             job.done.get_loop().call_soon_threadsafe(_settle, job.done, *outcome)
+        # The traceback of an error keeps this frame, which must not lead back to the error.
+        del job, outcome
         return True
 
     def _is_needed(self, bell: threading.Lock) -> bool:
@@ -104,9 +106,9 @@ class Pool:
             return False
 
 
-def _outcome(job: _Job) -> tuple[object, Exception | None]:
+def _outcome(function: Callable[..., Any], arguments: tuple[object, ...]) -> tuple[object, Exception | None]:
     try:
-        return job.function(*job.arguments), None
+        return function(*arguments), None
     except Exception as error:  # noqa: BLE001  the future raises it
         return None, error
 

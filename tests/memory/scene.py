@@ -89,12 +89,15 @@ class Scene:
         self.cluster = LocalCluster(path, count, *quorums, **settings)
 
     async def restart(self, *names, **settings):
-        nodes = self.cluster.nodes
         for name in names:
-            if name in nodes:
+            if name in self.cluster.nodes:
                 await self.cluster.stop(name)
             s3 = {"listen": f"127.0.0.1:{self._s3_port}"} if name == "n1" else {}
             await self.cluster.launch(name, **{"s3": s3, "timeouts": {"request_s": 30.0}, **settings})
+        await self.wait_ready()
+
+    async def wait_ready(self):
+        nodes = self.cluster.nodes
         await until(lambda: all(one.services.cluster.is_up(other) for one in nodes.values() for other in nodes))
         await until(lambda: all(one.services.readiness() == "ready" for one in nodes.values()))
 
