@@ -14,7 +14,7 @@ from dynafs.client import DynafsClient
 from dynafs.client.part_upload import PART_SIZE_BYTES
 from tests.mirror.sites import site
 from tests.s3.conftest import SECRET
-from tests.support.other_systems import NODE_PACKAGES, other_system
+from tests.support.other_systems import NODE_PACKAGES, WITH_CREATION_TIMES, other_system
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -95,24 +95,6 @@ async def test_wildcards_in_local_sources_are_expanded_where_no_shell_does_it(la
         (laptop.home / "[x]" / name).touch()
     await laptop.run("put", "~/[x]/c[1]", "~/[x]/*.txt", "globbed/")
     assert await names_in(laptop, "globbed") == ["a.txt", "b.txt"] * laptop.is_windows + ["c[1]"]
-
-
-#: `os.stat` gives a constant creation time. A listing gives the same, or another time as in early Python 3.12.
-WITH_CREATION_TIMES = """
-import os, sys, types
-from dynafs.__main__ import run
-from dynafs.cli.files import local_tree
-def created(found, time_ns):
-    return types.SimpleNamespace(**{name: getattr(found, name) for name in dir(found) if name[:3] == "st_"}
-                                 | {"st_ctime_ns": time_ns})
-add = local_tree._add
-if sys.platform == "win32":
-    local_tree.os = types.SimpleNamespace(**vars(os) | {"stat": lambda path: created(os.stat(path), 1)})
-    local_tree._add = lambda tree, top, name, entry: add(tree, top, name, types.SimpleNamespace(
-        path=entry.path, is_symlink=entry.is_symlink, stat=lambda: created(entry.stat(), %d)))
-sys.argv = ["dynafs", "sync", *%r]
-run()
-"""
 
 
 async def test_sync_uploads_an_edit_that_keeps_size_and_time(laptop):

@@ -18,6 +18,7 @@ from dynafs.storage.checkpoints import CheckpointWriter
 from dynafs.storage.chunk_batch import ChunkBatch
 from dynafs.storage.posix_root import PosixRoot
 from tests.operations.test_next_steps import follow, texts_in
+from tests.support.local_cluster import set_data_aside
 from tests.support.lost_nodes import request, run, wait_for
 from tests.support.ports import free_port
 from tests.support.waiting import until
@@ -103,14 +104,13 @@ async def test_the_first_checkpoint_that_fails_is_reported(alone, monkeypatch):
 
 
 async def test_old_data_that_cannot_be_set_aside_is_reported(alone, monkeypatch):
-    services = alone.nodes["n1"].services
-    services.failures.attach()
+    alone.nodes["n1"].services.failures.attach()
     with monkeypatch.context() as planted:
         planted.setattr(PosixRoot, "set_aside", fail)
         with pytest.raises(StoreFailed):
-            await services.handoff._rescue.keep_old_disk()
+            await set_data_aside(alone.nodes["n1"])
     assert "n1 fails to set its old data aside" in (await status(alone))[1]
-    await services.handoff._rescue.keep_old_disk()
+    await set_data_aside(alone.nodes["n1"])
     assert (await status(alone))[0] == "healthy"
 
 

@@ -12,6 +12,7 @@ from dynafs.errors import Overloaded
 from dynafs.notices.damper import fingerprints
 from dynafs.peers.lanes import Dialer
 from tests.support.lost_nodes import request, run, wait_for
+from tests.support.planted_faults import block_route, serve_refills_by
 from tests.support.waiting import until
 
 
@@ -56,7 +57,7 @@ async def test_a_refill_that_a_peer_refuses_is_named(cluster, monkeypatch, let_p
     await request(cluster, "n1", "/v1/files/demo/f?w=3", "PUT", data=b"contents")
     await cluster.stop("n3")
     shutil.rmtree(cluster.path / "n3")
-    monkeypatch.setattr(cluster.nodes["n2"].services.refill._bulk.records, "serve", refuse)
+    serve_refills_by(monkeypatch, cluster.nodes["n2"], refuse)
     await cluster.launch("n3", timeouts={"request_s": 0.5})
 
     async def is_named():
@@ -86,17 +87,8 @@ async def test_a_stopped_peer_is_named_with_address_and_error_and_logged_once(ma
 
 
 async def test_a_peer_that_only_another_node_cannot_reach_is_named(cluster, monkeypatch):
-    address, dial, n2 = f"127.0.0.1:{cluster.peer_ports['n3']}", Dialer.open, cluster.nodes["n2"]
-
-    async def blocked(self, connection, at, **options):
-        if self is n2.pool._dialer and connection.node == "n3":
-            connection.give_up("No route to host")
-            return "No route to host"
-        return await dial(self, connection, at, **options)
-
-    monkeypatch.setattr(Dialer, "open", blocked)
-    for connection in n2.pool.connections_to("n3"):
-        connection.abort()
+    address = f"127.0.0.1:{cluster.peer_ports['n3']}"
+    block_route(monkeypatch, cluster.nodes["n2"], "n3", "No route to host")
     await wait_for(
         cluster, "status", rf"^degraded.* n3 cannot be reached from n2; dialled {address} \(No route to host"
     )

@@ -13,6 +13,7 @@ from aiohttp import web, web_protocol
 from dynafs import aiohttp_internals
 from dynafs.client import DynafsClient
 from dynafs.errors import ConfigError
+from tests.support.planted_faults import rename_aiohttps_retry_switch
 
 PACKAGE = Path(__file__).parents[2] / "dynafs"
 MODULE = PACKAGE / "aiohttp_internals.py"
@@ -35,13 +36,7 @@ async def test_node_does_not_start_without_a_name(make_cluster, monkeypatch, kin
 
 
 async def test_client_that_would_repeat_writes_does_not_open(monkeypatch):
-    begin = aiohttp.ClientSession.__init__
-
-    def renamed(session, **options):
-        begin(session, **options)
-        del session._retry_connection
-
-    monkeypatch.setattr(aiohttp.ClientSession, "__init__", renamed)
+    rename_aiohttps_retry_switch(monkeypatch)
     with pytest.raises(ConfigError, match=f"_retry_connection.*{CURE}"):
         async with DynafsClient("http://127.0.0.1:1"):
             pass

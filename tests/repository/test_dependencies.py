@@ -7,6 +7,7 @@ import sys
 import pytest
 
 from dynafs.http.s3.checksums import SIZES_BYTES, new_checksum
+from tests.support.planted_faults import OTHER_AIOHTTP
 
 
 @pytest.mark.parametrize("command", [(), ("ring", "stage")])
@@ -38,7 +39,7 @@ async def test_connection_that_never_sends_is_closed(make_cluster) -> None:
     ("damage", "options", "cure"),
     [
         ("import sys; sys.modules['rocksdict'] = None", [], "install dynafs with Python 3.11 to 3.14"),
-        ("from aiohttp import web; del web.BaseRequest._prepare_hook", ["--check"], "pip install aiohttp=="),
+        (OTHER_AIOHTTP, ["--check"], "pip install aiohttp=="),
     ],
     ids=["rocksdict", "aiohttp"],
 )

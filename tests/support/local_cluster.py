@@ -140,3 +140,8 @@ def _is_resting(job: Job) -> bool:
 def accept_by(node: Node) -> Callable[[], asyncio.BaseProtocol]:
     """Return what the event loop calls for each client that a node's HTTP port accepts."""
     return node.http._listener._server
+
+
+async def set_data_aside(node: Node) -> None:
+    """Do what a node does before it refills an outdated disk."""
+    await node.services.handoff._rescue.keep_old_disk()

@@ -37,6 +37,23 @@ _UNIX_MODULES = ("fcntl", "grp", "pwd", "readline", "resource", "syslog", "termi
 #: They choose their code for the system when they are imported, and need that of Linux here.
 _LIBRARIES = """aiohttp botocore.session botocore.client botocore.config concurrent.futures.thread ctypes fsspec.asyn
     fsspec.implementations.local prometheus_client rich.progress rich.status sqlite3 typer typer.main uuid"""
+#: Runs `sync`, for % (time in listings, arguments).
+#: `os.stat` gives a constant creation time. A listing gives the same, or another time as in early Python 3.12.
+WITH_CREATION_TIMES = """
+import os, sys, types
+from dynafs.__main__ import run
+from dynafs.cli.files import local_tree
+def created(found, time_ns):
+    return types.SimpleNamespace(**{name: getattr(found, name) for name in dir(found) if name[:3] == "st_"}
+                                 | {"st_ctime_ns": time_ns})
+add = local_tree._add
+if sys.platform == "win32":
+    local_tree.os = types.SimpleNamespace(**vars(os) | {"stat": lambda path: created(os.stat(path), 1)})
+    local_tree._add = lambda tree, top, name, entry: add(tree, top, name, types.SimpleNamespace(
+        path=entry.path, is_symlink=entry.is_symlink, stat=lambda: created(entry.stat(), %d)))
+sys.argv = ["dynafs", "sync", *%r]
+run()
+"""
 
 
 class OtherSystem:

@@ -1,10 +1,15 @@
 """Faults and older behaviour that tests plant in real nodes."""
 
+import aiohttp
 import msgspec
 
 from dynafs.healing.compaction import Compactor
 from dynafs.operations.node_health import HealthSurvey
+from dynafs.peers.lanes import Dialer
 from dynafs.ports import Answer
+
+#: Python code that imitates an aiohttp which has renamed something that a node needs.
+OTHER_AIOHTTP = "from aiohttp import web; del web.BaseRequest._prepare_hook"
 
 
 def report_like_wire_7(monkeypatch):
@@ -22,3 +27,34 @@ def report_like_wire_7(monkeypatch):
 
 def compact_every_segment(monkeypatch):
     monkeypatch.setattr(Compactor, "_looks_mostly_dead", lambda *_: True)
+
+
+def rename_aiohttps_retry_switch(monkeypatch):
+    """Imitate an aiohttp in which the client cannot turn off the repetition of requests."""
+
+    def renamed(session, **options):
+        begin(session, **options)
+        del session._retry_connection
+
+    begin = aiohttp.ClientSession.__init__
+    monkeypatch.setattr(aiohttp.ClientSession, "__init__", renamed)
+
+
+def serve_refills_by(monkeypatch, node, serve):
+    """Replace how a node replies to a peer that asks for its records in bulk."""
+    monkeypatch.setattr(node.services.refill._bulk.records, "serve", serve)
+
+
+def block_route(monkeypatch, node, peer, reason):
+    """End the connections that one node has made to a peer, and fail its new ones."""
+
+    async def blocked(self, connection, at, **options):
+        if self is node.pool._dialer and connection.node == peer:
+            connection.give_up(reason)
+            return reason
+        return await dial(self, connection, at, **options)
+
+    dial = Dialer.open
+    monkeypatch.setattr(Dialer, "open", blocked)
+    for connection in node.pool.connections_to(peer):
+        connection.abort()
