@@ -87,13 +87,14 @@ async def test_bodies_are_wrong(alone):
     await alone.check([one._replace(after=b"no end of a chunk or a form\r\n") for one in framed], 400)
 
 
-async def test_writes_are_refused(alone):
-    await alone.prepare(Request("PUT", "/demo/old", INLINE))
-    await alone.check(all_puts("demo/old", {"if-none-match": "*"}), 412)
-    await alone.check(all_puts("demo/old", {"if-match": '"other"'}), 412)
+async def test_writes_are_refused(make_scene):
+    scene = await make_scene(1)
+    await scene.prepare(Request("PUT", "/demo/old", INLINE))
+    await scene.check(all_puts("demo/old", {"if-none-match": "*"}), 412)
+    await scene.check(all_puts("demo/old", {"if-match": '"other"'}), 412)
     quota = json.dumps({"size_bytes_max": INLINE}).encode()
-    await alone.prepare(Request("PUT", "/v1/buckets/demo/quota", 0, JSON, quota))
-    await alone.check([*all_puts(), *forms(LARGE)], 403, 507)
+    await scene.prepare(Request("PUT", "/v1/buckets/demo/quota", 0, JSON, quota))
+    await scene.check([*all_puts(), *forms(LARGE)], 403, 507)
 
 
 async def test_clients_stall(make_scene):
@@ -103,7 +104,7 @@ async def test_clients_stall(make_scene):
 
 async def test_nodes_are_full(make_scene):
     scene = await make_scene(3)
-    uploads = [*puts(ONE_CHUNK), *puts(LARGE), *forms(LARGE), *await scene.parts()]
+    uploads = [*puts(ONE_CHUNK), Request("PUT", "/demo/new", LARGE), *forms(ONE_CHUNK), *await scene.parts()]
     await scene.restart("n3", storage=FULL)
     await scene.check(uploads, 200, 201, 204)
     await scene.restart("n3")
