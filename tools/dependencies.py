@@ -37,7 +37,7 @@ TESTS = (
     "tests/http/test_forms.py", "tests/ring/test_placement.py", "tests/s3/test_boto3.py",
     "tests/storage/test_directory.py", "tests/storage/test_store.py", "tests/wire/test_seal.py",
     "tests/http/test_large_bodies.py", "tests/repository/test_aiohttp_internals.py",
-    "tests/storage/test_unreadable_keys.py",
+    "tests/storage/test_unreadable_keys.py", "tests/mirror/test_header_values.py",
 )  # fmt: skip
 
 

@@ -22,7 +22,7 @@ from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, complain, message_of
 from dynafs.cli.terminal import err
 
 #: ClickException, which typer imports under different names in different versions.
-_UsageProblem: Any = typer.BadParameter.__mro__[2]
+_UsageProblem: Any = next(one for one in typer.BadParameter.__mro__ if one.__name__ == "ClickException")
 _SIGNALS = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name)]
 EXIT_SIGNAL = 128
 #: As after SIGPIPE, which Windows does not have.
