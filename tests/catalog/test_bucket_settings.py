@@ -7,6 +7,7 @@ import pytest
 
 from dynafs.catalog.bucket_settings import LIFETIME_S
 from dynafs.errors import NotFound, RequestInvalid
+from dynafs.files.bucket_fields import KNOWN_SINCE
 
 
 async def test_changes_at_the_same_time_keep_each_other(cluster, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -14,7 +15,7 @@ async def test_changes_at_the_same_time_keep_each_other(cluster, monkeypatch: py
     names = ["n1", "n2", "n3"]
     services = [cluster.nodes[name].services for name in names]
     await services[0].buckets.find_or_make("b")
-    assert dict(await services[1].bucket_settings.find("b")) == {}
+    assert (await services[1].bucket_settings.find("b")).keys() == {KNOWN_SINCE}
     text = msgspec.json.encode("".join(map(chr, range(0x100)))).decode()
     await asyncio.gather(
         *(
