@@ -27,6 +27,7 @@ from dynafs.replica import absence_gate
 from dynafs.ring import absence
 from dynafs.wire.messages.records import ReapRecords
 from dynafs.wire.records import record_digest
+from tests.sim.mutants.lock_plants import UNGUARDED_HEADS
 
 _find, _ask_all, _objection = UploadLookup.find, ManifestScan._ask_all, ReturnReview._objection
 _of_one_bucket, _check_incoming = HiddenVersions._of_one_bucket, absence_gate.check_incoming
@@ -213,13 +214,13 @@ ABSENCE_PLANTS = {
     "return-not-reviewed": [(ReturnReview, "run", _skip_review)],
     "review-ignores-collection": _admitting("collected"),
     "review-ignores-deleted-buckets": _admitting("deleted"),
-    "review-ignores-history": _admitting("history"),
+    "review-ignores-history": [*_admitting("history"), UNGUARDED_HEADS],
     "review-trusts-the-date-of-a-bucket": [(ReturnReview, "_objection", _always_sure)],
     "review-withdraws-the-last-copy": [(ReturnReview, "_objection", _object_to_all)],
     "hidden-write-collected": _expiring(is_available=False),
     "hidden-available-write-collected": _expiring(is_available=True),
     "reaped-while-a-member-is-out": [(TombstoneReaper, "reap", _reap_among_required)],
-    "caches-outlast-an-absence": [(BucketWrites, "on_ring_learned", _keep_caches)],
+    "caches-outlast-an-absence": [(BucketWrites, "on_ring_learned", _keep_caches), UNGUARDED_HEADS],
     "records-taken-from-an-absent-member": [(absence_gate, "check_incoming", _check_only_own_state)],
     "refill-skips-an-absent-owner": [(Cluster, "witnesses", property(_only_required))],
     "limits-checked-for-each-alone": [(absence, "why_needed", _needed_alone), (absences, "why_needed", _needed_alone)],

@@ -12,6 +12,7 @@ from dynafs.membership.last_run import LastRun
 from dynafs.membership.peer_clocks import PeerClocks
 from dynafs.replica.promises import PromiseBook
 from dynafs.replica.stamps import StampSource
+from tests.sim.mutants.lock_plants import UNGUARDED_HEADS
 
 
 async def _do_nothing(self, *_):
@@ -92,7 +93,7 @@ CLOCK_PLANTS = {
     "empty-disk-had-nothing-newer": [(PromiseBook, "check_nothing_lost", _skip_check)],
     "future-promise-lost-with-disk": [(StampSource, "check_not_forgotten", _skip_check)],
     "future-promise-never-lifted": [(Decider, "_exceed_future_promise", _skip_check)],
-    "floor-below-wrong-stamps": [(StampSource, "wrong_time_max", property(_no_wrong_time))],
+    "floor-below-wrong-stamps": [(StampSource, "wrong_time_max", property(_no_wrong_time)), UNGUARDED_HEADS],
     "jump-believed": [(ClockJumps, "_new_jump", _find_no_jump)],
     "jump-forgotten-at-restart": [(clock_jumps, "_stored_jumps", _forget_jumps)],
 }
