@@ -83,6 +83,7 @@ TASKS = {
     ),
     "Checks and repair": (
         Entry("census", "operating.census:census", "Count the good copies of all data."),
+        Entry("lost", "operating.lost:lost", "List the objects whose contents no node has intact."),
         Entry("explain", "operating.explain:explain", "Show what each node holds of a file."),
         Entry("jobs", "operating.jobs:jobs", "Show, start or limit the background jobs of a node."),
         Entry("scrub", "operating.jobs:scrub", "Verify all data on a node, and replace damaged copies."),

@@ -19,6 +19,7 @@ from dynafs.api.operating.encryption import (
 from dynafs.api.operating.healing import Healing, HealingChoice, OutNode
 from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
 from dynafs.api.operating.join_tokens import LIFETIME_S, IssuedJoinToken, NewJoinToken
+from dynafs.api.operating.losses import LostObjects
 from dynafs.api.operating.nodes import MachineAction, NodeAction, RestartCheck, Throttle
 from dynafs.api.operating.placement import Explanation, Places
 from dynafs.api.operating.ring import Ring, RingHistory, RingPlan, RingStatus, RingTransfers
@@ -254,6 +255,10 @@ class OperatorCalls(Connection):
     async def census(self, node: str = "") -> Census:
         """Return the result of a node's latest census, by default of the one that answers."""
         return await self.json("GET", f"/v1/nodes/{quoted(node, 'node')}/census" if node else "/v1/census", Census)
+
+    async def lost_objects(self, *, after: str = "", limit: int = 1000) -> LostObjects:
+        """Take one step of the search for versions whose contents no node has intact. after: of the previous step."""
+        return await self.json("GET", "/v1/lost", LostObjects, query={"after": after, "limit": str(limit)})
 
     async def hints(self) -> Hints:
         """Return the hints that all nodes store for others."""

@@ -1,10 +1,12 @@
 """Replicated chunks: written to W owners or as a stripe of fragments, read in either form, and repaired on the way."""
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
+from typing import NamedTuple
 
-from dynafs.coordinator.chunk_reads import ChunkBytes
+from dynafs.coordinator.chunk_reads import ChunkBytes, HedgedChunkRead
 from dynafs.coordinator.chunk_search import ChunkSearch, Sources, make_fragment
 from dynafs.coordinator.copies import repair_pieces
 from dynafs.coordinator.prefetch import Prefetcher
@@ -14,7 +16,7 @@ from dynafs.coordinator.stragglers import Stragglers
 from dynafs.coordinator.stripes.presence import ask_places, converted_among
 from dynafs.coordinator.stripes.read import StripeReader
 from dynafs.coordinator.stripes.write import StripeWriter
-from dynafs.errors import ChunkMissing, DynafsError, PeerTimeout, WriteQuorumLost
+from dynafs.errors import ChunkMissing, ChunkUnavailable, DynafsError, PeerTimeout, WriteQuorumLost
 from dynafs.jobs.tasks import BoundedTasks
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
@@ -32,6 +34,14 @@ REPAIRS_MAX = 16
 DISTANT_WRITES = 3
 #: Attempts of a write whose acks turn out to be outdated.
 SLOW_WRITES_MAX = 2
+
+
+class ChunkUse(NamedTuple):
+    """A chunk or fragment, and an upload that uses it, of the file under `key`."""
+
+    chunk_id: bytes
+    upload_id: bytes
+    key: bytes
 
 
 class _BodyUses:
@@ -60,6 +70,8 @@ class ReplicatedChunks:
         self.repairs = BoundedTasks("repair of chunks", REPAIRS_MAX)
         #: chunks that are being repaired
         self._repairing: set[bytes] = set()
+        #: called when a chunk that was wanted for a file is lost, see `is_lost`
+        self.on_lost: Callable[[ChunkUse], None] = lambda _: None
 
     async def store(
         self,
@@ -190,7 +202,11 @@ class ReplicatedChunks:
         size_bytes: of the chunk, 0 if unknown. Raises ChunkUnavailable when neither form can be read.
         """
         search = ChunkSearch(self._sources, chunk_id, size_bytes)
-        body = await search.whole()
+        try:
+            body = await search.whole()
+        except ChunkUnavailable as error:
+            self._report(error, ChunkUse(chunk_id, upload_id, key))
+            raise
         if search.lacking:
             self._repair_later(search.lacking, StoreChunk(chunk_id, upload_id, key), body)
         return body
@@ -206,7 +222,11 @@ class ReplicatedChunks:
         if part is not None:
             return part
         search = ChunkSearch(self._sources, chunk_id, size_bytes)
-        part = await search.range(start, stop)
+        try:
+            part = await search.range(start, stop)
+        except ChunkUnavailable as error:
+            self._report(error, ChunkUse(chunk_id, upload_id, key))
+            raise
         if search.lacking:
             self._repair_later(search.lacking, StoreChunk(chunk_id, upload_id, key), None)
         return part
@@ -219,6 +239,28 @@ class ReplicatedChunks:
         if is_fragment(chunk_id):
             return await make_fragment(self._sources, chunk_id)
         return await ChunkSearch(self._sources, chunk_id, is_timed=False).whole(is_likely_coded=is_likely_coded)
+
+    def unanswered(self, error: ChunkUnavailable) -> dict[str, str]:
+        """Return {node: code} of those in a failed read that may have the chunk."""
+        return {node: code for node, code in error.failures.items() if code not in HedgedChunkRead.LACKING}
+
+    def is_lost(self, error: ChunkUnavailable) -> bool:
+        """Return whether all nodes in a failed read have said that they lack the chunk, but for those that are out."""
+        unanswered = self.unanswered(error)
+        return len(unanswered) < len(error.failures) and self._cluster.view.out.issuperset(unanswered)
+
+    @contextmanager
+    def reporting_loss(self, chunk_id: bytes, upload_id: bytes, key: bytes) -> Iterator[None]:
+        """Call `on_lost` if a read in this context finds the chunk lost."""
+        try:
+            yield
+        except ChunkUnavailable as error:
+            self._report(error, ChunkUse(chunk_id, upload_id, key))
+            raise
+
+    def _report(self, error: ChunkUnavailable, use: ChunkUse) -> None:
+        if self.is_lost(error):
+            self.on_lost(use)
 
     def _repair_later(self, places: Sequence[Place], request: StoreChunk, body: ChunkBytes | None) -> None:
         if request.chunk_id not in self._repairing and not self.repairs.is_full:

@@ -13,7 +13,7 @@ Tested in the simulator: bits flip at random, and all copies must be good again 
 
 import asyncio
 from collections.abc import Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, nullcontext
 from typing import NamedTuple
 
 import msgspec
@@ -146,8 +146,12 @@ class Scrubber:
         reference = next(iter(await self._store.references_to([chunk_id], 1)), None)
         if reference is None:
             return
+        use = chunk_id, reference.upload_id, reference.key
+        # The chunks of deleted objects stay in quarantine until they are collected.
+        reporting = nullcontext() if reference.is_released else self._chunks.reporting_loss(*use)
         try:
-            body = await self._chunks.read_without_repair(chunk_id)
+            with reporting:
+                body = await self._chunks.read_without_repair(chunk_id)
             await self._store.put_chunk(
                 chunk_id, reference.upload_id, reference.key, body, is_verified=True, keeps_release=True
             )

@@ -93,14 +93,16 @@ class Transfers:
     async def send_chunk(self, job: Job, lack: MissingCopy) -> int:
         """Send a verified chunk; return its size. Raises DynafsError if no good copy is found or the node rejects
         it."""
-        body = await self.good_copy(lack.chunk_id)
+        with self.chunks.reporting_loss(lack.chunk_id, lack.upload_id, lack.key):
+            body = await self.good_copy(lack.chunk_id)
         await repair_chunk(self._cluster, lack.node, StoreChunk(lack.chunk_id, lack.upload_id, lack.key), body)
         job.status.mended += 1
         return len(body)
 
     async def send_fragments(self, job: Job, request: StoreChunk, places: Sequence[Place]) -> int:
         """Rebuild some fragments of a chunk; return its size. Raises DynafsError if it cannot be read."""
-        body = await self.chunks.read_without_repair(request.chunk_id, is_likely_coded=True)
+        with self.chunks.reporting_loss(request.chunk_id, request.upload_id, request.key):
+            body = await self.chunks.read_without_repair(request.chunk_id, is_likely_coded=True)
         repaired = await repair_pieces(self._cluster, request, body, places)
         job.status.mended += repaired
         return len(body)

@@ -77,7 +77,7 @@ class UseReader:
                 name = key.replace(b"\0", b"/").decode(errors="replace")
                 raise ChunkCorrupt(
                     f"collection waits until {node} can read the list of chunks of {name!r}; if the damage lasts, "
-                    "upload the same contents again, or delete the version that `dynafs census` lists",
+                    "upload the same contents again, or delete the version that `dynafs lost` lists",
                     chunk=page_id.hex(),
                 )
         return b""

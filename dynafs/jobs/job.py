@@ -98,6 +98,8 @@ class Job:
         self._allow = allow
         #: of the current run
         self._allowance: Allowance | None = None
+        #: called at the start of each run
+        self.on_begin: Callable[[], None] = lambda: None
 
     def start(self) -> None:
         """Start the job's schedule."""
@@ -308,6 +310,7 @@ class Job:
         self._stepped_s = self._moved_since_s = self._clock.monotonic_s()
         self._moved_bytes, self._has_error, self._is_to_blame = 0, False, False
         self._allowance = None if self._allow is None else self._allow()
+        self.on_begin()
         error = await outcome_of(partial(self._work, self))
         self._allowance = None
         self.progress.end()

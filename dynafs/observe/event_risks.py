@@ -48,7 +48,7 @@ IN_STATUS = {
     "ring.split": "the ring has split",
     "store.detached": "confirms no writes",
     "store.failed": "has failed to store writes",
-    "store.segments_lost": "has damaged chunks",
+    "store.segments_lost": "is incomplete",
     "store.set_aside": "has set old data aside",
     "target.events_dropped": "keep the events for the target",
     "task.failed": "run its task",

@@ -141,7 +141,7 @@ CATALOGUE = {
     "checkpoint.failed": "the index could not be copied; the previous checkpoint stays",
     "store.opened": "the data directory is open",
     "store.recovered": "segment entries that the index lacked were added to it",
-    "store.segments_lost": "segments are missing or shorter than the index says; their chunks count as missing",
+    "store.segments_lost": "segments are missing or shorter than the index says; their chunks are quarantined",
     "store.set_aside": "old data or a damaged log was preserved in a folder; delete it when no file is missing",
     "store.detached": "the data directory is gone or has lost writes; the node confirms nothing until it is restarted",
     "store.mended": "the index was reopened after a failed write; writes continue",

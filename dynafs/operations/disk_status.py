@@ -46,7 +46,7 @@ def disk_problems(node: str, disk: DiskStatus) -> list[Problem]:
     if disk.quarantined:
         count = f"{disk.quarantined}{' or more' if disk.quarantined >= QUARANTINED_MAX else ''}"
         retry = f"`dynafs jobs --node {node} --start scrub`"
-        text = f"{node} has damaged chunks ({count}): {retry} retries them, `dynafs census` lists the files"
-        rest = "if some stay damaged, upload again or delete the objects that `dynafs census` names"
+        text = f"{node} has damaged chunks ({count}): {retry} retries them, `dynafs lost` lists lost objects"
+        rest = "if some stay damaged, upload again or delete the objects that `dynafs lost` lists"
         found.append(Problem("degraded", text, f"run {retry}, and check the disk of {node}; {rest}"))
     return found

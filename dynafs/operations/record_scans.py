@@ -7,7 +7,7 @@ they have read, and one copy is decoded. From the first page that differs, the r
 import asyncio
 import math
 from bisect import bisect_left, bisect_right
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import suppress
 from itertools import islice
 from operator import itemgetter
@@ -80,7 +80,7 @@ async def estimated_keys(cluster: Cluster) -> float:
     return len(rows) * LEAF_COUNT / covered
 
 
-async def held_records(cluster: Cluster, keys: KeyRange, silent: dict[str, str]) -> AsyncIterator[list[Held]]:
+async def held_records(cluster: Cluster, keys: KeyRange, silent: dict[str, str]) -> AsyncGenerator[list[Held], None]:
     """Yield pages of keys with {node: its record}, in key order. Equal records are the same object. silent: {node:
     error code} of the nodes to leave out; those that fail are added."""
     view = cluster.view

@@ -143,5 +143,5 @@ class LostFile(NamedTuple):
     size_bytes: int | None
 
 
-#: The fact that is set while data may be missing which only a census can find.
+#: The fact that is set while data may be missing which only a search of all records can find.
 RECOUNT_FACT = "losses_recount"

@@ -259,10 +259,6 @@ class Chunks(Protocol):
         """Return up to `limit` ids of quarantined chunks after an id."""
         ...
 
-    async def quarantined_segments(self, after: bytes, limit: int) -> dict[bytes, int]:
-        """Return {chunk id: its segment} for the same chunks, without blocking."""
-        ...
-
     def watch_damage(self, callback: Callable[[], None]) -> None:
         """Call a function when a read has quarantined a chunk, or a segment file was changed from outside."""
         ...

@@ -29,6 +29,8 @@ from dynafs.operations.fork_problems import split_problem, unmet_problem
 from dynafs.operations.health_metrics import HealthMetrics
 from dynafs.operations.join_tokens import JoinTokens
 from dynafs.operations.local_nodes import LocalNodes
+from dynafs.operations.loss_watch import LossWatch
+from dynafs.operations.lost_objects import LossSearch
 from dynafs.operations.maintenance import Maintenance
 from dynafs.operations.master_keys import MasterKeys, master_key_status
 from dynafs.operations.newcomers import Newcomers
@@ -195,6 +197,10 @@ class OperationServices(HealingServices):
         #: set by whoever has started the node, and knows its machine
         self.more_nodes: MoreNodes | None = None
         self._past_losses = PastLosses(self.cluster, self.disk, self._ground.remains)
+        self.loss_search = LossSearch(self.cluster, self.files, self.chunks, self.uploads)
+        self._losses = LossWatch(self.cluster, self._store, self.chunks, self.loss_search, self.jobs)
+        # These wake the disk anyway, and would not miss a removed file that is still open.
+        self.scrubber.job.on_begin = self.walker.job.on_begin = self._losses.check_soon
         own = OwnHealth(
             self._store,
             self.jobs,
@@ -222,6 +228,7 @@ class OperationServices(HealingServices):
             self.conversion.wake,
             self.failures.end_effects,
             self.jobs.clear_stalls,
+            self._losses.wake,
         )
         self.watch = PeerWatch(self.cluster, on_up, self.anti_entropy.on_peer_down, self.absences.note_missed)
 
@@ -261,6 +268,7 @@ class OperationServices(HealingServices):
         assertions = assertion_problems(self.cluster.me, self._ground.failed_assertions())
         return [
             *self.own_problems(),
+            *self._losses.problems(),
             *self._past_losses.problems(),
             *assertions,
             *detour_problems(self._ground.detours()),

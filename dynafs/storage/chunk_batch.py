@@ -21,7 +21,7 @@ from dynafs.storage.index.cached_rows import CachedRows
 from dynafs.storage.index.merkle import CHUNKS, TreeWrites
 from dynafs.storage.index.reference_queue import dequeue, enqueue, enqueue_missing, update_entries
 from dynafs.storage.index.row_codecs import decode_reference, encode_hint, encode_reference, hint_row, reference_in
-from dynafs.storage.recovery import FoundEntry, indexed_key
+from dynafs.storage.recovery import LAST_SEGMENT_KEY, FoundEntry, indexed_key, last_segment
 from dynafs.storage.segment_ledger import PlaceChange
 from dynafs.storage.segment_samples import Sample, write_sample
 from dynafs.wire.fragments import checked_id
@@ -275,12 +275,20 @@ class ChunkBatch:
             case Adopt():
                 self._adopted |= {one.header.chunk_id: one for one in write.entries}
             case NoteEnd():
-                self.writes.put("node", indexed_key(write.number), b"%d" % write.end)
-                self.must_sync = True
+                self._note_end(write)
             case CloseSegment():
                 self.closed.append(write.number)
             case NoteSample():
                 self.note_sample(write.number, write.sample)
+
+    def _note_end(self, write: NoteEnd) -> None:
+        if write.end:
+            self.writes.put("node", indexed_key(write.number), b"%d" % write.end)
+        else:
+            # Or the next start would report the file again, when its chunks are long repaired.
+            self.writes.put("node", LAST_SEGMENT_KEY, b"%d" % last_segment(self._index))
+            self.writes.delete("node", indexed_key(write.number))
+        self.must_sync = True
 
     def note_sample(self, segment: int, sample: Sample | None) -> None:
         """Store the sample of a segment; None removes it."""

@@ -26,7 +26,7 @@ from dynafs.storage.chunk_batch import (
 )
 from dynafs.storage.chunk_reader import ChunkReader
 from dynafs.storage.commit_lane import CommitLane
-from dynafs.storage.disk import ChunkPlace, Disk, decode_quarantined
+from dynafs.storage.disk import ChunkPlace, Disk
 from dynafs.storage.duplicates import DuplicateChecks
 from dynafs.storage.index.cached_rows import CachedRows
 from dynafs.storage.index.merkle import SUMS_MAX
@@ -317,15 +317,6 @@ class ChunkTable:
     def scan_quarantine(self, after: bytes, limit: int) -> list[bytes]:
         """Return up to `limit` ids of quarantined chunks after an id."""
         return [chunk_id for chunk_id, _ in islice(self._index.scan("quarantine", after + b"\0"), limit)]
-
-    async def quarantined_segments(self, after: bytes, limit: int) -> dict[bytes, int]:
-        """Return {chunk id: its segment} for the same chunks, without blocking."""
-
-        def read() -> dict[bytes, int]:
-            rows = islice(self._index.scan("quarantine", after + b"\0"), limit)
-            return {chunk_id: decode_quarantined(row).segment for chunk_id, row in rows}
-
-        return await self._disk.read(read)
 
     def recount_branch(self, branch: int) -> asyncio.Future[None]:
         """Recompute a branch of the chunk tree."""

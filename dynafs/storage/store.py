@@ -125,7 +125,7 @@ class LocalStore:
         self.queue_references, self.update_queue = chunks.queue_references, chunks.update_queue
         self.scan_queue = chunks.scan_queue
         self.scan_quarantine = chunks.scan_quarantine
-        self.quarantined_segments, self.watch_damage = chunks.quarantined_segments, chunks.watch_damage
+        self.watch_damage = chunks.watch_damage
         self.lost_files, self.check_files = chunks.files.lost_files, chunks.files.check_files
 
     def _bind_segments(self, segments: SegmentTable) -> None:

@@ -7,7 +7,7 @@ import pytest
 from aiohttp import ClientSession, FormData
 
 from dynafs.api import buckets, errors, files, keys
-from dynafs.api.operating import activity, audit, jobs, nodes, placement, ring, ring_changes
+from dynafs.api.operating import activity, audit, jobs, losses, nodes, placement, ring, ring_changes
 from tests.support.local_cluster import LocalCluster
 
 READS = {
@@ -34,6 +34,7 @@ READS = {
     "/v1/jobs?node=n2": jobs.Jobs,
     "/v1/activity": activity.Activity,
     "/v1/hints": jobs.Hints,
+    "/v1/lost": losses.LostObjects,
     "/v1/audit": audit.AuditEntries,
     "/v1/keys": keys.Keys,
 }

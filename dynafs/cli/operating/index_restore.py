@@ -43,7 +43,7 @@ def run_restore(settings: Settings, name: str, *, is_confirmed: bool) -> None:
         for subject in unreadable_files(data):
             out.say(f"unreadable: {subject}")
     else:
-        out.say("after the start, `dynafs census` lists files whose chunks are gone")
+        out.say("after the start, `dynafs lost` lists files whose chunks are gone")
     out.say(f"restored the checkpoint of {checkpoint.time}")
 
 

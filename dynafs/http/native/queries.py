@@ -256,6 +256,13 @@ class CensusQuery(JobQuery, frozen=True):
     deep: IsDeep = False
 
 
+class LostQuery(msgspec.Struct, frozen=True):
+    """Which step of the search for lost objects."""
+
+    after: Annotated[str, Meta(max_length=4096, description="from the previous step")] = ""
+    limit: Annotated[int, Meta(ge=1, le=1000, description="objects after which the step ends")] = 1000
+
+
 class JobRateQuery(JobQuery, frozen=True, kw_only=True):
     """A rate limit of one job."""
 

@@ -46,6 +46,7 @@ from dynafs.api.operating.encryption import (
 from dynafs.api.operating.healing import Healing, HealingChoice, OutNode
 from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
 from dynafs.api.operating.join_tokens import IssuedJoinToken, NewJoinToken
+from dynafs.api.operating.losses import LostObjects
 from dynafs.api.operating.nodes import ClusterView, Health, MachineAction, NodeAction, Readiness, RestartCheck, Throttle
 from dynafs.api.operating.placement import Explanation, Places
 from dynafs.api.operating.ring import Ring, RingHistory, RingOwners, RingPlan, RingStatus, RingTransfers
@@ -396,6 +397,8 @@ JOBS = Resource(JobRoutes, (
     Route("GET", "/v1/census", Action.INSPECT, JobRoutes.census, "Show the counts of the latest census", Census),
     Route("GET", "/v1/nodes/{node}/census", Action.INSPECT, JobRoutes.census_of, "Show the latest census of a node",
           Census, 200, node_name),
+    Route("GET", "/v1/lost", Action.OPERATE, JobRoutes.lost, "List objects whose contents no node has intact",
+          LostObjects, query=queries.LostQuery),
     Route("GET", "/v1/hints", Action.INSPECT, JobRoutes.hints, "List the hints that nodes store for others", Hints),
 ))  # fmt: skip
 

@@ -41,10 +41,11 @@ class FileCheck:
 
     def lost_files(self) -> list[LostFile]:
         """See the port."""
-        sizes = self._files.sizes_bytes()
+        quarantined = self._table.quarantine.by_segment()
+        sizes = self._files.sizes_bytes() if quarantined else {}
         return [
             LostFile(number, f"segments/{segment_name(number)}", sizes.get(number))
-            for number, held in sorted(self._table.quarantine.by_segment().items())
+            for number, held in sorted(quarantined.items())
             if held.end > sizes.get(number, 0)
         ]
 

@@ -1,11 +1,11 @@
-"""Background work: jobs, the census, and stored hints."""
+"""Background work: jobs, the census, lost objects, and stored hints."""
 
 from aiohttp import web
 from msgspec.structs import replace
 
 from dynafs.api.operating.jobs import Hints, StoredHints
 from dynafs.errors import NotFound, NotSupported
-from dynafs.http.native.queries import CensusQuery, JobQuery, JobRateQuery
+from dynafs.http.native.queries import CensusQuery, JobQuery, JobRateQuery, LostQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call, PlainCall
@@ -79,6 +79,10 @@ class JobRoutes:
             raise NotFound("census", f"none was taken on {where}; POST /v1/jobs/census/start")
         hardware = tolerance_of(cluster.view.reading_ring, await self._services.surveyor.ask())
         return json_response(replace(found, hardware=hardware))
+
+    async def lost(self, call: Call[None, LostQuery, None]) -> web.StreamResponse:
+        """Take one step of the search for versions whose contents no node has intact."""
+        return json_response(await self._services.loss_search.page(call.query.after, call.query.limit))
 
     async def hints(self, _: PlainCall) -> web.StreamResponse:
         """List the hints that all nodes store."""

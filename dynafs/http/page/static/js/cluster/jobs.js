@@ -19,6 +19,7 @@ const PURPOSES = {
   collection: "Finds contents that no file uses any more",
   compaction: "Gives the space of deleted contents back, and compresses the others",
   census: "Counts the good copies of everything",
+  losses: "Checks for missing segment files, and whether objects are still lost",
   fragments: "Rebuilds the erasure-coded fragments that this disk lacks",
   conversion: "Turns whole copies into erasure-coded fragments, or back",
   absences: "Puts dead nodes out, and has their data rebuilt on the others",

@@ -1,0 +1,58 @@
+"""`dynafs lost`: the objects whose contents no node has intact."""
+
+from functools import partial
+from typing import Annotated
+
+import typer
+
+from dynafs.api.operating.losses import LostObject, LostObjects
+from dynafs.cli.connection import Connection, connected
+from dynafs.cli.output import EXIT_REFUSED
+from dynafs.cli.terminal import marked, out, waiting_bar
+from dynafs.client import DynafsClient
+from dynafs.errors.counts import counted
+
+#: The most that a node returns in one step.
+STEP_OBJECTS_MAX = 1000
+
+
+@connected
+def lost(
+    connection: Connection,
+    limit: Annotated[int, typer.Option("--limit", min=1, help="Stop after this many objects.")] = 10_000,
+    after: Annotated[str, typer.Option("--after", metavar="POSITION", help="Continue where a list has stopped.")] = "",
+) -> None:
+    """List the objects and versions whose contents no node has intact. Exit code 1 if there are any, or a node does not
+    answer. It reads all metadata, but finds no damage that only a scrub would find."""
+    found = connection.talk(partial(_search, limit=limit, after=after))
+    connection.show(found, _print_list)
+    if found.objects or found.silent:
+        raise typer.Exit(EXIT_REFUSED)
+
+
+async def _search(client: DynafsClient, *, limit: int, after: str | None) -> LostObjects:
+    objects, checked, silent = list[LostObject](), 0, dict[str, str]()
+    with waiting_bar("searching") as update:
+        while after is not None and len(objects) < limit:
+            step = await client.lost_objects(after=after, limit=min(limit - len(objects), STEP_OBJECTS_MAX))
+            objects += step.objects
+            checked, after, silent = checked + step.checked, step.after, silent | step.silent
+            update(f"searching: {len(objects):,} lost among {checked:,} records", None)
+    return LostObjects(objects, checked, after, silent)
+
+
+def _print_list(found: LostObjects) -> None:
+    for one in found.objects:
+        remarks = [f"version {one.version_id}"] if one.version_id else []
+        remarks += [] if one.is_current else ["noncurrent"]
+        remarks += [f"part of the upload {one.upload_id}"] if one.upload_id else []
+        out.say("  ".join([f"{one.bucket}/{one.path}", *remarks]))
+    for node, code in found.silent.items():
+        text = f"{node} does not answer ({code}), so this list is not final: bring it back before you delete anything"
+        out.print(marked("red", text), soft_wrap=True)
+    if found.after is not None:
+        out.say(f"there may be more: continue with --after {found.after}")
+    elif found.objects:
+        out.say(f"{counted(len(found.objects), 'object is', 'objects are')} lost")
+    elif not found.silent:
+        out.say("no object is lost")
