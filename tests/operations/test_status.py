@@ -122,7 +122,8 @@ async def test_damage_on_all_replicas_leaves_nothing_to_lose(cluster):
     for name in cluster.names:
         await run(cluster, f"jobs --node {name} --start scrub")
     await wait_for(cluster, "status", "n1 has damaged chunks.*n2 has damaged chunks.*n3 has damaged chunks")
-    assert (await verdict(cluster, "n1", 1))["survives"]["zones"] == 0
+    await wait_for(cluster, "status", "^unavailable.*some objects are lost")
+    assert (await verdict(cluster, "n1", 2))["survives"]["zones"] == 0
 
 
 async def test_every_node_shows_the_newest_census(cluster):

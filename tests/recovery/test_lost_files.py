@@ -238,6 +238,23 @@ async def test_a_scrub_reports_a_damaged_only_copy_until_it_is_uploaded_again(al
     await until_status(alone, "healthy")
 
 
+async def test_the_list_has_objects_of_many_chunks_and_parts_of_uploads(alone):
+    await request(alone, "n1", "/v1/buckets/fine", "PUT", json={"chunk_size_bytes": 64 << 10})
+    await request(alone, "n1", "/v1/files/fine/many", "PUT", data=os.urandom(20 << 16))
+    doomed = [segments(alone)[-1]]
+    upload = json.loads((await request(alone, "n1", "/v1/uploads", "POST", json={"bucket": "demo", "path": "p"}))[1])
+    await request(alone, "n1", f"/v1/uploads/{upload['id']}/parts/1", "PUT", data=os.urandom(100_000))
+    await forget(alone, {"n1": [*doomed, segments(alone)[-1]]})
+    await alone.start()
+    found = [(one["bucket"], one["path"], one["upload_id"]) for one in (await lost(alone))[1]["objects"]]
+    assert found == [("demo", "p", upload["id"]), ("fine", "many", "")]
+    await request(alone, "n1", "/v1/files/fine/many", "DELETE")
+    await run_job(alone, "losses")
+    assert (await status(alone)).startswith("unavailable")
+    await request(alone, "n1", f"/v1/uploads/{upload['id']}", "DELETE")
+    await until_status(alone, "healthy")
+
+
 async def test_the_list_comes_in_pages(alone):
     await alone.stop()
     for file in segments(alone):
