@@ -94,11 +94,11 @@ def _was_made_again(first: Version, last: Version, *, are_unrelated: bool) -> bo
         return False
     if GUESSED in last.metadata and GUESSED not in first.metadata:
         return True
-    if created_ms(first) < int(last.metadata.get(KNOWN_SINCE, 0)) <= created_ms(last):
-        return True
     if GUARD in last.metadata and GUARD not in first.metadata and GUESSED not in last.metadata:
         # The first one may be from a snapshot, and long deleted.
         return False
+    if created_ms(first) < int(last.metadata.get(KNOWN_SINCE, 0)) <= created_ms(last):
+        return True
     # A creation that failed was never changed. Beside a delete, it can only bring an empty bucket back. A bucket
     # without any metadata is from an earlier release, and has no settings to lose.
     has_only_settings = not last.metadata and bool(first.metadata.keys() - {GUESSED, KNOWN_SINCE})

@@ -37,6 +37,7 @@ def record(actor, wall_ms, metadata, policy=None):
         (FRESH, FRESH, b"last"),
         (MARKED, MARKED, b"last"),
         (CHANGED, {GUARD: "1"}, b"last"),
+        (CHANGED, {GUARD: "1", KNOWN_SINCE: "1500"}, b"last"),
         (DELETED, MARKED, b"last"),
     ],
 )
