@@ -35,10 +35,15 @@ STORED_EVERY_MS = 10_000
 
 
 class _Setback(msgspec.Struct, frozen=True):
-    """behind_ms: how far the wall clock is behind. shown: its dates so far, and how far it was behind at most."""
+    """shown: the dates of the wall clock since it was last set. earlier: those before, within this setback."""
 
-    behind_ms: int
     shown: EarlyDates
+    earlier: tuple[EarlyDates, ...] = ()
+
+    @property
+    def behind_ms(self) -> int:
+        """How far the wall clock is behind."""
+        return self.shown.early_ms
 
 
 class _Stored(msgspec.Struct, frozen=True):
@@ -98,20 +103,23 @@ class LastRun:
 
     def _follow(self, reached_ms: int, behind_ms: int) -> None:
         """Note the dates that the clock can have shown since the last look."""
+        begun = EarlyDates(self._looked_ms - behind_ms, reached_ms - behind_ms, behind_ms)
         if (before := self._setback) is None:
             log.warning("clock.went_back", behind_ms=behind_ms)
-            before = _Setback(behind_ms, EarlyDates(reached_ms - behind_ms, 0, behind_ms))
-        shown = EarlyDates(
-            min(before.shown.first_ms, self._looked_ms - behind_ms),
-            max(before.shown.last_ms, reached_ms - before.behind_ms),
-            max(before.shown.early_ms, behind_ms),
-        )
+            self._setback = _Setback(begun)
+            return
+        shown = msgspec.structs.replace(before.shown, last_ms=reached_ms - before.behind_ms)
         if behind_ms and abs(behind_ms - before.behind_ms) <= self._tolerance_ms:
-            behind_ms = before.behind_ms
-        elif behind_ms < before.behind_ms:
-            margin_ms, gained_ms = self._margin_ms, shown.early_ms - behind_ms
-            self.learn([EarlyDates(shown.first_ms - margin_ms, shown.last_ms + margin_ms, gained_ms)])
-        self._setback = _Setback(behind_ms, shown) if behind_ms else None
+            self._setback = _Setback(shown, before.earlier)
+            return
+        # One range for all would also cover the dates between them, which may be those of every other object.
+        earlier, margin_ms = union([*before.earlier, shown]), self._margin_ms
+        self._setback = _Setback(begun, earlier) if behind_ms else None
+        self.learn(
+            EarlyDates(one.first_ms - margin_ms, one.last_ms + margin_ms, one.early_ms - behind_ms)
+            for one in earlier
+            if one.early_ms > behind_ms
+        )
 
     def reached_ms(self) -> int:
         """Return the time reached during a setback, otherwise 0."""
@@ -144,12 +152,13 @@ class LastRun:
 
     async def confirm(self) -> None:
         """Believe the wall clock from now on. Raises StoreError."""
-        if behind_ms := self.behind_ms():
-            confirmed = _Stored(self._looked_ms - behind_ms, None, self.early)
-            self._offset_ms, self._looked_ms = self._offset_ms - behind_ms, confirmed.reached_ms
-            self._setback, self._stored = None, confirmed
-            log.info("clock.confirmed", behind_ms=behind_ms)
-        await self._store.put_fact(LAST_RUN_FACT, msgspec.json.encode(self._stored))
+        if not (behind_ms := self.behind_ms()):
+            return
+        offset_ms, confirmed = self._offset_ms - behind_ms, _Stored(self._looked_ms - behind_ms, None, self.early)
+        await self._store.put_fact(LAST_RUN_FACT, msgspec.json.encode(confirmed))
+        self._offset_ms, self._looked_ms, self._setback = offset_ms, confirmed.reached_ms, None
+        self._put()  # a write may have stored the setback again meanwhile
+        log.info("clock.confirmed", behind_ms=behind_ms)
 
     def _put(self) -> None:
         self._stored = _Stored(self._looked_ms, self._setback, self.early)

@@ -27,8 +27,8 @@ def setback_problems(survey: Survey) -> list[Problem]:
         "new objects are kept that much longer by default retentions"
     )
     action = (
-        f"check the clock of {nodes}, and correct it if it is wrong; "
-        f"only if its date and time are right, run `dynafs cluster confirm-date {date}`"
+        f"the clock of {nodes} shows {date} in UTC: correct it if that or its time of day is wrong; "
+        f"only if both are right, run `dynafs cluster confirm-date {date}`"
     )
     return [Problem("warning", text, action)]
 

@@ -46,7 +46,7 @@ class DateConfirmer:
     async def confirm(self, text: str) -> DateConfirmation:
         """End the setbacks of all nodes that answer. Raises RequestInvalid, and changes nothing, if one of those clocks
         shows another date."""
-        date, cluster = fixed_time(text, "date").astimezone(UTC).date().isoformat(), self._cluster
+        date, cluster = fixed_time(text, "date").date().isoformat(), self._cluster
         behind: dict[str, int] = {}
         failed: dict[str, str] = {}
 

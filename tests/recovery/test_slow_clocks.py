@@ -74,6 +74,18 @@ async def test_objects_from_a_slow_clock_stay_locked_and_expire_on_time(make_clu
     assert not [text for text in behind if "in the future" in text]
 
 
+@pytest.mark.parametrize("steps_ms", [(-20_000 * DAY_MS, -DAY_MS // 12), (-DAY_MS // 12, -20_000 * DAY_MS)])
+async def test_several_wrong_times_delay_no_object_from_between_them(make_cluster, monkeypatch, steps_ms):
+    cluster = await start(make_cluster, 1)
+    await set_clocks(cluster, monkeypatch, DAY_MS)
+    for ahead_ms in (*steps_ms, 0):
+        await set_clocks(cluster, monkeypatch, DAY_MS + ahead_ms)
+    let_time_pass(monkeypatch, cluster, 91 * DAY_MS)
+    await run_job(cluster, "lifecycle")
+    async with DynafsClient(cluster.url()) as client:
+        assert [one async for one in client.list("expiring")] == []
+
+
 async def test_multipart_upload_from_a_slow_clock_outlasts_the_correction(make_cluster, session, monkeypatch):
     cluster = await start(make_cluster, 1)
     await set_clocks(cluster, monkeypatch, -BEHIND_MS)
@@ -99,7 +111,11 @@ async def test_only_the_date_that_the_clocks_show_can_be_confirmed(make_cluster,
     assert await retention_days(cluster, "unconfirmed") == 100
     await cluster.stop("n3")
     async with DynafsClient(cluster.url()) as client:
-        for wrong, message in ((date(10 * DAY_MS), f"the clock of n1 shows {date()}"), ("today", "use a date")):
+        for wrong, message in (
+            (date(10 * DAY_MS), f"the clock of n1 shows {date()}"),
+            ("today", "use a date"),
+            ("9999-12-31T23:00:00-12:00", "shows"),
+        ):
             with pytest.raises(DynafsError, match=message):
                 await client.confirm_date(wrong)
         assert f"`dynafs cluster confirm-date {date()}`" in (await client.status()).problems[0].action
