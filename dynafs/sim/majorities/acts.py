@@ -103,7 +103,7 @@ class Actors:
         self._kept.note_write(name)
         put = partial(self._put, name, value, body, lock=lock)
         for version in await self._ask(f"put {name} {value}", put, nodes or self._world.running):
-            self._kept.add(value, name, body, version.version_id)
+            self._kept.add(value, name, body, version)
             self._history.count("objects plain" if version.envelope is None else "objects encrypted")
             return version, body
         return None

@@ -4,7 +4,8 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import ClassVar
 
-from dynafs.files import FileName
+from dynafs.causality import Stamp
+from dynafs.files import FileName, Version
 from dynafs.sim.environment.medium import Platter
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
@@ -20,6 +21,7 @@ class Stored:
     name: FileName
     body: bytes = field(repr=False)
     version_id: str
+    stamp: Stamp
     is_over_history: bool
 
 
@@ -38,11 +40,11 @@ class StaysRestorable:
         self.master_keys: list[bytes] = []
         self._checked_at: object = None
 
-    def add(self, value: str, name: FileName, body: bytes, version_id: str) -> None:
+    def add(self, value: str, name: FileName, body: bytes, written: Version) -> None:
         """Follow an acknowledged write."""
         records = [decode_record(data) for one in self._directories() if (data := one.index.record(name.key))]
         has_history = any(version.history for record in records for version in record.versions)
-        self.objects[value] = Stored(name, body, version_id, is_over_history=has_history)
+        self.objects[value] = Stored(name, body, written.version_id, written.stamp, is_over_history=has_history)
 
     def note_write(self, name: FileName) -> None:
         """Note that a client begins to write or delete a file. Whatever the outcome, only versions must outlast it."""
