@@ -90,11 +90,15 @@ class RingConsensus:
     async def catch_up(self, nodes: Sequence[str]) -> int:
         """Fetch the ring states of nodes and adopt the newest; return how many nodes replied."""
         replies = await self._fetch_states(nodes)
-        # A node with an empty disk can only ask the members in its settings, and those may all be gone.
-        behind = [node for node, one in replies.items() if not one.is_reliable and one.version < self.state.version]
+        behind = [node for node, one in replies.items() if one.version < self.state.version and self._must_tell(one)]
         if behind:
             await self.tell(behind)
         return len(replies)
+
+    def _must_tell(self, reply: RingReply) -> bool:
+        """Return whether a node may never fetch this one's state. One with an empty disk can only ask the members in
+        its settings, which may all be gone. And nobody asks a node outside the ring."""
+        return not reply.is_reliable or self._me not in self.state.nodes
 
     async def tell(self, nodes: Sequence[str]) -> list[str]:
         """Send the current state to nodes; return those that have it now."""

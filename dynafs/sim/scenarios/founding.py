@@ -7,6 +7,7 @@ from dynafs.errors import DynafsError
 from dynafs.ring.change import Change
 from dynafs.services import Services
 from dynafs.sim.environment.options import WorldOptions
+from dynafs.sim.scenarios.lost_majority import replace_disks
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import Stage, expect, scenario
 
@@ -87,3 +88,27 @@ async def replaced_founder_makes_the_first_proposal(stage: Stage) -> None:
     stage.world.start("n4")
     await asyncio.sleep(20.0)
     _expect_unmet(stage, "n5")
+
+
+@scenario(WITH_NEWCOMER, is_forked=True)
+async def newcomer_is_ahead_of_the_real_disks(stage: Stage) -> None:
+    """A newcomer merges its ring with that of members on empty disks, and is the only one to keep the result when the
+    real disks return. No member asks it for its ring."""
+    world, members = stage.world, ("n1", "n2", "n3")
+    await _start(stage, *members, "n4")
+    await change(stage, Change("weight", "n1", weight=2.0))
+    await settled(stage)
+    real = {name: world.nodes[name].platter for name in members}
+    world.kill("n4")
+    replace_disks(stage, *members)
+    await world.wait_connected()
+    await stage.client.ask("n1", _renew)
+    await _start(stage, "n4")
+    await settled(stage)
+    world.kill(*members)
+    for name in members:
+        world.nodes[name].platter = real[name]
+    world.start(*members)
+    await world.wait_connected()
+    await settled(stage)
+    expect(await stage.put("n4", "f", "through the newcomer"), "the newcomer cannot serve")

@@ -97,7 +97,13 @@ async def _all_met(self):
     return ()
 
 
+def _tell_only_empty_disks(self, reply):
+    """Wait for members to fetch the ring of a node that is none."""
+    return not reply.is_reliable
+
+
 MAJORITY_PLANTS = {
+    "newcomer-keeps-its-ring-to-itself": [(RingConsensus, "_must_tell", _tell_only_empty_disks)],
     "newcomer-forks-the-ring": [(RingRegister, "_set_apart", _set_anyone_apart)],
     "early-proposal-forgets-a-founder": [(RingConsensus, "_ask_unmet", _all_met)],
     "store-keys-overwritten": [(merge, "_joined_store_keys", _winners_keys), (KeptKeys, "keep", _keep_no_keys)],
