@@ -23,9 +23,9 @@ def _correct_nothing(self):
     """Leave a head that disagrees with its rows."""
 
 
-def _count_from_creation(self, rules):
+def _count_from_creation(self, rules, counted_ms):
     """Count the days of a noncurrent version from its own creation."""
-    return _due(self._replace(replaced_ms=self.replaced_ms and self.version.modified_ms), rules)
+    return _due(self._replace(replaced_ms=self.replaced_ms and self.version.modified_ms), rules, counted_ms)
 
 
 def _purge_any_revision(self):
