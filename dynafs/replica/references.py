@@ -124,8 +124,11 @@ class ReferenceService:
         return await self._release(checked_rows(body, "chunk id and upload id"))
 
     async def _release(self, rows: Sequence[tuple[bytes, bytes]]) -> Answer[Stored]:
-        self._on_released()
-        await asyncio.gather(*(self._store.release_reference(*row) for row in rows))
+        try:
+            await asyncio.gather(*(self._store.release_reference(*row) for row in rows))
+        finally:
+            # Only now, or a slow disk would let the collection that this starts miss them.
+            self._on_released()
         return Answer(Stored())
 
     async def find_uploads(self, request: FindUploads, body: bytes) -> Answer[Standing]:
