@@ -203,6 +203,7 @@ async def test_jobs_are_shown_paused_and_hurried(cluster, session: ClientSession
             "fragments",
             "conversion",
             "absences",
+            "losses",
             "return",
         )
         assert states == dict.fromkeys(jobs, "idle")

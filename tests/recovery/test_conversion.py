@@ -2,10 +2,12 @@
 
 import asyncio
 import itertools
+import math
 import os
 import shutil
 import subprocess
 from contextlib import ExitStack, asynccontextmanager, suppress
+from functools import partial
 
 import pytest
 
@@ -96,12 +98,30 @@ async def test_disks_that_are_85_percent_full_convert_both_ways(disks, tmp_path,
             async with DynafsClient(cluster.url("n1"), is_ring_aware=False) as client:
                 assert not [one for one in (await client.status()).problems if "fails to run" in one.text]
             await job(cluster, "n3", "resume")
-            await until(lambda: allocated_bytes(cluster) < 1.65 * size_of(files))
+            await until_below(1.65 * size_of(files), lambda: asyncio.to_thread(allocated_bytes, cluster))
             await read_back(cluster, files, "n2")
             await set_code(cluster, "off")
+            await until_below(1, lambda: left_bytes(cluster))
             await until_equal(None, lambda: coding_status(cluster))
             await until(lambda: 3 < allocated_bytes(cluster) / size_of(files) < 3.2)
         await read_back(cluster, files, "n3")
+
+
+async def until_below(limit, measure):
+    """Wait for as long as a measure keeps falling. With little room a conversion takes many rounds, and it gives way
+    to other work."""
+
+    async def is_below(value):
+        return await measure() < value
+
+    while (last := await measure()) >= limit:
+        await until(partial(is_below, last))
+
+
+async def left_bytes(cluster):
+    """Infinite until the nodes have counted."""
+    status = await coding_status(cluster)
+    return 0 if status is None else math.inf if status.left_bytes is None else status.left_bytes
 
 
 async def coding_status(cluster):
