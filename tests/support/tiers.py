@@ -11,8 +11,8 @@ from functools import cache
 
 from tests.support.durations import SHARED, recorded
 
-#: Seconds of one core, for the whole of each tier.
-EVERYDAY_BUDGET_S, ALL_BUDGET_S = 380.0, 3600.0
+#: Seconds of one core, for the whole of each tier. CI has 32 minutes on two cores, less 90 s to install and to lint.
+EVERYDAY_BUDGET_S, ALL_BUDGET_S = 380.0, 3660.0
 #: What a test without a record counts as.
 UNRECORDED_S = 2.0
 QUICK_S, QUICKEST_CASE_S = 0.1, 0.3
