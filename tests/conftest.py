@@ -208,8 +208,15 @@ async def _module_session() -> AsyncIterator[ClientSession]:
 
 
 @pytest.fixture(autouse=True)
-def _logs_as_at_first() -> None:
-    """Undo the log settings of an earlier test or simulation, which may drop debug events."""
+def _logs_as_at_first():
+    """Undo the log settings of an earlier test or simulation, which may drop debug events. Afterwards too: nodes that a
+    module shares start before this fixture, and read the level once."""
+    _reset_logs()
+    yield
+    _reset_logs()
+
+
+def _reset_logs() -> None:
     structlog.reset_defaults()
     # The default renderer takes most of a second to draw one traceback.
     renderer = structlog.dev.ConsoleRenderer(colors=False, exception_formatter=structlog.dev.plain_traceback)
