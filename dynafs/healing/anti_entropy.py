@@ -10,8 +10,8 @@ sent by the first owner that has it, if a version still uses it. A node that ref
 Between comparisons it is only asked whether it has finished: a refill can take a day, and comparisons delay clients.
 Partitions that a new owner pulls are not compared with it until the ring switches: the same work would be done twice,
 and crowd the pull out of the window.
-If a leaf differs but its entries are equal, the tree is wrong and its branch is recomputed. From time to time the
-job `tree-rebuild` recomputes all branches, and compares every record with its tree.
+If a leaf differs but its entries are equal, the tree is wrong and its branch is recomputed. From time to time
+`tree_rebuild` recomputes all branches, and compares every record with its tree.
 
 Alternatives: exchanging every key (Swift's replicator; `record_walk` does it for references) is simpler, but its cost
 grows with the amount of stored data. Trees over key ranges need a pass over all data to be built; sums that every write
@@ -27,7 +27,6 @@ from functools import partial
 
 from dynafs.config import HealingSettings
 from dynafs.errors import RemoteProtocolError, RequestInvalid
-from dynafs.healing.cold_rows import LOAD_ROWS, load_rows
 from dynafs.healing.leaf_exchange import LeafExchange
 from dynafs.healing.rescue import RescueGuard
 from dynafs.healing.transfer import Merge, Transfers
@@ -36,18 +35,11 @@ from dynafs.healing.tree_descent import Ranges
 from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
 from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
-from dynafs.observe.events import get_logger
 from dynafs.observe.failures import LASTING, NODE, count_failure, end_failures
 from dynafs.ports import Clock, Store
-from dynafs.ring import BRANCH_LEAVES, LEAF_COUNT
 from dynafs.ring.transition import Step
 from dynafs.wire.messages.trees import TREE_KINDS
-from dynafs.wire.records import record_digest
 
-log = get_logger()
-
-#: Records per page when trees are rebuilt.
-PAGE_RECORDS = 256
 #: A node that refills is asked again within this many times `anti_entropy_after_return_s`.
 REFILL_DELAYS = 5
 _COPYING = "copy some records of its peers"
@@ -71,7 +63,7 @@ class AntiEntropy:
     ) -> None:
         """merge: merges a peer's record into the local one. is_refilling: see `TreeService`."""
         self._rescue, self._is_refilling = rescue, is_refilling
-        self._cluster, self._store, self._disk, self._clock = cluster, store, disk, clock
+        self._cluster, self._disk, self._clock = cluster, disk, clock
         self._after_return_s = settings.anti_entropy_after_return_s
         self._interval_s = settings.anti_entropy_interval_s
         #: {kind: nodes that the last comparison left out}, and the time at which the next one is due in any case
@@ -82,11 +74,7 @@ class AntiEntropy:
         #: when the latest run began that had no error. It is not stored, so a node assumes one that was an interval
         #: before its start: else a restart would revive every write that a peer has ever missed.
         self._compared_s = clock.monotonic_s() - self._interval_s
-        self._rebuild_interval_s = settings.tree_rebuild_interval_s
-        self._rebuild_due_s = clock.monotonic_s() + self._rebuild_interval_s
         self.job = jobs.add("anti-entropy", self._run, settings.anti_entropy_interval_s, UNLIMITED)
-        #: a job of its own, so that comparisons do not wait for routine work
-        self._rebuild_job = jobs.add("tree-rebuild", self._run_rebuild, None, within_s=self._rebuild_interval_s)
         self._trees = TreeReader(self.job, cluster, store, transfers.window)
         self._merge = merge
         self._exchange = LeafExchange(self.job, cluster, store, self._trees, self._merge_or_report, transfers)
@@ -118,8 +106,6 @@ class AntiEntropy:
         if await self._may_wait(job):
             return
         self._left_out, self._due_s = {}, self._clock.monotonic_s() + self._interval_s
-        if self._clock.monotonic_s() >= self._rebuild_due_s:
-            self._rebuild_job.run_soon()
         self._exchange.begin()
         began_s = self._clock.monotonic_s()
         self._catching_up = set(filter(self._cluster.is_up, self.behind))
@@ -138,15 +124,6 @@ class AntiEntropy:
             self.behind.difference_update(self._catching_up)
             self._compared_s = began_s
             end_failures(_COPYING, before_s=began_s)
-
-    async def _run_rebuild(self, job: Job) -> None:
-        """Rebuild the trees. After a failure, the next comparison starts it again."""
-        due_s, self._rebuild_due_s = self._rebuild_due_s, math.inf
-        try:
-            await self._rebuild(job)
-            due_s = self._clock.monotonic_s() + self._rebuild_interval_s
-        finally:
-            self._rebuild_due_s = due_s
 
     def compared_ago_s(self) -> float:
         """Return the time since the start of the latest run without an error."""
@@ -186,32 +163,3 @@ class AntiEntropy:
         owners = view.state.ring.owners if is_moving else [view.owners_of(one) for one in partitions]
         owned = [one for one in partitions if me in owners[one]]
         return {node: [one for one in owned if node in owners[one]] for node in peers if node not in view.away}
-
-    async def _rebuild(self, job: Job) -> None:
-        """Recompute all branches; rewrite every record whose digest in the tree is wrong."""
-        job.progress.begin("records", self._store.estimated_rows("records"))
-        after: bytes | None = b""
-        while after is not None:
-            page = await self._store.scan_records(after, PAGE_RECORDS)
-            suspects: dict[bytes, bytes] = {}
-            for first in range(0, len(page.rows), LOAD_ROWS):
-                await job.give_way()
-                rows = page.rows[first : first + LOAD_ROWS]
-                await load_rows(self._store.load_digests, [key for key, _ in rows])
-                suspects |= {key: data for key, data in rows if self._store.listed_digest(key) != record_digest(data)}
-            await load_rows(self._store.load_records, list(suspects))
-            for key, data in suspects.items():
-                is_settled = self._store.read_record(key) == self._store.latest_record(key) == data
-                if is_settled and self._store.listed_digest(key) != record_digest(data):
-                    log.warning("tree.corrected", key=key)
-                    await self._store.put_record(key, data)
-            job.progress.advance(len(page.rows))
-            await job.step()
-            after = page.after
-        job.progress.begin("hash trees", len(TREE_KINDS) * LEAF_COUNT // BRANCH_LEAVES)
-        for kind in TREE_KINDS:
-            for branch in range(LEAF_COUNT // BRANCH_LEAVES):
-                await job.step()
-                await self._store.recount_branch(kind, branch)
-                job.progress.advance(1)
-        job.progress.end()

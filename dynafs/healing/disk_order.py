@@ -29,11 +29,14 @@ class DiskOrder:
     def __init__(self, job: Job, store: Store) -> None:
         self._job, self._store, self._sorter = job, store, store.sorter(BATCH_ROWS)
         self.size_bytes = 0
+        #: the id up to which `collect` has yielded every due chunk, empty if it has not
+        self.yielded_until = b""
 
     async def collect(
         self, is_due: Callable[[StoredChunk], bool], after: bytes = b""
     ) -> AsyncIterator[list[StoredChunk]]:
         """List the due chunks after an id. Yield those that a full disk leaves out of the list. Raises StoreError."""
+        listed = 0
         while page := await self._store.scan_chunks(after, PAGE_CHUNKS):
             await self._job.step()
             due, after = list(filter(is_due, page)), page[-1].chunk_id
@@ -42,6 +45,9 @@ class DiskOrder:
             refused = await self._sorter.add(rows)
             for first in range(0, len(refused), PAGE_CHUNKS):
                 yield _chunks(refused[first : first + PAGE_CHUNKS])
+            listed += len(due) - len(refused)
+            if refused and not listed:
+                self.yielded_until = after
 
     async def take(self, limit: int) -> list[StoredChunk]:
         """Return up to `limit` further chunks of the list. Raises StoreError."""

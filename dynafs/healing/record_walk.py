@@ -6,8 +6,7 @@ tombstone may be removed, or whether a record is stored on a node that does not 
 Rule: a node walks its records in key order, a page at a time. It creates hints for records that other nodes own and
 proposes old tombstones for removal. For files of which it is the first owner that is up, it confirms the references at
 the owners of their chunks, and sends a verified copy to owners that lack one; likewise for fragments. It works on many
-files of a page at once, so that they share round trips and syncs. Its position and the end of the last walk are
-durable, so restarts neither repeat a walk nor postpone the next one. It also finishes the notes of versioned files.
+files of a page at once, so that they share round trips and syncs. It also finishes the notes of versioned files.
 
 Records that need none of this are dropped where they are read, once their checksum is verified. A routine walk looks
 for strays only in partitions whose tree is not empty, and reads only the `shortlist` of an unchanged store. A requested
@@ -42,6 +41,8 @@ from dynafs.healing.shortlist import KEYS_MAX, Shortlist
 from dynafs.healing.tombstones import TombstoneReaper
 from dynafs.healing.transfer import MissingCopy, Transfers
 from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
+from dynafs.jobs.logbook import Entry
+from dynafs.jobs.schedule import SOON_S_MAX
 from dynafs.jobs.tasks import gather_bounded
 from dynafs.jobs.window import Move, Window
 from dynafs.membership.cluster import Cluster
@@ -57,21 +58,15 @@ from dynafs.wire.records import check_record, may_need_upkeep
 
 #: Records that are visited together, and how many times as many are read at once to find them.
 PAGE_RECORDS, SIFTED_PAGES = 128, 4
-#: A restart repeats at most this much of a walk. Storing the position takes a sync.
-POSITION_INTERVAL_S = 10.0
 #: Files repaired at the same time. Each may hold a page of its manifest.
 FILES_AT_ONCE = 64
-PROGRESS_FACT = "walk_progress"
 
 
-class _Progress(msgspec.Struct, frozen=True):
-    """after: the last key that an unfinished walk has visited. ring_version: at its start. finished_ms: wall-clock time
-    at which it ended, 0 if it has not. stored_ms: wall-clock time at which it had come to `after`."""
+class WalkPosition(msgspec.Struct, frozen=True):
+    """after: the last key that an unfinished walk has visited. ring_version: at its start."""
 
     after: bytes = b""
     ring_version: int = 0
-    finished_ms: int = 0
-    stored_ms: int | msgspec.UnsetType = msgspec.UNSET
 
 
 @dataclass(slots=True)
@@ -96,18 +91,17 @@ def _digest(sums: Sequence[bytes]) -> bytes:
     return blake3(b"".join(sums)).digest(16)
 
 
-def _progress(store: Store) -> _Progress:
+def _position(job: Job) -> WalkPosition:
     try:
-        return msgspec.msgpack.decode(store.fact(PROGRESS_FACT) or b"", type=_Progress)
+        return msgspec.msgpack.decode(job.position, type=WalkPosition)
     except msgspec.DecodeError:
-        # Never stored, or damaged. A walk from the start is always right.
-        return _Progress()
+        # Empty, or damaged. A walk from the start is always right.
+        return WalkPosition()
 
 
-def last_walk_ms(store: Store) -> int:
-    """Return the wall-clock time at which a walk last stored its position or ended, 0 if none has."""
-    progress = _progress(store)
-    return progress.stored_ms or progress.finished_ms
+def last_walk_ms(entry: Entry | None) -> int:
+    """Return the wall-clock time at which a walk last saved its position or ended, 0 if none has."""
+    return 0 if entry is None else entry.advanced_ms or entry.finished_ms
 
 
 class RecordWalk:
@@ -136,12 +130,23 @@ class RecordWalk:
         self._clock, self._interval_s, self._check_window = clock, interval_s, check_window
         self.job = jobs.add("walk", self._walk, interval_s, UNLIMITED, within_s=interval_s)
         self._shortlist, self._bulk = shortlist, BulkConfirmation(cluster, check_window, self.job)
+        #: whether the first walk since the start has left tombstones because a member was down
+        self._awaits_members = False
 
     def resume(self, delay_s: float) -> None:
-        """Schedule the first walk after a restart. delay_s: time for peers to connect, if a walk is due already."""
-        passed_s = (self._clock.wall_ms() - _progress(self._store).finished_ms) / 1000
-        is_due = self._future.is_expected or passed_s < -self._interval_s
-        self.job.run_soon(delay_s if is_due else max(self._interval_s - passed_s, delay_s))
+        """Walk ahead of other jobs after a start, if a walk is due. delay_s: time for peers to connect."""
+        schedule = self.job.schedule
+        if self._future.is_expected or schedule.is_catching_up or not schedule.entry.finished_ms:
+            self.job.run_soon(delay_s)
+
+    def on_peer_up(self) -> None:
+        """Repeat a first walk that came too early. Else a node that starts first each day would keep its tombstones."""
+        if self._awaits_members and self._are_all_up():
+            self._awaits_members = False
+            self.job.run_soon(SOON_S_MAX)
+
+    def _are_all_up(self) -> bool:
+        return all(map(self._cluster.is_up, self._cluster.others))
 
     def align_while_idle(self, stored_max: Callable[[], int]) -> None:
         """Walk together with the other nodes while no records are written. Each walk makes all disks write, so in a
@@ -151,9 +156,9 @@ class RecordWalk:
 
     async def _walk(self, job: Job) -> None:
         """Finish an interrupted walk, or make a new one. Failures are noted and retried in the next walk."""
-        progress, view = _progress(self._store), self._cluster.view
+        position, view = _position(job), self._cluster.view
         # An operator expects a whole walk, and under another ring the visited records may have other owners.
-        after = b"" if job.is_requested or progress.ring_version != view.version else progress.after
+        after = b"" if job.is_requested or position.ring_version != view.version else position.after
         await self._try(self._future.begin())
         sums = await self._partition_sums(view)
         may_be_short = not (job.is_requested or after or self._future.is_suspected or self._with_strays(view, sums))
@@ -163,12 +168,9 @@ class RecordWalk:
             keys = await self._visit_all(after, view.version)
             is_complete = not after and sums == await self._partition_sums(view)
             await self._try(self._shortlist.replace(_digest(sums), keys if is_complete else None))
-        await self._store_progress(_Progress(finished_ms=self._clock.wall_ms()))
-        await self._try(self._future.finish())
-
-    async def _store_progress(self, progress: _Progress) -> None:
         await self._future.notice_jump()
-        await self._try(self._store.put_fact(PROGRESS_FACT, msgspec.msgpack.encode(progress)))
+        await job.save_end()
+        await self._try(self._future.finish())
 
     async def _partition_sums(self, view: RingView) -> list[bytes]:
         span = leaves_per_partition(view.partition_count)
@@ -190,7 +192,7 @@ class RecordWalk:
 
     async def _visit_all(self, start: bytes, ring_version: int) -> list[bytes]:
         """Read all records after a key. Return the keys for the shortlist, until they are too many."""
-        job, keys, stored_s = self.job, list[bytes](), self._clock.monotonic_s()
+        job, keys = self.job, list[bytes]()
         view, strays = None, frozenset[int]()
         job.progress.begin("records", self._store.estimated_rows("records"))
         after: bytes | None = start
@@ -210,9 +212,9 @@ class RecordWalk:
             job.status.items += page.read_count
             job.progress.advance(page.read_count)
             after = page.after
-            if after is not None and self._clock.monotonic_s() - stored_s >= POSITION_INTERVAL_S:
-                await self._store_progress(_Progress(after, ring_version, stored_ms=self._clock.wall_ms()))
-                stored_s = self._clock.monotonic_s()
+            if after is not None:
+                await self._future.notice_jump()
+                await job.save_position(msgspec.msgpack.encode(WalkPosition(after, ring_version)))
         return keys
 
     async def _visit(self, rows: Sequence[tuple[bytes, bytes]]) -> None:
@@ -222,6 +224,8 @@ class RecordWalk:
         hints = (self._try(self._handoff.hint_record(key)) for key in strays)
         await gather_bounded(hints, min(len(strays), FILES_AT_ONCE))
         await load_rows(self._store.load_records, work.tombstones)
+        if work.tombstones and not self.job.status.runs and not self._are_all_up():
+            self._awaits_members = True
         await self._try(self._reaper.reap(work.tombstones))
         keys = sorted(await self._bulk.unsettled(work.files) | work.noted)
         await load_rows(self._store.load_records, keys)

@@ -4,15 +4,16 @@ Problem: a flipped bit in a chunk that is never read goes unnoticed, and the oth
 
 Rule: all chunks are read in the order of the disk (`disk_order`) and verified against their ids, at the pace that
 finishes one pass in a quarter of `scrub_period_s`, but at least at `RATE_BYTES_PER_S_MIN`, and faster when an operator
-started the scrub. It then rests three times as long, so that an idle disk can spin down.
-The store quarantines a corrupt chunk, and a good copy from another owner replaces it at once. The position is
-durable, so a restart continues there. Each run begins with the chunks that are still in quarantine.
+started the scrub. It then rests up to three times as long, so that an idle disk can spin down. A pass that lags behind
+this plan, as on a node that is off at night, doubles its pace for each tenth of the period that it lags.
+The store quarantines a corrupt chunk, and a good copy from another owner replaces it at once. Each run begins with the
+chunks that are still in quarantine.
 
 Tested in the simulator: bits flip at random, and all copies must be good again before any read.
 """
 
-import asyncio
-from collections.abc import Iterator, Sequence
+import math
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, nullcontext
 from typing import NamedTuple
 
@@ -22,18 +23,13 @@ from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.errors import ChunkCorrupt, ChunkMissing, DynafsError
 from dynafs.healing.disk_order import DiskOrder
 from dynafs.healing.segment_usage import segment_usage
-from dynafs.jobs.job import Job, JobRegistry
+from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.ports import Store, StoredChunk
 
 log = get_logger()
 
-CURSOR_FACT = "scrub_cursor"
-#: The wall-clock time at which the pass of the cursor began. Without it, each restart would give the pass a new period.
-BEGAN_FACT = "scrub_began"
-#: The id up to which a version up to 0.3.0 has got. Its pass is finished with the later ids.
-POSITION_FACT = "scrub_position"
 #: Limits of what is read in one go. Clients of the same disk wait for it.
 PAGE_CHUNKS, BATCH_BYTES_MAX = 256, 4 << 20
 #: Slowest pace. A small store is read quickly instead of a little all the time.
@@ -42,16 +38,20 @@ RATE_BYTES_PER_S_MIN = 4 << 20
 BUSY_SHARE = 0.25
 #: Slowest pace when an operator started the scrub: fast enough to watch, a fraction of what disks and hashing can do.
 RATE_ASKED_FOR_BYTES_PER_S_MIN = 64 << 20
-#: Bytes read between two saves of the position.
-POSITION_EVERY_BYTES = 256 << 20
+#: Passes begin at most this part of the period apart, so that one that is a little slower still ends in time.
+CYCLE_SHARE = 0.9
+#: The lag that doubles the pace, as a part of the period, and how often it does so.
+DOUBLING_SHARE, DOUBLINGS_MAX = 0.1, 6
 
 
-class _Cursor(NamedTuple):
+class Cursor(NamedTuple):
     """How far a pass is. last: segment and offset of a chunk. open_ends: {segment that could still grow: its size} when
-    the chunks were listed. Compaction may have moved later chunks there."""
+    the chunks were listed. Compaction may have moved later chunks there. after_id: all chunks up to this id are done,
+    because a full disk had no room for the list."""
 
-    last: tuple[int, int]
-    open_ends: dict[int, int]
+    last: tuple[int, int] = (0, 0)
+    open_ends: Mapping[int, int] = {}
+    after_id: bytes = b""
 
     def is_due(self, chunk: StoredChunk) -> bool:
         """Return whether the pass may not have read a chunk yet."""
@@ -64,56 +64,46 @@ class Scrubber:
 
     def __init__(self, store: Store, chunks: ReplicatedChunks, jobs: JobRegistry, period_s: float) -> None:
         self._store, self._chunks, self._period_s = store, chunks, period_s
-        self._wall_ms = jobs.budget.clock.wall_ms
-        self.job = jobs.add("scrub", self._scrub, period_s / 100, RATE_BYTES_PER_S_MIN, within_s=period_s)
+        self.job = jobs.add(
+            "scrub", self._scrub, period_s / 100, RATE_BYTES_PER_S_MIN, within_s=period_s, promised_s=period_s
+        )
+        #: plain sizes of all chunks, and of those that the pass is known to have read
+        self._total_bytes = self._done_bytes = 0
 
     async def _scrub(self, job: Job) -> None:
-        loop = asyncio.get_running_loop()
-        began_s, began_ms = loop.time(), int.from_bytes(self._store.fact(BEGAN_FACT) or b"") or self._wall_ms()
-        job.backdate(max(self._wall_ms() - began_ms, 0) / 1000)
+        job.backdate(job.schedule.delay_s)
         await self.retry_quarantined(job)
-        usages, cursor, unsaved_bytes = await segment_usage(self._store, job), self._stored_cursor(), 0
+        usages, cursor = await segment_usage(self._store, job), _cursor(job)
         # Plain sizes set the pace: decompressing and hashing take their time, however little is read.
-        total_bytes = sum(one.stored_bytes + one.saved_bytes for one in usages)
+        self._total_bytes, self._done_bytes = sum(one.stored_bytes + one.saved_bytes for one in usages), 0
         open_ends = {one.number: one.size_bytes for one in usages if one.is_open}
         # Segments that begin during the listing are only partly in it, so the cursor stays before them.
         end = max((one.number for one in usages), default=0) + 1, 0
         with closing(DiskOrder(job, self._store)) as order:
-            async for page in order.collect(cursor.is_due, self._store.fact(POSITION_FACT) or b""):
-                await self._check_page(job, page, total_bytes)
+            async for page in order.collect(cursor.is_due, cursor.after_id):
+                cursor = cursor._replace(after_id=order.yielded_until or cursor.after_id)
+                for batch in _batches(job, page):
+                    await job.save_position(msgspec.msgpack.encode(cursor))
+                    await self._check_batch(job, batch)
+            self._done_bytes += max(self._total_bytes - order.size_bytes, 0)
             job.progress.begin("chunks", order.size_bytes)
             while page := await order.take(PAGE_CHUNKS):
-                await self._check_page(job, page, total_bytes)
-                unsaved_bytes += sum(one.size_bytes for one in page)
-                last = page[-1].segment, page[-1].offset
-                if unsaved_bytes >= POSITION_EVERY_BYTES and cursor.last < last < end:
-                    await self._save(_Cursor(last, open_ends), began_ms)
-                    unsaved_bytes = 0
-        for name in (CURSOR_FACT, POSITION_FACT, BEGAN_FACT):
-            if self._store.fact(name):
-                await self._store.put_fact(name, b"")
+                for batch in _batches(job, page):
+                    await self._check_batch(job, batch)
+                    if cursor.last < (last := (batch[-1].segment, batch[-1].offset)) < end:
+                        await job.save_position(msgspec.msgpack.encode(Cursor(last, open_ends, cursor.after_id)))
         # A pass that clients have slowed down, or that has left damage behind, must not delay the next one.
-        took_s = loop.time() - began_s
-        job.rest(0.0 if job.has_error else min(took_s / BUSY_SHARE, self._period_s) - took_s)
+        took_s = job.schedule.pass_s
+        job.rest(0.0 if job.has_error else min(took_s / BUSY_SHARE, CYCLE_SHARE * self._period_s) - took_s)
 
-    async def _save(self, cursor: _Cursor, began_ms: int) -> None:
-        facts = {CURSOR_FACT: msgspec.msgpack.encode(cursor), BEGAN_FACT: began_ms.to_bytes(8)}
-        await asyncio.gather(*map(self._store.put_fact, facts, facts.values()))
-
-    def _stored_cursor(self) -> _Cursor:
-        try:
-            return msgspec.msgpack.decode(self._store.fact(CURSOR_FACT) or b"", type=_Cursor)
-        except msgspec.DecodeError:
-            return _Cursor((0, 0), {})
-
-    async def _check_page(self, job: Job, page: Sequence[StoredChunk], total_bytes: int) -> None:
-        for batch in _batches(job, page):
-            size_bytes = sum(one.size_bytes for one in batch)
-            await job.step(job.pace_s(size_bytes, self._rate(job, total_bytes)))
-            for chunk_id in await self._store.check_chunks(batch):
-                await self._check(job, chunk_id)
-            job.status.items += len(batch)
-            job.progress.advance(size_bytes)
+    async def _check_batch(self, job: Job, batch: Sequence[StoredChunk]) -> None:
+        size_bytes = sum(one.size_bytes for one in batch)
+        await job.step(job.pace_s(size_bytes, self._rate(job)))
+        for chunk_id in await self._store.check_chunks(batch):
+            await self._check(job, chunk_id)
+        self._done_bytes += size_bytes
+        job.status.items += len(batch)
+        job.progress.advance(size_bytes)
 
     async def retry_quarantined(self, job: Job) -> None:
         """Replace the chunks and fragments that are in quarantine, on behalf of a job."""
@@ -125,9 +115,16 @@ class Scrubber:
                 job.note_repair()
             after = page[-1]
 
-    def _rate(self, job: Job, total_bytes: int) -> int:
-        least = RATE_ASKED_FOR_BYTES_PER_S_MIN if job.is_requested else RATE_BYTES_PER_S_MIN
-        return max(least, int(total_bytes / (BUSY_SHARE * self._period_s)))
+    def _rate(self, job: Job) -> int:
+        planned = max(RATE_BYTES_PER_S_MIN, self._total_bytes / (BUSY_SHARE * self._period_s))
+        rate = int(planned * self._speedup(job, planned))
+        return min(max(rate, RATE_ASKED_FOR_BYTES_PER_S_MIN if job.is_requested else 0), UNLIMITED)
+
+    def _speedup(self, job: Job, planned_bytes_per_s: float) -> float:
+        lag_s = job.schedule.delay_s + job.schedule.pass_s - self._done_bytes / planned_bytes_per_s
+        doublings = min(max(lag_s, 0.0) / (DOUBLING_SHARE * self._period_s), DOUBLINGS_MAX)
+        # Rounded, so that a pass that is on time shows a steady limit.
+        return round(math.pow(2, doublings), 1)
 
     async def _check(self, job: Job, chunk_id: bytes) -> None:
         """Read a chunk wherever it is now."""
@@ -161,6 +158,13 @@ class Scrubber:
         job.status.mended += 1
         metrics.chunks_repaired.inc()
         log.info("chunk.repaired", chunk=chunk_id.hex(), node="here")
+
+
+def _cursor(job: Job) -> Cursor:
+    try:
+        return msgspec.msgpack.decode(job.position, type=Cursor)
+    except msgspec.DecodeError:  # empty, or damaged
+        return Cursor()
 
 
 def _batches(job: Job, chunks: Sequence[StoredChunk]) -> Iterator[Sequence[StoredChunk]]:

@@ -156,7 +156,9 @@ def assertion_problems(node: str, found: Iterable[tuple[str, str]]) -> list[Prob
 
 
 def _is_notable(job: JobStatus) -> bool:
-    return job.state != "idle" or job.is_paused or (job.name == "return" and bool(job.last_error))
+    return (
+        job.state != "idle" or job.is_paused or bool(job.overdue_s) or (job.name == "return" and bool(job.last_error))
+    )
 
 
 class OwnHealth(NamedTuple):
@@ -203,7 +205,7 @@ class HealthSurvey:
             bool(own.store.progress.failure),
             own.store.reached_mark(),
             own.problems(),
-            [job.status for job in own.jobs.by_name.values() if _is_notable(job.status)],
+            list(filter(_is_notable, own.jobs.statuses())),
             census,
             self._clock.wall_ms() - census.started_unix_ms if census else 0,
             list(own.refused()),

@@ -101,7 +101,7 @@ class NodeJobs:
         dispatcher.register(ControlJob, lambda _, request, _body: _report(self._carry_out(request)))
 
     def _statuses(self) -> Jobs:
-        return Jobs(self._cluster.me, [job.status for job in self._jobs.by_name.values()])
+        return Jobs(self._cluster.me, self._jobs.statuses())
 
     async def statuses(self, node: str) -> Jobs:
         """Return the jobs of a node, of this one if `node` is empty. Raises NotFound, PeerError."""

@@ -7,11 +7,13 @@ from typing import Any, NamedTuple, Protocol
 from dynafs.causality import Stamp
 from dynafs.config import Settings
 from dynafs.config.time_limits import TimeLimits
+from dynafs.healing.former_positions import former_entries
 from dynafs.healing.record_walk import last_walk_ms
 from dynafs.healing.rescue import RescueGuard
 from dynafs.jobs.budget import Budget
 from dynafs.jobs.cluster_throttle import ClusterThrottle
 from dynafs.jobs.job import JobRegistry
+from dynafs.jobs.logbook import Logbook
 from dynafs.jobs.loop_wait import LoopWait
 from dynafs.jobs.throttle import Throttle
 from dynafs.jobs.window import Window
@@ -93,7 +95,7 @@ class GroundServices:
         self.cluster = Cluster(calls, self.register, self.consensus, ground.membership, ground.limits)
         self.throttle = Throttle(clock.monotonic_s, LoopWait(clock.monotonic_s).percentile_s)
         budget = Budget(clock, settings.healing.routine_share, lambda: bool(store.reached_mark()))
-        self.jobs = JobRegistry(clock, self.throttle, budget)
+        self.jobs = JobRegistry(clock, self.throttle, budget, Logbook(clock, store, former_entries(store)))
         self._cluster_throttle = ClusterThrottle(self.cluster, self.throttle)
         timeout_s, calls_max = settings.timeouts.request_s, settings.limits.peer_calls_max
         self.window = Window(
@@ -119,7 +121,9 @@ class GroundServices:
 
     def _compose_clocks(self) -> None:
         store, clock, skew_ms = self._store, self.clock, self.settings.cluster.max_clock_skew_ms
-        ran_ms = max(Stamp(stored_ceiling(store), "").wall_ms, last_walk_ms(store), last_shown_ms(store))
+        # After a downgrade, the older release's date is the later one.
+        walked_ms = max(map(last_walk_ms, (self.jobs.logbook.entry("walk"), former_entries(store).get("walk"))))
+        ran_ms = max(Stamp(stored_ceiling(store), "").wall_ms, walked_ms, last_shown_ms(store))
         self.jumps = ClockJumps(clock, store, ran_ms)
         self.last_run = LastRun(clock, store, self.jumps, ran_ms, skew_ms)
         self.clocks = PeerClocks(self.cluster, clock, self.jumps, self.last_run, skew_ms)

@@ -28,6 +28,7 @@ from dynafs.healing.shortlist import Shortlist
 from dynafs.healing.tombstones import TombstoneReaper
 from dynafs.healing.transfer import Transfers
 from dynafs.healing.tree_comparison import TreeReader
+from dynafs.healing.tree_rebuild import TreeRebuild
 from dynafs.healing.unconfirmed_records import UnconfirmedRecords
 from dynafs.healing.use_reader import UseReader
 from dynafs.healing.zombies import ZombieSweep
@@ -177,6 +178,7 @@ class HealingServices(GatewayServices):
         self.anti_entropy = AntiEntropy(
             self.cluster, store, self.disk, self._merge, transfers, self._rescue, is_refilling, clock, jobs, healing
         )
+        self.tree_rebuild = TreeRebuild(store, jobs, healing.tree_rebuild_interval_s)
         forked = self.forked_heads
         self.histories = HistoryRepair(
             self.cluster, self.disk, forked, self.buckets, self.lister, self.records, self.committer, store, jobs

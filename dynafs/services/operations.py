@@ -228,6 +228,7 @@ class OperationServices(HealingServices):
             self.conversion.wake,
             self.failures.end_effects,
             self.jobs.clear_stalls,
+            self.walker.on_peer_up,
             self._losses.wake,
         )
         self.watch = PeerWatch(self.cluster, on_up, self.anti_entropy.on_peer_down, self.absences.note_missed)

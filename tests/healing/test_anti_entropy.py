@@ -31,9 +31,9 @@ async def test_lost_trees_are_rebuilt(make_cluster, session: ClientSession) -> N
     """Missing sums and digests are recomputed from the stored data."""
     cluster = make_cluster()
     # A rebuild takes thousands of commits, so only one node does it, and only after the loss.
-    healing = {"tree_rebuild_interval_s": 0.01, "anti_entropy_interval_s": 1.0}
-    await launch_prepared(cluster, "n2", lambda services: services.jobs["anti-entropy"].pause(), healing=healing)
-    store, job = cluster.nodes["n2"].store, cluster.nodes["n2"].services.jobs["anti-entropy"]
+    healing = {"tree_rebuild_interval_s": 1.0}
+    await launch_prepared(cluster, "n2", lambda services: services.jobs["tree-rebuild"].pause(), healing=healing)
+    store, job = cluster.nodes["n2"].store, cluster.nodes["n2"].services.jobs["tree-rebuild"]
     await cluster.start("n1", "n3")
     for number in range(20):
         assert await put(session, cluster.file_url(f"demo/f{number}?w=3"), os.urandom(200_000)) == 201

@@ -163,7 +163,7 @@ async def test_copy_that_outlasts_its_chunks_is_not_committed(make_cluster, sess
 
 async def test_walk_resumes_after_a_restart(make_cluster, session, monkeypatch) -> None:
     monkeypatch.setattr("dynafs.healing.record_walk.PAGE_RECORDS", 2)
-    monkeypatch.setattr("dynafs.healing.record_walk.POSITION_INTERVAL_S", 0)
+    monkeypatch.setattr("dynafs.jobs.schedule.POSITION_INTERVAL_S", 0)
     cluster = make_cluster(**SINGLE)
     await cluster.start()
     for number in range(20):

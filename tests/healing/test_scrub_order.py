@@ -3,11 +3,14 @@
 import asyncio
 import os
 
+import msgspec
 import pytest
 
 from dynafs.errors import ChunkUnavailable, StoreFailed
+from dynafs.healing.former_positions import former_entries
 from dynafs.healing.scrub import Scrubber
 from dynafs.jobs.job import JobRegistry
+from dynafs.jobs.logbook import Logbook
 from dynafs.jobs.throttle import Throttle
 from dynafs.system import SystemClock
 from dynafs.wire.segments import MAGIC, chunk_id_of
@@ -18,8 +21,9 @@ from tests.support.waiting import until
 
 @pytest.fixture(autouse=True)
 def small_caps(monkeypatch):
-    for cap in ("scrub.PAGE_CHUNKS", "scrub.POSITION_EVERY_BYTES", "disk_order.PAGE_CHUNKS", "disk_order.BATCH_ROWS"):
+    for cap in ("scrub.PAGE_CHUNKS", "disk_order.PAGE_CHUNKS", "disk_order.BATCH_ROWS"):
         monkeypatch.setattr(f"dynafs.healing.{cap}", 4)
+    monkeypatch.setattr("dynafs.jobs.schedule.POSITION_INTERVAL_S", 0)
 
 
 class NoPeers:
@@ -35,9 +39,15 @@ async def write_segment(store, count):
     return segment, list(map(chunk_id_of, bodies))
 
 
+def new_job(store):
+    clock = SystemClock()
+    jobs = JobRegistry(clock, Throttle(clock.monotonic_s), logbook=Logbook(clock, store, former_entries(store)))
+    return Scrubber(store, NoPeers(), jobs, 1e6).job
+
+
 async def scrub(store, after_eight=None):
     """Run a new scrubber once; return the ids in the order in which it has read them."""
-    clock, check, read = SystemClock(), store.check_chunks, []
+    check, read = store.check_chunks, []
 
     async def watch(chunks):
         if after_eight and len(read) == 8:
@@ -46,7 +56,7 @@ async def scrub(store, after_eight=None):
         return await check(chunks)
 
     store.check_chunks = watch
-    job = Scrubber(store, NoPeers(), JobRegistry(clock, Throttle(clock.monotonic_s)), 1e6).job
+    job = new_job(store)
     job.start()
     job.run_now()
     await until(lambda: job.status.runs or job.status.failures)
@@ -106,14 +116,11 @@ async def test_resumed_pass_reads_what_was_moved_behind_it(posix_box):
 
 
 async def test_resumed_pass_that_is_late_is_not_held_to_the_routine_share(posix_box, monkeypatch):
-    store, clock, is_held = posix_box.open(), SystemClock(), []
+    store, is_held = posix_box.open(), []
     await write_segment(store, 20)
     await scrub(store, interrupt)
     set_wall_clocks(monkeypatch, 600_000_000)
-    job, check = (
-        Scrubber(store, NoPeers(), JobRegistry(clock, Throttle(clock.monotonic_s)), 1e6).job,
-        store.check_chunks,
-    )
+    job, check = new_job(store), store.check_chunks
     store.check_chunks = lambda chunks: is_held.append(job.is_routine) or check(chunks)
     job.start()
     for runs, expected in ((1, False), (2, True)):
@@ -129,4 +136,13 @@ async def test_pass_of_an_older_version_is_finished(posix_box):
     _, ids = await write_segment(store, 30)
     await store.put_fact("scrub_position", position := sorted(ids)[9])
     assert await scrub(store, interrupt) + await scrub(store) == [one for one in ids if one > position]
+    assert await scrub(store) == ids
+
+
+async def test_cursor_of_a_release_without_a_logbook_counts(posix_box):
+    store = posix_box.open()
+    _, ids = await write_segment(store, 30)
+    (last,) = await store.locate_chunks(ids[9:10])
+    await store.put_fact("scrub_cursor", msgspec.msgpack.encode([[last.segment, last.offset], {}]))
+    assert await scrub(store) == ids[10:]
     assert await scrub(store) == ids

@@ -221,7 +221,7 @@ async def test_correction_keeps_the_ceiling_that_an_older_release_reads(make_clu
 @pytest.mark.parametrize("jumps", [False, True])
 async def test_restart_during_a_walk_neither_invents_nor_hides_a_jump(make_cluster, monkeypatch, jumps):
     monkeypatch.setattr("dynafs.healing.record_walk.PAGE_RECORDS", 1)
-    monkeypatch.setattr("dynafs.healing.record_walk.POSITION_INTERVAL_S", 0)
+    monkeypatch.setattr("dynafs.jobs.schedule.POSITION_INTERVAL_S", 0)
     cluster = make_cluster(count=1, n=1, r=1, w=1)
     await cluster.start()
     async with DynafsClient(cluster.url()) as client:

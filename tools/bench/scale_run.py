@@ -12,7 +12,8 @@ from typing import Any, NamedTuple
 
 import aiohttp
 
-from dynafs.healing.record_walk import PROGRESS_FACT
+from dynafs.healing.former_positions import WALK_FACT
+from dynafs.jobs.logbook import LOGBOOK_FACT
 from tools.bench.machine import MIB, cpu_s, peak_resident_bytes, resident_bytes
 from tools.bench.peers.results import CaseFailed
 from tools.bench.peers.stores import NativeStore
@@ -22,11 +23,11 @@ from tools.bench.scale_tables import remove_row
 from tools.bench.scale_watch import NEARLY, Figures, Probe, Watch
 
 #: Jobs that begin by themselves after a start. They are paused, so that each step measures one thing.
-ROUTINE_JOBS = ("walk", "scrub", "collection", "compaction", "lifecycle")
+ROUTINE_JOBS = ("walk", "scrub", "collection", "compaction", "lifecycle", "expiry", "tree-rebuild")
 #: The light load reads this bucket, from which no step deletes.
 KEPT_BUCKET = BUCKETS[0]
-#: Tells a node when its last walk ended.
-WALK_ROW = PROGRESS_FACT.encode()
+#: Tell a node when its last walk ended; the second one in earlier revisions.
+WALK_ROWS = (LOGBOOK_FACT.encode(), WALK_FACT.encode())
 #: The exit code of `dynafs status` for a cluster with problems.
 UNHEALTHY = 1
 
@@ -62,7 +63,8 @@ class Run:
         clone(self.kept, self._folder)
         if is_walk_due:
             for node in NODES:
-                remove_row(self._folder / node / "index", "node", WALK_ROW)
+                for row in WALK_ROWS:
+                    remove_row(self._folder / node / "index", "node", row)
         self.store = NativeStore("dynafs", self._folder, self._source)
         cluster = self.store.cluster
         # Earlier revisions cannot be forked, and all must start alike.

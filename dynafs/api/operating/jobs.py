@@ -18,6 +18,8 @@ class JobStatus(Result, frozen=False):  # type: ignore[misc]
     phase: what it works through now, such as "records", "chunks" or "hints"; else empty. progress: of that phase, 0
     to 1. left_s: time that the phase still needs at its recent rate, null until that is known. began_unix_ms: when
     the current or last run began, by the node's clock; null before the first.
+    finished_unix_ms: when the last complete run ended, also before a restart; null if none is known.
+    overdue_s: the time without a complete run, if the job is far overdue; else null.
     """
 
     name: str
@@ -37,6 +39,8 @@ class JobStatus(Result, frozen=False):  # type: ignore[misc]
     progress: Number | None = None
     left_s: Count | None = None
     began_unix_ms: UnixMs | None = None
+    finished_unix_ms: UnixMs | None = None
+    overdue_s: Count | None = None
 
 
 class RunningTransfer(Result, frozen=True):
