@@ -9,6 +9,9 @@ from dynafs.api.files import StoredFile
 from dynafs.api.result import Result
 from dynafs.api.scalars import BucketName, Count, FilePath, UnixMs, VersionId
 
+#: An upload that has got a part within so many seconds may be in progress.
+ACTIVE_S = 3600
+
 UploadId = Annotated[str, Meta(extra_json_schema={"pattern": "^[0-9a-f]{24}$"})]
 PartNumber = Annotated[int, Meta(ge=1, le=10_000)]
 ContentType = Annotated[str, Meta(min_length=1, max_length=256, extra_json_schema={"format": "label"})]
@@ -52,6 +55,29 @@ class Upload(Result, frozen=True):
     expires_unix_ms: UnixMs
     parts: list[UploadPart]
     file: StoredFile | None
+
+
+class IncompleteUpload(Result, frozen=True):
+    """A multipart upload, of S3 or of this API, that is neither complete nor aborted.
+
+    size_bytes: of its stored parts. age_s: since it began. idle_s: since its latest part was stored, or else it began.
+    """
+
+    id: str
+    bucket: str
+    path: str
+    parts: Count
+    size_bytes: Count
+    began_unix_ms: UnixMs
+    age_s: Count
+    idle_s: Count
+
+
+class UploadPage(Result, frozen=True):
+    """Incomplete uploads, by path and then oldest first. cursor: of the next page, null after the last."""
+
+    uploads: list[IncompleteUpload]
+    cursor: str | None
 
 
 class Copy(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

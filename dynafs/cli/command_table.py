@@ -41,6 +41,7 @@ TASKS = {
         Entry("sync", "files.sync:sync", "Make a folder equal to another, here or in the cluster."),
         Entry("stat", "files.listing:stat", "Show a file's version and metadata."),
         Entry("du", "files.folders:du", "Show how much is in each bucket or folder."),
+        Entry("uploads", "files.incomplete_uploads:uploads", "List or abort incomplete multipart uploads."),
         Entry("tree", "files.folders:tree", "Show folders and files as a tree."),
     ),
     "Buckets": (

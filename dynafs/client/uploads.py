@@ -5,8 +5,9 @@ from collections.abc import AsyncIterator, Callable
 from msgspec import UNSET, UnsetType
 
 from dynafs.api.files import StoredFile
-from dynafs.api.uploads import Copy, NewUpload, Upload, UploadPart
+from dynafs.api.uploads import Copy, IncompleteUpload, NewUpload, Upload, UploadPage, UploadPart
 from dynafs.client.requests.connection import Connection, encoded
+from dynafs.client.requests.pages import pages
 from dynafs.client.requests.urls import quoted
 from dynafs.client.terms import write_terms
 from dynafs.files import FileName
@@ -47,9 +48,17 @@ class UploadCalls(Connection):
         headers = write_terms(if_match, is_new=is_new)
         return await self.json("POST", f"{_path(upload_id)}/complete", StoredFile, statuses=(201,), headers=headers)
 
-    async def abort_upload(self, upload_id: str) -> None:
-        """Delete an upload and its parts."""
-        async with self.request("DELETE", _path(upload_id), statuses=(204,)):
+    async def list_uploads(self, bucket: str, prefix: str = "") -> AsyncIterator[IncompleteUpload]:
+        """Yield the incomplete uploads, also those of S3 clients, whose paths begin with a prefix."""
+        target = f"/v1/buckets/{quoted(bucket, 'bucket')}/uploads"
+        async for page in pages(self, target, {"prefix": prefix}, UploadPage):
+            for upload in page.uploads:
+                yield upload
+
+    async def abort_upload(self, upload_id: str, *, idle_s: int | None = None) -> None:
+        """Delete an upload and its parts. idle_s: only if it is incomplete, and has got no part for so long."""
+        query = {} if idle_s is None else {"idle_s": str(idle_s)}
+        async with self.request("DELETE", _path(upload_id), statuses=(204,), query=query):
             return
 
     async def copy(

@@ -103,6 +103,7 @@ from dynafs.errors.requests import (
     RequestMalformed,
     RequestUnderWay,
     TargetTooLong,
+    UploadInProgress,
     VersionNotSupported,
 )
 from dynafs.errors.ring import (
@@ -257,6 +258,7 @@ __all__ = [
     "TooManyActors",
     "TooManySiblings",
     "Unauthorized",
+    "UploadInProgress",
     "VersionIdInvalid",
     "VersionIsMarker",
     "VersionLocked",

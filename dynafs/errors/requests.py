@@ -75,6 +75,12 @@ class PolicyRefused(RequestInvalid):
     code = "policy_refused"
 
 
+class UploadInProgress(RequestInvalid):
+    """An upload that was to be aborted only if it is idle has got a part since."""
+
+    code = "upload_in_progress"
+
+
 class PartsIncomplete(RequestInvalid):
     """The parts of an upload do not make a file yet."""
 

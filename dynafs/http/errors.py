@@ -12,6 +12,7 @@ STATUS: dict[type[errors.DynafsError], int] = {
     errors.RequestInvalid: 400,
     errors.RequestMalformed: 400,
     errors.PartsIncomplete: 409,
+    errors.UploadInProgress: 409,
     errors.PolicyRefused: 409,
     errors.RingError: 409,
     errors.BodyIncomplete: 400,

@@ -57,7 +57,9 @@ from dynafs.events.feed import EventFeed
 from dynafs.events.intents import IntentJudge
 from dynafs.events.pages import Pages
 from dynafs.events.queues import Queues
+from dynafs.multipart.incomplete_uploads import IncompleteUploads
 from dynafs.multipart.open_uploads import OpenUploads
+from dynafs.multipart.unlisted_uploads import UnlistedUploads
 from dynafs.multipart.upload_sessions import UploadSessions
 from dynafs.replica.promises import PromiseBook
 from dynafs.services.ground import Ground, GroundServices
@@ -168,6 +170,8 @@ class RequestServices(GroundServices):
             self.cluster, self.assembly, self.uploader, self.lister, self.own_quorum, self.file_keys, self.last_run
         )
         self.open_uploads = OpenUploads(self.lister, self.own_quorum)
+        unlisted = UnlistedUploads(self.cluster, self.lister, self.uploads, self.own_quorum)
+        self.incomplete_uploads = IncompleteUploads(self.uploads, self.open_uploads, unlisted, clock)
         self.bucket_deleter = BucketDeleter(
             self.cluster,
             self.buckets,

@@ -90,6 +90,7 @@ NATIVE_BUCKETS = {
     "DELETE /v1/buckets/{bucket}": "DeleteBucket",
     "GET /v1/buckets/{bucket}/lifecycle": "GetLifecycleConfiguration",
     "PUT /v1/buckets/{bucket}/lifecycle": "PutLifecycleConfiguration",
+    "GET /v1/buckets/{bucket}/uploads": "ListBucketMultipartUploads",
     "GET /v1/buckets/{bucket}/cors": "GetBucketCORS",
     "PUT /v1/buckets/{bucket}/cors": "PutBucketCORS",
     "GET /v1/buckets/{bucket}/encryption": "GetEncryptionConfiguration",

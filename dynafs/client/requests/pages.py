@@ -6,11 +6,12 @@ from typing import TypeVar
 from dynafs.api.buckets import Buckets
 from dynafs.api.files import BucketPage, FilePage
 from dynafs.api.result import Result
+from dynafs.api.uploads import UploadPage
 from dynafs.api.versions import VersionPage
 from dynafs.client.requests.connection import Connection
 from dynafs.errors import AnswerUnexpected
 
-Page = TypeVar("Page", FilePage, BucketPage, Buckets, VersionPage)
+Page = TypeVar("Page", FilePage, BucketPage, Buckets, VersionPage, UploadPage)
 
 
 class Prefix(Result, frozen=True):

@@ -148,6 +148,20 @@ class FilesQuery(ListingQuery, frozen=True):
     at: PastTime | None = None
 
 
+class UploadsQuery(msgspec.Struct, frozen=True):
+    """One page of a bucket's incomplete uploads."""
+
+    prefix: Prefix = ""
+    limit: Annotated[int, Meta(ge=1, le=100, description="uploads of the page")] = 100
+    cursor: Cursor = ""
+
+
+class AbortQuery(msgspec.Struct, frozen=True):
+    """A condition that protects an upload in progress."""
+
+    idle_s: Annotated[int, Meta(ge=0, le=1 << 40, description="only if it has got no part for so long")] | None = None
+
+
 class HistoryQuery(msgspec.Struct, frozen=True):
     """One page of a file's versions."""
 

@@ -59,7 +59,7 @@ from dynafs.api.policies import AccessAnswer, AccessQuestion, PathAccess, Policy
 from dynafs.api.public import PublicClosure, PublicEntries
 from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec, SpecOutcome
 from dynafs.api.tags import FileTags, Tags
-from dynafs.api.uploads import Copy, NewUpload, Upload, UploadPart
+from dynafs.api.uploads import Copy, NewUpload, Upload, UploadPage, UploadPart
 from dynafs.api.versions import BucketVersioning, RestoreProgress, RestoreRequest, VersioningChange, VersionPage
 from dynafs.files.cors import Cors
 from dynafs.files.lifecycle import Lifecycle
@@ -526,7 +526,10 @@ UPLOADS = Resource(UploadRoutes, (
                          size_bytes_max=LARGE)),
     Route("GET", _UPLOAD, Action.AUTHENTICATED, UploadRoutes.show, "Show an upload and its parts", Upload, 200,
           upload_id),
-    Route("DELETE", _UPLOAD, Action.AUTHENTICATED, UploadRoutes.abort, "Abort an upload", None, 204, upload_id),
+    Route("DELETE", _UPLOAD, Action.AUTHENTICATED, UploadRoutes.abort, "Abort an upload", None, 204, upload_id,
+          query=queries.AbortQuery),
+    Route("GET", "/v1/buckets/{bucket}/uploads", Action.LIST_UPLOADS, UploadRoutes.list_incomplete,
+          "List a bucket's incomplete uploads", UploadPage, 200, bucket_name, query=queries.UploadsQuery),
     Route("PUT", f"{_UPLOAD}/parts/{{number}}", Action.AUTHENTICATED, UploadRoutes.put_part,
           "Store a part of an upload", UploadPart, 201, part_name, takes=OCTETS, headers=DIGESTS, others=_MISMATCH),
     Route("POST", f"{_UPLOAD}/complete", Action.AUTHENTICATED, UploadRoutes.complete, "Make the file out of its parts",

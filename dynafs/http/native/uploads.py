@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from dynafs.access import Action
 from dynafs.api.files import StoredFile
 from dynafs.api.headers import ENCRYPTION, SESSION
-from dynafs.api.uploads import Copy, NewUpload, Upload, UploadPart
+from dynafs.api.uploads import Copy, NewUpload, Upload, UploadPage, UploadPart
 from dynafs.causality import Stamp
 from dynafs.errors import NotFound, RequestInvalid
 from dynafs.files import FileName, Version
@@ -23,11 +23,14 @@ from dynafs.http.access.conditions import (
     NO_CREATION,
     PRECONDITIONS,
     copy_facts,
+    listing_facts,
     metadata_facts,
 )
 from dynafs.http.acls import acl_field_of_merge, acl_of_copy
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
+from dynafs.http.native.cursors import cursor_of, resumed
+from dynafs.http.native.queries import AbortQuery, UploadsQuery
 from dynafs.http.native.writes import encryption_of, write_of
 from dynafs.http.own_writes import sent_token, session_field
 from dynafs.http.request_keys import request_key
@@ -35,6 +38,7 @@ from dynafs.http.responses import json_response, stored_file
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call
 from dynafs.http.upload_headers import check_content_type, check_user_metadata, expected_digests
+from dynafs.multipart.open_uploads import OpenUpload
 from dynafs.multipart.upload_sessions import LIFETIME_S, PARTS_MAX, UploadSession
 from dynafs.services import Services
 
@@ -83,7 +87,7 @@ class UploadRoutes:
         info = BodyInfo(content_type=check_content_type(content_type), metadata=check_user_metadata(new.metadata))
         encryption = encryption_of(call.request.headers)
         write = Write(name, creates_bucket=await access.may_create_bucket(name), encryption=encryption)
-        new_id, session = await self._uploads.begin(write, info)
+        new_id, session = await self._uploads.begin(write, info, is_listed=True)
         return json_response(_shown(new_id, session, []), 201)
 
     async def show(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
@@ -119,9 +123,20 @@ class UploadRoutes:
         fields = session_field(token, session.name, Stamp.parse(done.result), is_available=is_available)
         return json_response(_result(done), 201, fields)
 
-    async def abort(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+    async def list_incomplete(self, call: Call[str, UploadsQuery, None]) -> web.StreamResponse:
+        """List a bucket's incomplete uploads, a page at a time."""
+        services, bucket, query = self._services, call.target, call.query
+        await call.access.given(listing_facts("", None)).require(Action.LIST_UPLOADS, bucket, query.prefix)
+        await services.buckets.find(bucket)
+        after = resumed(query.cursor, OpenUpload("", "")) if query.cursor else None
+        found, last = await services.incomplete_uploads.page(bucket, query.prefix, after, query.limit)
+        return json_response(UploadPage(found, cursor_of(last)))
+
+    async def abort(self, call: Call[str, AbortQuery, None]) -> web.StreamResponse:
         """Delete an upload and its parts."""
         await self._find(call, call.target, Action.ABORT_UPLOAD)
+        if call.query.idle_s is not None:
+            await self._services.incomplete_uploads.check_idle(call.target, call.query.idle_s)
         await self._uploads.abort(call.target)
         return web.Response(status=204)
 
@@ -169,7 +184,7 @@ class UploadRoutes:
         return json_response(stored_file(target, receipt), 201, fields)
 
     async def _find(
-        self, call: Call[Any, NoQuery, None], wanted: str, action: Action, *, is_part: bool = False
+        self, call: Call[Any, Any, None], wanted: str, action: Action, *, is_part: bool = False
     ) -> UploadSession:
         """Return an upload if the caller may take the action on its file."""
         session = await self._uploads.find(wanted)

@@ -16,6 +16,7 @@ import { contentsInWords, deleteBucket, policyInWords } from "./buckets.js";
 import { noSuchBucket } from "./folder_parts.js";
 import { readVersioning } from "./history/requests.js";
 import { editVersioning, versioningInLines } from "./history/settings.js";
+import { showUploads, uploadsInLines } from "./incomplete_uploads.js";
 import { editQuota } from "./quota.js";
 import { editBucketTags } from "./tags.js";
 
@@ -27,10 +28,12 @@ import { editBucketTags } from "./tags.js";
  * @property {string} [put] the action that changing takes, or "operate"
  * @property {(found: any) => (string | HTMLElement)[]} lines its value in words
  * @property {(bucket: string, isOperator: boolean) => Promise<unknown>} [edit]
+ * @property {string} [verb] on its button, if not "Edit"
  */
 
 const LINES_MAX = 5;
 const OPERATE = "operate";
+const LIST_UPLOADS = "s3:ListBucketMultipartUploads";
 
 /** @param {(rule: any) => string} inWords @returns {Setting["lines"]} */
 const ruleLines = (inWords) => ({ rules }) => (rules.length ? rules.map(inWords) : ["No rules"]);
@@ -49,6 +52,7 @@ const SETTINGS = [
   { title: "CORS", route: "/cors", get: "s3:GetBucketCORS", put: "s3:PutBucketCORS", lines: ruleLines(corsInWords), edit: editCors },
   { title: "Events", route: "/notifications", get: "s3:GetBucketNotification", put: "s3:PutBucketNotification", lines: ruleLines(notificationInWords), edit: editNotifications },
   { title: "Quota", route: "", get: "s3:ListBucket", put: OPERATE, lines: quotaInLines, edit: editQuota },
+  { title: "Incomplete uploads", route: "/uploads", get: LIST_UPLOADS, put: LIST_UPLOADS, lines: uploadsInLines, edit: showUploads, verb: "Manage" },
   { title: "Tags", route: "/tags", get: "s3:GetBucketTagging", put: "s3:PutBucketTagging", lines: ({ tags }) => [Object.entries(tags).map((pair) => pair.join("=")).join(", ") || "None"], edit: editBucketTags },
   { title: "Consistency", route: "", get: "s3:ListBucket", lines: ({ policy }) => [policyInWords(policy)] },
 ];
@@ -75,10 +79,10 @@ export async function showBucketSettings({ view, route, session, signal }) {
     const values = await readAll(bucket, shown, signal);
     if (mine !== latest || signal.aborted) return;
     if ([...values.values()].some((one) => hasStatus(one, 404))) return redraw(body, noSuchBucket(bucket, may("s3:CreateBucket")));
-    const rows = shown.map(({ title, route: below, put, lines, edit }) => {
+    const rows = shown.map(({ title, route: below, put, lines, edit, verb = "Edit" }) => {
       const found = values.get(below);
       const mayEdit = edit && put && (put === OPERATE ? isOperator : may(put));
-      const button = mayEdit && h("button", { "aria-label": `Edit ${title}`, onclick: () => edit(bucket, isOperator).catch(noteFailure).then(draw) }, icon("edit"), "Edit");
+      const button = mayEdit && h("button", { "aria-label": `${verb} ${title}`, onclick: () => edit(bucket, isOperator).catch(noteFailure).then(draw) }, icon("edit"), verb);
       return row(title, found instanceof ApiError ? [h("p", { class: "bad" }, found.message)] : paragraphs(lines(found)), button);
     });
     if (may("s3:DeleteBucket")) rows.push(deletionRow(bucket, values.get("")?.versioning));
