@@ -227,9 +227,10 @@ class Node:
         write_ring_file(path, register.state)
         self.ring_file = RingFile(path)
         register.keep_copy = self.ring_file.write
-        writer = CheckpointWriter(directory, self.store.snapshot_index, storage.soft_mark)
+        writer = CheckpointWriter(directory, self.store.snapshot_index, storage)
         checkpointer = Checkpointer(writer, register, self.store, self.clock)
         checkpointer.schedule(self.services.jobs, storage.checkpoint_interval_s)
+        self.services.compactor.index.copy = checkpointer
 
     def _credentials(self, ring_digest: bytes, identity: Identity | None, judge: Judge = lambda *_: "") -> Credentials:
         """Return what this node proves itself with. ring_digest: empty while it has yet to learn the ring, or to ask

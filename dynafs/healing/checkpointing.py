@@ -3,7 +3,8 @@
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 
-from dynafs.errors import StoreError
+from dynafs.errors import StoreError, StoreFull
+from dynafs.healing.job_runs import POLL_S, check_not_paused, run_to_end
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership import RingRegister
 from dynafs.observe import metrics
@@ -16,10 +17,20 @@ from dynafs.storage.checkpoints import CheckpointWriter
 
 log = get_logger()
 
-RATE_BYTES_PER_S_MAX = 32 << 20
+#: Fastest copying and verifying, and the same when the previous checkpoint holds space that is needed.
+RATE_BYTES_PER_S_MAX, HURRIED_BYTES_PER_S_MAX = 32 << 20, 1 << 30
+#: A new checkpoint reads the whole index. It is taken early for this share of dead bytes in the previous one: always,
+#: and on request or above the soft mark.
+DEAD_SHARE, URGENT_DEAD_SHARE = 0.25, 0.01
+#: Fewer dead bytes wait for the next regular checkpoint, except on request.
+DEAD_BYTES_MIN = 1 << 20
 #: Delay of the first checkpoint.
 FIRST_AFTER_S = 60.0
 _WORK = "take a checkpoint of its index"
+
+
+class _GaveWay(Exception):
+    """Ends a checkpoint in favour of compaction."""
 
 
 class Checkpointer:
@@ -31,6 +42,9 @@ class Checkpointer:
         self._interval_s = 0.0
         #: of the disk when the last checkpoint of this run began
         self._position: Position | None = None
+        #: size of the latest checkpoint if it is renewed regularly, and the dead bytes that have left the index since
+        self._size_bytes = self._dropped_bytes = 0
+        self._is_taking = self._must_give_way = self._is_hurried = self._lacks_room = False
 
     def schedule(self, jobs: JobRegistry, interval_s: float) -> None:
         """Add the job if the node needs it. interval_s: 0 to run only on request."""
@@ -49,7 +63,53 @@ class Checkpointer:
             metrics.index_checkpoint.set(latest.taken_ms / 1000)
             # Frequent restarts must not postpone it for ever.
             due_s = interval_s - (self._clock.wall_ms() - latest.taken_ms) / 1000
+            self._size_bytes = self._writer.size_bytes()
+            if self._size_bytes and self._writer.shared_tables():
+                due_s = 0
         self._job.run_soon(min(due_s, interval_s))
+
+    async def give_way(self) -> None:
+        """See `IndexCopy`. Raises StoreFailed if the job is paused halfway."""
+        self._must_give_way = True
+        try:
+            while self._is_taking:
+                check_not_paused(self._job)
+                await asyncio.sleep(POLL_S)
+        finally:
+            self._must_give_way = False
+
+    async def follow(self, job: Job, dead_bytes: int) -> int:
+        """See `IndexCopy`."""
+        self._dropped_bytes += dead_bytes
+        before_bytes, is_filling = self._size_bytes, bool(self._store.reached_mark())
+        excess_bytes = before_bytes - self._store.index_size_bytes()
+        # One that would not shrink may not fit, and frees nothing.
+        dead_bytes = max(excess_bytes, self._dropped_bytes) if job.is_requested and not is_filling else excess_bytes
+        share_min = URGENT_DEAD_SHARE if job.is_requested or is_filling else DEAD_SHARE
+        if not before_bytes or dead_bytes < max(share_min * before_bytes, 0 if job.is_requested else DEAD_BYTES_MIN):
+            if self._lacks_room and self._interval_s and not is_filling:
+                self._job.run_soon(FIRST_AFTER_S)
+            return 0
+        self._is_hurried = job.is_requested or is_filling
+        if not job.is_requested:
+            self._job.run_soon()
+            return 0
+        try:
+            await self._renew_for(job)
+        except StoreError:
+            if excess_bytes >= DEAD_BYTES_MIN:
+                raise
+        return max(before_bytes - self._size_bytes, 0)
+
+    async def _renew_for(self, job: Job) -> None:
+        """Take a checkpoint now, and show its progress in another job too."""
+
+        def show() -> None:
+            job.progress.advance(max((self._job.status.progress or 0) - (job.status.progress or 0), 0))
+
+        await self.give_way()
+        job.progress.begin("checkpoint", 1)
+        await run_to_end(self._job, show)
 
     def _on_ring(self, before: RingState, state: RingState) -> None:
         if before.ring != state.ring and (self._interval_s or state.ring.n > 1):
@@ -59,11 +119,13 @@ class Checkpointer:
         if self._register.state.ring.n > 1:
             await asyncio.to_thread(self._writer.remove_all)
             metrics.index_checkpoint.set(0)
+            self._size_bytes, self._lacks_room = 0, False
             return
         if self._progress.doubt is not None:
             # A loss must start its new generation first, or the good checkpoint would be replaced.
             job.run_soon(FIRST_AFTER_S)
             return
+        self._is_taking, self._lacks_room = True, False
         try:
             self._progress.check_in_place()
             if job.is_requested or not await self._is_current():
@@ -72,13 +134,18 @@ class Checkpointer:
                 # An alert on the age of the checkpoint must not fire on an idle node.
                 metrics.index_checkpoint.set(self._clock.wall_ms() / 1000)
             end_failures(_WORK)
+        except _GaveWay:
+            job.run_soon(FIRST_AFTER_S)
+            raise StoreFull("the checkpoint is postponed while compaction frees space", mark="hard") from None
         except StoreError as error:
+            self._lacks_room = isinstance(error, StoreFull) and bool(self._store.reached_mark())
             log.warning("checkpoint.failed", error=error.message)
             # The job's own count would take hours, and leaves out a lack of space.
             cure = f"remove the cause, then run `dynafs jobs --node {NODE} --start checkpoint`"
             count_failure(_WORK, error.message, LASTING, cure)
             raise
         finally:
+            self._is_taking = False
             if self._interval_s:
                 job.run_soon(self._interval_s)
 
@@ -90,7 +157,7 @@ class Checkpointer:
     async def _take(self, job: Job) -> None:
         loop, now_ms = asyncio.get_running_loop(), self._clock.wall_ms()
         position, self._position = self._progress.position, None
-        steps = self._writer.take(now_ms)
+        steps, dropped_bytes = self._writer.take(now_ms), self._dropped_bytes
         # It is copied, except for the tables of the previous checkpoint, and then verified.
         job.progress.begin("index", 2 * self._store.index_size_bytes())
         # One thread, so that the cleanup after a cancellation waits for the running step.
@@ -98,9 +165,20 @@ class Checkpointer:
             try:
                 while size_bytes := await loop.run_in_executor(thread, lambda: next(steps, 0)):
                     job.progress.advance(size_bytes)
-                    await job.step(job.pace_s(size_bytes, RATE_BYTES_PER_S_MAX))
+                    if not self._writer.is_separating:
+                        await self._step(job, size_bytes)
             finally:
                 await loop.run_in_executor(thread, steps.close)
-        self._position = position
+        self._position, self._is_hurried = position, False
+        self._dropped_bytes -= dropped_bytes
+        if self._interval_s:
+            self._size_bytes = await asyncio.to_thread(self._writer.size_bytes)
         metrics.index_checkpoint.set(now_ms / 1000)
         log.info("checkpoint.taken")
+
+    async def _step(self, job: Job, size_bytes: int) -> None:
+        if self._must_give_way:
+            raise _GaveWay
+        if self._is_hurried:
+            job.note_repair()
+        await job.step(job.pace_s(size_bytes, HURRIED_BYTES_PER_S_MAX if self._is_hurried else RATE_BYTES_PER_S_MAX))

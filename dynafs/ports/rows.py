@@ -109,6 +109,7 @@ class SegmentUsage(NamedTuple):
     chunks: the live ones. stored_bytes: of their bodies. uncompressed_bytes: the part of that in plain chunks.
     saved_bytes: by the compression of the others. saving_bytes: what compression would save of the first
     `sampled_bytes`. is_open: it can still grow. is_busy: new chunks have gone into it in the last seconds.
+    dead_bytes: all but the live entries, for whose keys a mean size is assumed.
     """
 
     number: int
@@ -121,6 +122,7 @@ class SegmentUsage(NamedTuple):
     saving_bytes: int
     is_open: bool
     is_busy: bool
+    dead_bytes: int
 
 
 class CachedRange(NamedTuple):

@@ -119,8 +119,18 @@ class Records(Protocol):
         on another thread."""
         ...
 
-    async def compact_records(self, start: bytes) -> bytes | None:
-        """Free the space of replaced records from a key on. Return the key to continue at, None at the end."""
+    def dead_index_bytes(self, share_min: float = 0.0) -> int:
+        """Return an upper estimate of the deleted and overwritten records in the index, without asking the disk.
+        share_min: only in the slices, of about one table each, with this dead share."""
+        ...
+
+    def replaced_record_bytes(self) -> int:
+        """Return the size of the records that were replaced since the store was opened."""
+        ...
+
+    async def compact_records(self, share_min: float, slices_max: int) -> tuple[int, int] | None:
+        """Compact the deadest slice and its neighbours, as far as they have this dead share. Return their dead bytes
+        and their size, None if there is no such slice."""
         ...
 
     def load_uploads(self, upload_ids: Sequence[bytes]) -> Future[None] | None:
@@ -340,6 +350,10 @@ class Segments(Protocol):
         """Return the sizes of fragments and codable chunks, None until they are counted."""
         ...
 
+    def dead_segments(self) -> dict[int, tuple[int, int]] | None:
+        """Return {segment with dead space: (its dead bytes, its size)}, None until the chunks are counted."""
+        ...
+
     def saved_bytes(self) -> int | None:
         """Return what compression saves, None until the chunks are counted."""
         ...
@@ -448,6 +462,14 @@ class Store(Records, Hints, Facts, Chunks, References, Segments, Trees, Protocol
 
     def sorter(self, run_rows: int) -> Sorter:
         """Return an empty sorter that uses this disk for more than `run_rows` rows."""
+        ...
+
+    def is_full(self) -> bool:
+        """Return whether the disk takes no new contents."""
+        ...
+
+    def watch_dead(self, callback: Callable[[], None]) -> None:
+        """Call a function when chunks or records have left dead space, and when the disk reaches a watermark."""
         ...
 
     def reached_mark(self) -> str:

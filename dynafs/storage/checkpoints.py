@@ -6,9 +6,14 @@ Rule: a checkpoint replaces the previous one only after all its rows were read b
 (an earlier generation) stays for another week, because its successors lack what was lost. Tables are immutable, so
 those that the previous checkpoint has are not copied again.
 
+Where the new checkpoint fits instead of the previous one, but not beside it, it first gets hard links to the tables of
+the index, and is verified like any other. Those are then replaced by copies, each in the space that a table of the
+previous one gives up. So there is a complete checkpoint at every moment, and clients cannot take its room.
+
 Alternatives: RocksDB's own checkpoint consists of hard links, which share every bad sector with the live index.
 """
 
+import filecmp
 import os
 import re
 import shutil
@@ -18,6 +23,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import NamedTuple
 
+from dynafs.config import StorageSettings
 from dynafs.config.path_checks import exists
 from dynafs.errors import StoreCorrupt, StoreFailed, StoreFull
 from dynafs.storage.directory import CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, DataDirectory, make_durably, sync_directory
@@ -33,6 +39,7 @@ SUPERSEDED_FILE = "superseded"
 STEP_SIZE_BYTES = 1 << 20
 #: What a row counts for besides its value, so that small rows are paced too.
 ROW_COST_BYTES = 256
+_NO_ROOM = "no room for a checkpoint below storage.soft_mark; free some space"
 
 
 class Checkpoint(NamedTuple):
@@ -89,9 +96,11 @@ def read_all_rows(path: Path, scratch: Path | None = None) -> Iterator[int]:
 class CheckpointWriter:
     """Takes the checkpoints of an open store. Its methods block."""
 
-    def __init__(self, directory: DataDirectory, snapshot: Callable[[Path], None], usage_max: float) -> None:
-        """snapshot: links the index into a new folder. usage_max: the disk usage that a copy must not exceed."""
-        self._directory, self._snapshot, self._usage_max = directory, snapshot, usage_max
+    def __init__(self, directory: DataDirectory, snapshot: Callable[[Path], None], settings: StorageSettings) -> None:
+        """snapshot: links the index into a new folder."""
+        self._directory, self._snapshot, self._settings = directory, snapshot, settings
+        #: whether shared tables are being copied, which should neither pause nor stop
+        self.is_separating = False
         self._data, self._links = directory.pin(), directory.pin(directory.index_home) / SNAPSHOT_FOLDER
         self._draft = self._data / CHECKPOINTS_FOLDER / "draft"
         self._remove_drafts()
@@ -100,6 +109,17 @@ class CheckpointWriter:
         """Return the newest checkpoint of the current generation."""
         return latest_checkpoint(self._data, self._directory.identity.generation)
 
+    def size_bytes(self) -> int:
+        """Return the size of the tables in the latest checkpoint, 0 without a readable one."""
+        with suppress(OSError):
+            return sum(table.stat().st_size for table in _tables(self.latest()))
+        return 0
+
+    def shared_tables(self) -> list[Path]:
+        """Return the tables of the latest checkpoint that are still links to those of the index."""
+        index = self._links.with_name("index")
+        return [table for table in _tables(self.latest()) if _is_same(table, index / table.name)]
+
     def take(self, now_ms: int) -> Generator[int, None, None]:
         """Take a checkpoint, yielding the bytes of each step. Raises StoreError."""
         generation, previous = self._directory.identity.generation, self.latest()
@@ -107,45 +127,88 @@ class CheckpointWriter:
             if previous is not None:
                 # Expired checkpoints must not take the room of the new one.
                 self._prune(previous, now_ms)
+                yield from self._separate()
             # The snapshot itself writes, and a failed write makes the index reopen.
-            self._check_room(0)
+            if self._usage(0) >= (self._settings.reserve_mark if previous else self._settings.soft_mark):
+                raise StoreFull(_NO_ROOM)
             make_durably(self._links)
             self._snapshot(self._links / "index")
             try:
-                yield from self._write_draft(previous)
+                yield from self._write_draft(previous, may_reuse=True)
             except StoreCorrupt:
                 if previous is None:
                     raise
                 # The damage may be in a table of the previous checkpoint.
-                yield from self._write_draft(None)
+                yield from self._write_draft(previous, may_reuse=False)
             time = f"{datetime.fromtimestamp(now_ms // 1000, UTC):%Y%m%dT%H%M%S}.{now_ms % 1000:03}Z"
             path = self._draft.rename(self._draft.with_name(f"{time}-{generation}"))
             sync_directory(path.parent)
+            if previous is not None:
+                previous.path.rename(self._draft)
+            shutil.rmtree(self._links)
+            yield from self._separate()
             self._prune(Checkpoint(now_ms, generation, path), now_ms)
         except OSError as error:
             raise translate(error, "write a checkpoint") from error
         finally:
+            self.is_separating = False
             self._remove_drafts()
 
-    def _write_draft(self, previous: Checkpoint | None) -> Iterator[int]:
+    def _write_draft(self, previous: Checkpoint | None, *, may_reuse: bool) -> Iterator[int]:
         shutil.rmtree(self._draft, ignore_errors=True)
         target = self._draft / "index"
         for folder in (self._draft.parent, self._draft, target):
             make_durably(folder)
-        new = [one for one in (self._links / "index").iterdir() if not (previous and _reuse(one, previous, target))]
-        self._check_room(sum(file.stat().st_size for file in new))
+        files = (self._links / "index").iterdir()
+        new = [one for one in files if not (may_reuse and previous and _reuse(one, previous, target))]
+        is_tight = self._check_room(sum(file.stat().st_size for file in new), previous)
         for file in new:
-            yield from _copy(file, target / file.name)
+            if is_tight and file.suffix == ".sst":
+                _share(file, target / file.name)
+            else:
+                yield from _copy(file, target / file.name)
         sync_directory(target)
         for table in target.glob("*.sst"):
             # RocksDB reads filters and block indexes when it opens the copy, holding the interpreter lock.
             yield len(read_end(table, TABLE_END_BYTES))
         yield from read_all_rows(target, self._draft if _allows_symlinks(self._draft) else None)
 
-    def _check_room(self, size_bytes: int) -> None:
+    def _usage(self, added_bytes: int) -> float:
         usage = shutil.disk_usage(self._data)
-        if usage.free - size_bytes < (1 - self._usage_max) * usage.total:
-            raise StoreFull("no room for a checkpoint below storage.soft_mark; free some space")
+        return 1 - (usage.free - added_bytes) / max(usage.total, 1)
+
+    def _check_room(self, size_bytes: int, previous: Checkpoint | None) -> bool:
+        """Return whether new files fit only instead of the previous checkpoint's. Raises StoreFull if not even so."""
+        settings = self._settings
+        growth_bytes = size_bytes - sum(map(_own_bytes, _tables(previous)))
+        if growth_bytes > 0 and self._usage(growth_bytes) > settings.soft_mark:
+            raise StoreFull(_NO_ROOM)
+        # Not even for a while may the copy stop writes that the disk takes now.
+        next_mark = settings.hard_mark if self._usage(0) < settings.hard_mark else settings.reserve_mark
+        return self._usage(size_bytes) >= next_mark
+
+    def _separate(self) -> Iterator[int]:
+        """Replace shared tables by copies, and remove the former checkpoint, now the draft, as they need its space."""
+        if shared := self.shared_tables():
+            self.is_separating = True
+            make_durably(self._draft)
+            former = {table: _own_bytes(table) for table in files_in(self._draft / "index", suffix=".sst")}
+            surplus_bytes = sum(former.values()) - sum(table.stat().st_size for table in shared)
+            for table in shared:
+                surplus_bytes += (size_bytes := table.stat().st_size)
+                while former and surplus_bytes > 0:
+                    file, freed_bytes = former.popitem()
+                    file.unlink()
+                    surplus_bytes -= freed_bytes
+                if self._usage(size_bytes) > self._settings.reserve_mark:
+                    raise StoreFull("the checkpoint shares files with the index for lack of room; free some space")
+                yield from _copy(table, copy := self._draft / table.name)
+                if not filecmp.cmp(table, copy, shallow=False):
+                    raise StoreCorrupt(f"the copy of {table.name} for the checkpoint reads back wrong")
+                copy.replace(table)
+            sync_directory(shared[0].parent)
+            self.is_separating = False
+        shutil.rmtree(self._draft, ignore_errors=True)
 
     def _prune(self, latest: Checkpoint, now_ms: int) -> None:
         for one in checkpoints_in(self._data):
@@ -162,6 +225,30 @@ class CheckpointWriter:
     def remove_all(self) -> None:
         """Delete all checkpoints."""
         shutil.rmtree(self._draft.parent, ignore_errors=True)
+
+
+def _tables(checkpoint: Checkpoint | None) -> list[Path]:
+    return [] if checkpoint is None else files_in(checkpoint.path / "index", suffix=".sst")
+
+
+def _own_bytes(file: Path) -> int:
+    """Return what removing a file frees."""
+    status = file.stat()
+    return status.st_size if status.st_nlink == 1 else 0
+
+
+def _is_same(file: Path, other: Path) -> bool:
+    with suppress(OSError):
+        return file.samefile(other)
+    return False
+
+
+def _share(table: Path, target: Path) -> None:
+    try:
+        os.link(table, target)
+    except OSError as error:
+        # The index is on another device, or the file system has no hard links.
+        raise StoreFull(_NO_ROOM) from error
 
 
 def _allows_symlinks(folder: Path) -> bool:

@@ -80,6 +80,8 @@ class ChunkTable:
         )
         self._duplicates = DuplicateChecks(disk, self._segments, self._submit, self.reader.quarantine)
         self.files = FileCheck(disk, self._segments, self.segments, progress, self._submit)
+        #: called when a chunk may have become dead
+        self.on_dead: Callable[[], None] = lambda: None
         worker = self._worker = disk.worker("chunks")
         self._segments.new.on_changed = self._segments.moved.on_changed = self._on_file_changed
         #: the time that the last sync of a segment took
@@ -162,6 +164,7 @@ class ChunkTable:
         with keeps_last, both stay instead."""
         value = encode_reference(reference.key, reference.since_ms)
         future = self._loop.create_future()
+        self.on_dead()
         return self._submit(DropReference(reference.chunk_id, future, reference.upload_id, value, keeps_last))
 
     def _commit(self, writes: Sequence[ChunkWrite]) -> None:
@@ -217,7 +220,7 @@ class ChunkTable:
         changed = batch.changed_places()
         with self.segments.quarantine.changing(batch.quarantined):
             self._index.apply(batch.writes)
-        self.segments.follow(changed, batch.samples)
+        self.segments.follow(changed, batch)
         if (self._is_synced and batch.must_sync) or batch.removed or batch.truncated:
             self._index.sync()
         self._sums.put_back(batch.trees.applied())

@@ -16,6 +16,7 @@ from dynafs.config.obstacles import Obstacle
 from dynafs.errors import StoreRefused
 from dynafs.ports.progress import Doubt, Position
 from dynafs.storage.activity import DiskActivity
+from dynafs.storage.index.key_slices import KeySlices
 from dynafs.storage.index.stored import decode_stored
 
 T = TypeVar("T")
@@ -189,6 +190,8 @@ class Index(ABC):
     on_reopened: Callable[[], object] = staticmethod(lambda: None)
     #: number of times the index was opened; unsynced data may be lost each time
     opening = 0
+    #: whether a replaced row takes space until it is compacted
+    keeps_replaced_rows = False
 
     @abstractmethod
     def get(self, family: str, key: bytes) -> bytes | None:
@@ -261,9 +264,16 @@ class Index(ABC):
         """Return about how many rows a family has, without asking the disk; 0 if that is not known."""
         return 0
 
-    def compact(self, family: str, start: bytes) -> bytes | None:  # noqa: ARG002
-        """Free the space of replaced rows from `start` on. Return the key to continue at, None at the end."""
-        return None
+    def unflushed_bytes(self) -> int:
+        """Return an upper bound for the rows that are in no table yet."""
+        return 0
+
+    def slices(self, family: str) -> KeySlices:  # noqa: ARG002
+        """Return the slices of a family, the same object until its tables change. Raises StoreFailed."""
+        return KeySlices([], 0)
+
+    def compact(self, family: str, first: bytes, last: bytes, *, is_last: bool = True) -> None:  # noqa: B027
+        """Free the space of replaced rows between two keys. is_last: no other range follows. Raises StoreError."""
 
     def checkpoint(self, path: Path) -> None:  # noqa: ARG002
         """Write a consistent copy to a new directory. Raises StoreError."""

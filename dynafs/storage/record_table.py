@@ -12,6 +12,7 @@ from dynafs.ports import Hint, RecordPage, RecordScan, SiftedRecords, Usage
 from dynafs.ports.progress import PEER_POSITION_FACT
 from dynafs.ring import file_hash
 from dynafs.storage.commit_lane import BATCH_LENGTH_MAX, BATCH_SIZE_BYTES_MAX, CommitLane
+from dynafs.storage.dead_records import DeadRecords
 from dynafs.storage.disk import Disk, NotCached, ScanTooLong
 from dynafs.storage.index.bucket_counts import CACHED_ROWS_MAX, CountWrites, count_files
 from dynafs.storage.index.cached_rows import CachedRows
@@ -116,6 +117,7 @@ class RecordTable:
         self._sums = CachedRows[int](disk.index, SUMS_MAX)
         self._counts = CachedRows[list[int]](disk.index, CACHED_ROWS_MAX)
         self._resync: asyncio.TimerHandle | None = None
+        self.dead = DeadRecords(disk, marks, self.put_fact)
         self._values = CommitLane[_PutValue](
             "records", disk.worker("records"), self._commit_values, RECORD_INTERVAL_S, self._on_settled
         )
@@ -277,14 +279,11 @@ class RecordTable:
         if write.settled is not None:
             write.settled.set()
         if write.family != "records":
-            if write.key.startswith(PROMISE):
-                self._on_promise_settled(write.key[len(PROMISE) :], write.data, error)
-            elif self._unwritten_facts.get(write.key) is write:
-                del self._unwritten_facts[write.key]
-                if error is None:
-                    self._facts.keep(write.key, write.data)
+            self._on_other_settled(write, error)
             return
         key = write.key
+        if write.is_applied and not write.is_new and key in self._durable:
+            self.dead.note(key, len(self._durable[key]))
         is_latest = self._unwritten.get(key) is write
         if error is not None and write.is_applied:
             # The write failed for its writer, but the index shows it. Hide it until it is durable.
@@ -299,6 +298,14 @@ class RecordTable:
             self._durable[key] = write.data
         if self._unsynced and error is None:
             self._show_unsynced()
+
+    def _on_other_settled(self, write: _PutValue, error: Exception | None) -> None:
+        if write.key.startswith(PROMISE):
+            self._on_promise_settled(write.key[len(PROMISE) :], write.data, error)
+        elif self._unwritten_facts.get(write.key) is write:
+            del self._unwritten_facts[write.key]
+            if error is None:
+                self._facts.keep(write.key, write.data)
 
     def _on_promise_settled(self, key: bytes, data: bytes, error: Exception | None) -> None:
         if self._unwritten_promises.get(key) is data:
@@ -505,6 +512,7 @@ class RecordTable:
         """Commit the queued writes."""
         if self._resync is not None:
             self._resync.cancel()
+        self.dead.close()
         await self._values.close()
 
 

@@ -4,19 +4,29 @@ Rule: the live chunks of each segment are counted once after the index was opene
 Each commit then adds its changes to the chunks that the count has passed. Only the thread of the chunk lane changes
 the ledger, so it is exact.
 
+The index does not record the size of an entry's key. Dead space is reckoned with the mean of a sample, which follows
+the new entries, and exactly once compaction has read a segment's headers.
+
 Alternatives: stored counts would save the first scan, but 0.1.0 changes the index without them after a downgrade.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from itertools import islice
 from typing import NamedTuple
 
-from dynafs.errors import StoreFailed
+from dynafs.errors import StoreError, StoreFailed
 from dynafs.observe import metrics
+from dynafs.ports import LiveChunks
 from dynafs.ring.fragments import is_codable, is_fragment, is_smaller_whole
 from dynafs.ring.holders import COPIES_MIN
 from dynafs.storage.disk import ChunkPlace, Index, decode_place
+from dynafs.storage.index.scans import scan_references
 from dynafs.wire.messages.ring import ChunkForms
+from dynafs.wire.segments import ENTRY_HEADER_SIZE_BYTES
+
+#: References from which the mean size of keys is taken. They are sorted by a hash, so the first ones are a fair sample.
+SAMPLED_KEYS = 128
 
 
 class Live(NamedTuple):
@@ -48,6 +58,9 @@ class SegmentLedger:
         self._live: dict[int, Live] = {}
         self._after, self._saved_bytes = b"", 0
         self._forms = ChunkForms()
+        self._chunks, self._key_bytes = 0, 0.0
+        #: {segment whose headers were read: mean size of header and key}
+        self._overheads: dict[int, float] = {}
 
     @property
     def is_complete(self) -> bool:
@@ -75,6 +88,10 @@ class SegmentLedger:
         for chunk_id, place in page:
             self._add(chunk_id, place, 1)
             self._after = chunk_id
+        if len(page) < limit and self._chunks:
+            with suppress(StoreError):
+                sample = scan_references(self._index, b"", SAMPLED_KEYS)
+                self._key_bytes = sum(len(one.key) for one in sample) / max(len(sample), 1)
         self._is_counted = len(page) < limit
         self._publish()
 
@@ -87,6 +104,23 @@ class SegmentLedger:
                 if before is not None:
                     self._add(chunk_id, before, -1)
         self._publish()
+
+    def note_keys(self, sizes_bytes: Sequence[int]) -> None:
+        """Let the mean size of keys follow entries that were appended and applied."""
+        if count := len(sizes_bytes):
+            self._key_bytes += (sum(sizes_bytes) - count * self._key_bytes) / max(self._chunks, count)
+
+    def note_entries(self, segment: int, live: LiveChunks) -> None:
+        """Take the size of a segment's keys from its headers. Any thread may call it."""
+        if live.chunks:
+            overhead_bytes = live.size_bytes - sum(one.stored_bytes for one in live.chunks)
+            self._overheads[segment] = overhead_bytes / len(live.chunks)
+
+    def dead_bytes(self, segment: int, size_bytes: int, live: Live) -> int:
+        """Return the dead space of a segment, 0 if somewhat longer keys would explain it."""
+        overhead_bytes = live.chunks * self._overheads.get(segment, ENTRY_HEADER_SIZE_BYTES + self._key_bytes)
+        dead_bytes = round(size_bytes - live.stored_bytes - overhead_bytes)
+        return dead_bytes if dead_bytes > overhead_bytes / 4 else 0
 
     def _publish(self) -> None:
         if self._is_counted:
@@ -106,12 +140,14 @@ class SegmentLedger:
         chunks, stored_bytes, uncompressed_bytes, saved_bytes = self._live.get(place.segment, NOTHING)
         size_bytes, saving_bytes = sign * place.size_bytes, sign * (place.chunk_size_bytes - place.size_bytes)
         uncompressed_bytes += 0 if place.is_compressed else size_bytes
+        self._chunks += sign
         self._saved_bytes += saving_bytes
         live = Live(chunks + sign, stored_bytes + size_bytes, uncompressed_bytes, saved_bytes + saving_bytes)
         if live.chunks:
             self._live[place.segment] = live
         else:
             self._live.pop(place.segment, None)
+            self._overheads.pop(place.segment, None)
 
     def live_in(self, segment: int) -> Live | None:
         """Return the live chunks of a segment, None until they are counted."""

@@ -1,7 +1,7 @@
 """The segments of one node as jobs use them: what they hold, and moving chunks out of them."""
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TypeVar
 
@@ -9,6 +9,7 @@ from dynafs.errors import ChunkCorrupt, StoreError, StoreFailed
 from dynafs.ports import LiveChunks, SegmentUsage, StoredChunk
 from dynafs.storage.chunk_batch import (
     Chore,
+    ChunkBatch,
     ChunkWrite,
     CloseSegment,
     FreeSegment,
@@ -57,6 +58,8 @@ class SegmentTable:
         self.quarantine = QuarantineCounts(disk.index)
         #: the segments that have gained live chunks since those were last listed
         self._returned: set[int] = set()
+        #: {open segment: its size after the last commit}
+        self._indexed: dict[int, int] = {}
         self._samples = stored_samples(disk.index)
         #: the opening of the index in which live chunks were last listed
         self._listed_in = disk.index.opening
@@ -92,10 +95,12 @@ class SegmentTable:
             self._watched = writer.number, writer.offset
             self._watcher()
 
-    def follow(self, changed: Sequence[PlaceChange], samples: Mapping[int, Sample | None]) -> None:
+    def follow(self, changed: Sequence[PlaceChange], batch: ChunkBatch) -> None:
         """Follow a batch that the index has applied. Called by the lane."""
         self._ledger.apply(changed)
-        for segment, sample in samples.items():
+        self._ledger.note_keys([len(entry.key) for entry in batch.entries.values()])
+        self._indexed = {writer.number: writer.offset for writer in (self._files.new, self._files.moved)}
+        for segment, sample in batch.samples.items():
             if sample is None:
                 self._samples.pop(segment, None)
             else:
@@ -151,6 +156,20 @@ class SegmentTable:
         """Return what compression saves, None until the chunks are counted."""
         return self._ledger.saved_bytes
 
+    def dead_segments(self) -> dict[int, tuple[int, int]] | None:
+        """Return {segment with dead space: (its dead bytes, its size)}, None until the chunks are counted."""
+        # Entries that are appended but not yet indexed would look dead.
+        sizes = self._files.sizes_bytes() | {one: self._indexed.get(one, 0) for one in self._files.open_numbers()}
+        try:
+            live = self._ledger.copy()
+        except StoreFailed:
+            return None
+        return {
+            number: (dead_bytes, size_bytes)
+            for number, size_bytes in sizes.items()
+            if (dead_bytes := self._ledger.dead_bytes(number, size_bytes, live.get(number, NOTHING)))
+        }
+
     async def segment_usage(self) -> list[SegmentUsage]:
         """Return what each segment holds, the oldest first, once the chunks are counted. Raises StoreFailed."""
         files = self._files
@@ -169,6 +188,7 @@ class SegmentTable:
                 *self._sample_of(number, size_bytes),
                 is_open=number in growing,
                 is_busy=number in growing and number == busy,
+                dead_bytes=self._ledger.dead_bytes(number, size_bytes, live.get(number, NOTHING)),
             )
             for number, size_bytes in sorted(sizes.items())
         ]
@@ -198,6 +218,7 @@ class SegmentTable:
             if found is None or expected is None:
                 return None
             if len(found.chunks) == expected.chunks and self._ledger.is_complete:
+                self._ledger.note_entries(segment, found)
                 return found
         return None
 

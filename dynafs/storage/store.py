@@ -94,6 +94,7 @@ class LocalStore:
         self.sift_records = records.sift_records
         self.row_of_upload = records.row_of_upload
         self.count_files = records.count_files
+        self.compact_records = records.dead.compact
         self.put_hint = records.put_hint
         self.remove_hint = records.remove_hint
         self.stored_hint = records.stored_hint
@@ -134,6 +135,7 @@ class LocalStore:
         self.count_chunks = segments.count_chunks
         self.segment_usage = segments.segment_usage
         self.saved_bytes, self.chunk_forms = segments.saved_bytes, segments.chunk_forms
+        self.dead_segments = segments.dead_segments
         self.watch_segments = segments.watch_segments
         self.sample_segment = segments.sample_segment
         self.live_chunks = segments.live_chunks
@@ -182,6 +184,10 @@ class LocalStore:
         """Return the highest watermark that the disk has reached, empty if none."""
         return self.marks.level
 
+    def is_full(self) -> bool:
+        """Return whether the disk takes no new contents."""
+        return self.marks.level in ("hard", "reserve")
+
     def space(self) -> DiskSpace | None:
         """Return the size and free space of the file system, None if it does not tell."""
         return self.marks.space()
@@ -198,9 +204,17 @@ class LocalStore:
         """Return "damaged", "failing" or "obstructed", empty if the index is healthy."""
         return self._index.state
 
-    async def compact_records(self, start: bytes) -> bytes | None:
-        """Free the space of replaced records from a key on. Return the key to continue at, None at the end."""
-        return await self._disk.read(self._index.compact, "records", start)
+    def dead_index_bytes(self, share_min: float = 0.0) -> int:
+        """See the port."""
+        return min(self.records.dead.dead_bytes(share_min), self._index.size_bytes())
+
+    def replaced_record_bytes(self) -> int:
+        """Return the size of the records that were replaced since the store was opened."""
+        return self.records.dead.replaced_bytes
+
+    def watch_dead(self, callback: Callable[[], None]) -> None:
+        """See the port."""
+        self.records.dead.on_dead = self.chunks.on_dead = self.marks.on_filled = callback
 
     async def tree_sums(self, kind: str, firsts: Sequence[int], span: int) -> list[bytes]:
         """Return a 16-byte checksum for each range of `span` leaves, starting at these leaves, ascending."""

@@ -41,6 +41,10 @@ class Watermarks:
         self._enough_bytes = float("inf")
         #: returns the space that is set aside for the next chunks
         self.preallocated_bytes: Callable[[], int] = lambda: 0
+        #: called soon after usage has reached a higher mark
+        self.on_filled: Callable[[], None] = lambda: None
+        #: whether the disk took no new contents when it was last measured
+        self.was_full = False
 
     def add(self, size_bytes: int) -> None:
         """Count written bytes."""
@@ -77,9 +81,11 @@ class Watermarks:
         if level != self._level:
             if self._marks.get(level, 0.0) > self._marks.get(self._level, 0.0):
                 log.warning("disk.filled", mark=level, free_bytes=self._free_bytes)
+                self._loop.call_soon(self.on_filled)
             else:
                 log.warning("disk.freed", mark=level, free_bytes=self._free_bytes)
             self._level = level
+        self.was_full = level in ("hard", "reserve") or self._disk.is_exhausted
 
     def space(self) -> DiskSpace | None:
         """Measure the file system and what is left below the marks. None if the disk fails."""

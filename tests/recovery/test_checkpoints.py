@@ -9,6 +9,7 @@ import pytest
 
 from dynafs.cli.nodes.dev_settings import prepare_newcomer
 from dynafs.client import DynafsClient
+from dynafs.config import StorageSettings
 from dynafs.storage.checkpoints import CheckpointWriter, checkpoints_in
 from dynafs.storage.directory import DataDirectory
 from dynafs.storage.index.rocks_index import RocksIndex
@@ -40,6 +41,8 @@ async def test_damaged_index_is_restored_after_compaction(tmp_path, session) -> 
     async with running(tmp_path, healing=HEALING) as cluster:
         data, url = cluster.data("n1"), f"{cluster.url('n1')}/v1/files/demo"
         await store(cluster, FILES | {"deleted": b"back", "collected": os.urandom(2_000_000), "changed": b"old"})
+        # It ends a block of the compacted index, so that the damage to `small` hides no other record.
+        await store(cluster, {"padding": os.urandom(5000)})
         assert await take_checkpoint(cluster) == ""
         (segment,) = data.glob("segments/*")
         await store(cluster, {"changed": b"new", "later": b"later"})
@@ -172,7 +175,9 @@ def test_checkpoint_from_before_each_loss_stays_for_a_week_after_it(tmp_path) ->
         DataDirectory(tmp_path, "cluster", "n1", "a") as directory,
         closing(RocksIndex(directory.index_path, 1 << 20, 1 << 20)) as index,
     ):
-        writer = CheckpointWriter(directory, index.checkpoint, 1.0)
+        writer = CheckpointWriter(
+            directory, index.checkpoint, StorageSettings(soft_mark=1, hard_mark=1, reserve_mark=1)
+        )
         for day, kept in ((1, "a"), (30, "ba"), (32, "cba"), (36, "cba"), (38, "cb"), (40, "c")):
             directory.renew(kept[0])
             list(writer.take(day * 86_400_000))

@@ -57,9 +57,7 @@ def test_writes_go_on(index) -> None:
 
 def test_compaction_frees_space(index) -> None:
     write(index, dict.fromkeys(ROWS, b"small"))
-    start = b""
-    while start is not None:
-        start = retried(index.compact, "records", start)
+    retried(index.compact, "records", min(ROWS), max(ROWS))
     assert index.size_bytes() < 200_000
 
 

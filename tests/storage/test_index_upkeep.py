@@ -89,9 +89,8 @@ def compact(index, tmp_path, monkeypatch):
         with monkeypatch.context() as patch:
             patch.setattr(index.ballast, "_free_bytes", lambda: 0)
             patch.setattr(Rdict, "compact_range", staticmethod(observed))
-            start = b""
-            while start is not None:
-                start = index.compact("records", start)
+            index.compact("records", b"", b"a", is_last=False)
+            index.compact("records", b"a", b"z")
         return max(kept)
 
     return run

@@ -54,7 +54,7 @@ def test_few_syncs_grow_the_log_also_after_it_was_replaced(index, tmp_path):
             put(index, number, PADDING_BYTES // 15)
             sizes.add(log_in(tmp_path).stat().st_size)
         assert len(sizes) == 2
-        index.compact("records", b"")
+        index.compact("records", b"", b"z")
 
 
 def test_fast_disk_gets_no_zeros(index, tmp_path, monkeypatch):
@@ -99,7 +99,7 @@ def crashed(index, home, lost, confirmed, filler=b"\0"):
     put(index, 0, 20_000)
     used_bytes = len(log_in(home).read_bytes().rstrip(b"\0"))
     overhead_bytes = used_bytes - 20_000
-    index.compact("records", b"")
+    index.compact("records", b"", b"z")
     for number in range(4):
         put(index, number, BLOCK_BYTES - overhead_bytes)
     copy = shutil.copytree(home / "index", home / "copy/index").parent

@@ -10,7 +10,8 @@ from rocksdict import ReadOptions
 from dynafs.errors import StoreError
 from dynafs.observe import metrics
 from dynafs.storage.disk import ScanTooLong
-from dynafs.storage.index.read_ahead import TableReadAhead
+from dynafs.storage.index.key_slices import KeySlices
+from dynafs.storage.index.read_ahead import TableReadAhead, table_extents
 
 #: Marks of removed rows that a brief scan steps over at once, in a few microseconds.
 BRIEF_MARKS_MAX = 100
@@ -27,6 +28,15 @@ class FamilyScanner:
         self._brief.set_max_skippable_internal_keys(BRIEF_MARKS_MAX)
         self._bulk = ReadOptions()
         self._bulk.fill_cache(False)  # noqa: FBT003  rocksdict takes no keywords
+        self._slices, self._sliced_version = KeySlices([], 0), -1
+
+    def slices(self, slice_bytes_min: int) -> KeySlices:
+        """See `Index.slices`."""
+        version = self._family().property_int_value("rocksdb.current-super-version-number")
+        if version != self._sliced_version:
+            tables = table_extents(self._family().property_value("rocksdb.sstables"))
+            self._slices, self._sliced_version = KeySlices(tables, slice_bytes_min), version
+        return self._slices
 
     def _load(self, keys: list[bytes]) -> None:
         # The iterator reports the damage that concerns it.

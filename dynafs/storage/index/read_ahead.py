@@ -24,6 +24,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from dynafs.storage.disk import ScanTooLong
+from dynafs.storage.index.key_slices import TableExtent
 from dynafs.storage.index.page_cache_watch import IDLE_S_MAX
 from dynafs.storage.index.table_format import FORMAT_ERRORS
 from dynafs.storage.index.table_spans import Table, by_last_key
@@ -54,6 +55,12 @@ class KeyWindow(NamedTuple):
     runs: list[Run]
     #: for each run, its own `high` and the spans that were read at once
     reach: list[tuple[bytes, int]]
+
+
+def table_extents(described: str) -> list[TableExtent]:
+    """Return the tables in the property "rocksdb.sstables"."""
+    found = _TABLE.findall(described)
+    return [TableExtent(bytes.fromhex(first), bytes.fromhex(last), int(size)) for _, size, first, last in found]
 
 
 class TableReadAhead:

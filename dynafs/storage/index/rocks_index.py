@@ -36,12 +36,13 @@ from dynafs.storage.directory import BALLAST_FILE
 from dynafs.storage.disk import FAMILIES, Batch, Index, NotCached
 from dynafs.storage.index.family_scanner import FamilyScanner
 from dynafs.storage.index.index_files import CURRENT_FILE, DAMAGED_FILE, current_manifest, data_files
+from dynafs.storage.index.key_slices import KeySlices
 from dynafs.storage.index.live_copy import copy_live
 from dynafs.storage.index.log_padding import LogPadding, mark_gaps
 from dynafs.storage.index.page_cache_watch import PageCacheWatch
 from dynafs.storage.index.resident_rows import RESIDENT_FAMILY, ResidentRows, scan_rows
 from dynafs.storage.index.rocks_batch import RocksBatch
-from dynafs.storage.index.rocks_options import index_options
+from dynafs.storage.index.rocks_options import index_options, table_size_bytes
 from dynafs.storage.index.writers import Writers, closed_error
 from dynafs.storage.os_errors import translate
 
@@ -68,6 +69,8 @@ REPAIR_ADVICE = "run `dynafs storage rebuild-index` while the node is stopped"
 
 class RocksIndex(Index):
     """A RocksDB database with one column family per kind of data."""
+
+    keeps_replaced_rows = True
 
     def __init__(self, path: Path, cache_size_bytes: int, write_buffer_size_bytes: int) -> None:
         self._path = path
@@ -304,26 +307,31 @@ class RocksIndex(Index):
                 self._fail_write(error, "sync the index")
             self._padding.after_sync(time.monotonic() - began_s)
 
-    def compact(self, family: str, start: bytes) -> bytes | None:
-        """See `Index.compact`. One table at a time, which limits the space that it takes."""
+    def unflushed_bytes(self) -> int:
+        """See `Index.unflushed_bytes`."""
+        return self.ballast.unflushed_bytes
+
+    def slices(self, family: str) -> KeySlices:
+        """See `Index.slices`."""
+        return self._scanners[family].slices(table_size_bytes(self.ballast.disk_bytes) // 2)
+
+    def compact(self, family: str, first: bytes, last: bytes, *, is_last: bool = True) -> None:
+        """See `Index.compact`."""
         self._reopen_if_broken()
         was_refused = self._was_compaction_refused
         try:
             with self._writing("compact the index"), self.ballast.lent_if_needed(was_refused=was_refused):
-                if not start:
-                    # The log contains the old rows too, and is only removed when all families are flushed.
-                    self._flush()
-                end = min((one["end_key"] for one in self._db.live_files() if one["end_key"] > start), default=None)
+                # The log contains the old rows too, and is only removed when all families are flushed.
+                self._flush()
                 self._wait_until(partial(self._may_flush, family))
                 failures = self._background_failures()
                 # It may flush, and reports no error.
-                self._tables[family].compact_range(start, end)
+                self._tables[family].compact_range(first, last)
                 self._check_background(failures)
         except StoreFull:
             self._was_compaction_refused = True
             raise
-        self._was_compaction_refused = was_refused and end is not None
-        return end
+        self._was_compaction_refused = was_refused and not is_last
 
     def _flush(self) -> None:
         """Write the memtables of all families to tables. Other threads run in the meantime."""

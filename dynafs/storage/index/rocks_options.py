@@ -38,12 +38,17 @@ def index_options(cache_size_bytes: int, write_buffer_size_bytes: int, disk_byte
     return options, families
 
 
+def table_size_bytes(disk_bytes: int) -> int:
+    """Return the size of the tables that compaction writes."""
+    return min(64 << 20, disk_bytes // 128)
+
+
 def _set_family(options: Any, cache: Any, disk_bytes: int) -> None:
     options.set_block_based_table_factory(_table_options(cache))
     options.set_compression_type(DBCompressionType.lz4())
     options.add_compact_on_deletion_collector_factory(MARKS_WINDOW_ROWS, MARKS_PER_WINDOW, MARKS_SHARE)
     # RocksDB's defaults, scaled down on a small disk so that one compaction fits into the space above the hard mark.
-    options.set_target_file_size_base(min(64 << 20, disk_bytes // 128))
+    options.set_target_file_size_base(table_size_bytes(disk_bytes))
     options.set_max_bytes_for_level_base(min(256 << 20, disk_bytes // 32))
     options.set_max_compaction_bytes(min(1600 << 20, disk_bytes // 32))
 

@@ -1,0 +1,166 @@
+"""Where replaced records still take space in the index, which contains the small files.
+
+Problem: RocksDB compacts in proportion to what is written. A tombstone is tiny, so the contents that it hides stay.
+
+Rule: the size of each replaced record is added to its slice of the keys, and slices are compacted by their dead share.
+The sums are stored in a fact, once per MiB and at the close. They are upper estimates: RocksDB may have compressed or
+dropped some of the rows. A wrong sum costs work or space, never data.
+
+Alternatives: compacting the whole family takes hours on a large index, however little was deleted. RocksDB's own
+trigger counts deletion marks, which come only when the tombstones are removed.
+"""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from typing import NamedTuple
+
+import msgspec
+
+from dynafs.errors import StoreError
+from dynafs.storage.disk import Disk
+from dynafs.storage.watermarks import Watermarks
+
+FACT = "dead_records"
+#: Replaced bytes that a crash may leave uncounted: this many, or a multiple of the fact's size if that is more.
+UNSAVED_BYTES_MAX, UNSAVED_FACTS_MAX = 1 << 20, 64
+#: Replaced records that are collected before they are added to their slices.
+RECENT_MAX = 2048
+#: Dead share that is assumed for tables from before the count began.
+UNCOUNTED_SHARE = 0.02
+
+
+class DeadRange(NamedTuple):
+    """Keys with replaced records. is_uncounted: it may have any amount more."""
+
+    first: bytes
+    last: bytes
+    size_bytes: int
+    is_uncounted: bool = False
+
+    def joined(self, other: "DeadRange") -> "DeadRange":
+        """Return the range that covers both."""
+        return DeadRange(
+            min(self.first, other.first),
+            max(self.last, other.last),
+            self.size_bytes + other.size_bytes,
+            self.is_uncounted or other.is_uncounted,
+        )
+
+
+class DeadRecords:
+    """Counts and frees the replaced records of one store. Use it from the event loop."""
+
+    def __init__(self, disk: Disk, marks: Watermarks, put_fact: Callable[[str, bytes], asyncio.Future[None]]) -> None:
+        self._disk, self._index, self._marks, self._put_fact = disk, disk.index, marks, put_fact
+        self._slices = disk.index.slices("records")
+        #: {slice: its dead range}, and the ranges that are being compacted
+        self._ranges: dict[int, DeadRange] = {}
+        self._taken: list[DeadRange] = []
+        #: {key: replaced bytes} that are in no range yet
+        self._recent = defaultdict[bytes, int](int)
+        self._unsaved_bytes, self._unsaved_bytes_max = 0, UNSAVED_BYTES_MAX
+        #: replaced since the store was opened
+        self.replaced_bytes = 0
+        #: called when there is more to free
+        self.on_dead: Callable[[], None] = lambda: None
+        self._is_stored = True
+        self._add(self._stored())
+
+    def _stored(self) -> list[DeadRange]:
+        with suppress(StoreError, msgspec.DecodeError):
+            return msgspec.msgpack.decode(self._index.get("node", FACT.encode()) or b"", type=list[DeadRange])
+        self._is_stored, whole = False, self._slices.whole
+        return [] if whole is None else [DeadRange(whole.first, whole.last, 0, is_uncounted=True)]
+
+    def note(self, key: bytes, size_bytes: int) -> None:
+        """Count a record that the index has replaced or removed."""
+        if not self._index.keeps_replaced_rows:
+            return
+        self._recent[key] += size_bytes
+        self.replaced_bytes += size_bytes
+        self._unsaved_bytes += size_bytes
+        if self._unsaved_bytes >= self._unsaved_bytes_max:
+            self.save()
+            self.on_dead()
+        elif len(self._recent) >= RECENT_MAX:
+            self._update()
+        elif self._marks.was_full:
+            self.on_dead()
+
+    def save(self) -> None:
+        """Queue a write of the sums, if they have changed."""
+        if self._unsaved_bytes:
+            self._update()
+            data = msgspec.msgpack.encode([*self._ranges.values(), *self._taken])
+            self._unsaved_bytes, self._unsaved_bytes_max = 0, max(UNSAVED_BYTES_MAX, UNSAVED_FACTS_MAX * len(data))
+            # The lane reports a failure, and the next write has all sums again.
+            self._put_fact(FACT, data).add_done_callback(lambda done: done.cancelled() or done.exception())
+
+    def close(self) -> None:
+        """Queue the last write. Without any, the next start would take the tables for uncounted."""
+        self._update()
+        if not self._is_stored and self._slices.whole is not None:
+            self._unsaved_bytes += 1
+        self.save()
+
+    def _update(self) -> None:
+        """Follow the tables, and add the recent records."""
+        with suppress(StoreError):
+            if (slices := self._index.slices("records")) is not self._slices:
+                self._slices, former, self._ranges = slices, self._ranges, {}
+                self._add(former.values())
+        keys = defaultdict[int, list[bytes]](list)
+        for key in self._recent:
+            keys[self._slices.number_of(key)].append(key)
+        self._add(DeadRange(min(some), max(some), sum(map(self._recent.pop, some))) for some in keys.values())
+
+    def _add(self, ranges: Iterable[DeadRange]) -> None:
+        slices, unflushed_bytes = self._slices, self._index.unflushed_bytes()
+        for whole in ranges:
+            parts = slices.cut(whole.first, whole.last)
+            for first, last in parts:
+                number = slices.number_of(first)
+                part = DeadRange(first, last, whole.size_bytes // len(parts), whole.is_uncounted)
+                if number in self._ranges:
+                    part = part.joined(self._ranges[number])
+                size_bytes_max = slices.overlapping_bytes(part.first, part.last) + unflushed_bytes
+                self._ranges[number] = part._replace(size_bytes=min(part.size_bytes, size_bytes_max))
+
+    def _share(self, number: int) -> float:
+        dead = self._ranges[number]
+        share = dead.size_bytes / max(self._slices.sizes_bytes[number], 1)
+        return max(share, UNCOUNTED_SHARE) if dead.is_uncounted else share
+
+    def _due(self, share_min: float) -> set[int]:
+        self._update()
+        return {number for number in self._ranges if self._share(number) >= share_min}
+
+    def dead_bytes(self, share_min: float = 0.0) -> int:
+        """See `Store.dead_index_bytes`."""
+        due = [self._ranges[number] for number in self._due(share_min)]
+        return sum(one.size_bytes for one in (*due, *self._taken))
+
+    async def compact(self, share_min: float, slices_max: int) -> tuple[int, int] | None:
+        """See `Store.compact_records`."""
+        if not (due := self._due(share_min)):
+            return None
+        low = high = max(due, key=self._share)
+        while high - low + 1 < slices_max and not due.isdisjoint((low - 1, high + 1)):
+            low, high = (low, high + 1) if high + 1 in due else (low - 1, high)
+        size_bytes = sum(self._slices.sizes_bytes[low : high + 1])
+        # Records that are replaced from now on begin new ranges.
+        taken = self._taken = [self._ranges.pop(number) for number in range(low, high + 1)]
+        first, last, is_last = taken[0].first, taken[-1].last, len(taken) == len(due)
+        try:
+            await self._disk.read(lambda: self._index.compact("records", first, last, is_last=is_last))
+        except BaseException:
+            self._add(taken)
+            raise
+        finally:
+            self._taken = []
+        dead_bytes = sum(one.size_bytes for one in taken)
+        self._unsaved_bytes += max(dead_bytes, 1)
+        self.save()
+        return dead_bytes, size_bytes
