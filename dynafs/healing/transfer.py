@@ -182,7 +182,7 @@ async def add_references(store: Store, references: Iterable[Reference]) -> None:
         if store.reference(one.chunk_id, one.upload_id) is None:
             writes.append(store.confirm_reference(one.chunk_id, one.upload_id, one.key, keeps_release=True))
         if one.is_released:
-            writes.append(store.release_reference(one.chunk_id, one.upload_id))
+            writes.append(store.release_reference(one.chunk_id, one.upload_id, is_guess=not one.has_ended))
     await asyncio.gather(*writes)
 
 

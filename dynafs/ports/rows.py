@@ -45,9 +45,13 @@ class Usage(NamedTuple):
     size_bytes: int
 
 
+#: The time of a reference that this node has released on its own guess, or found in a segment. Its upload may go on.
+GUESSED_MS = 1
+
+
 class Reference(NamedTuple):
     """States that an upload of the file under `key` uses the chunk. since_ms: wall-clock time of the last confirmation,
-    0 if the reference should be checked soon."""
+    0 or `GUESSED_MS` if the reference should be checked soon."""
 
     chunk_id: bytes
     upload_id: bytes
@@ -57,6 +61,11 @@ class Reference(NamedTuple):
     @property
     def is_released(self) -> bool:
         """Whether the next collection checks it."""
+        return self.since_ms <= GUESSED_MS
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether it is released, and its upload is known to have reached its commit or been given up."""
         return not self.since_ms
 
 

@@ -304,8 +304,8 @@ class References(Protocol):
         ChunkMissing if the chunk is not stored here."""
         ...
 
-    def release_reference(self, chunk_id: bytes, upload_id: bytes) -> Future[None]:
-        """Mark a reference to be checked soon and queue it for collection, if it exists."""
+    def release_reference(self, chunk_id: bytes, upload_id: bytes, *, is_guess: bool = False) -> Future[None]:
+        """Mark a reference to be checked soon and queue it for collection, if it exists. is_guess: see `GUESSED_MS`."""
         ...
 
     def queue_references(self, references: Sequence[Reference]) -> Future[None]:
@@ -318,6 +318,15 @@ class References(Protocol):
 
     def update_queue(self, entries: Sequence[QueueEntry]) -> Future[None]:
         """Store the notes of entries, unless their references have changed. A power cut may undo it."""
+        ...
+
+    def deleted_bytes(self) -> int:
+        """Return the stored size of the chunks whose references are all released, as far as they are counted."""
+        ...
+
+    async def count_deleted(self, limit: int) -> bool:
+        """Count the chunks of up to `limit` more entries of the queue, and return whether all are counted. That is
+        needed once after the index was opened. Raises StoreError."""
         ...
 
     def drop_reference(self, reference: Reference, *, keeps_last: bool = False) -> Future[None]:

@@ -170,6 +170,6 @@ class ReferenceService:
         ids = checked_ids(request.chunk_ids)[:PAGE_CHUNKS]
         here = await self._store.references_to(ids, REFERENCES_MAX, request.after)
         rows = [(one.chunk_id + one.upload_id, one.key) for one in here]
-        released = tuple(number for number, one in enumerate(here) if one.is_released)
+        released = tuple(number for number, one in enumerate(here) if one.has_ended)
         sizes = tuple(one.size_bytes if one else 0 for one in await self._store.locate_chunks(ids))
         return Answer(FoundReferences(released, len(here) >= REFERENCES_MAX, sizes), msgspec.msgpack.encode(rows))

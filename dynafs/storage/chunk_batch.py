@@ -10,6 +10,7 @@ from crc32c import crc32c
 
 from dynafs.errors import ChunkMismatch, ChunkMissing
 from dynafs.ports import Body, Hint, QueueEntry, Reference
+from dynafs.ports.rows import GUESSED_MS
 from dynafs.storage.chunk_checksums import (
     BlockSums,
     remove_sums,
@@ -122,6 +123,7 @@ class Release(ChunkWrite):
     """Mark a reference to be checked soon."""
 
     upload_id: bytes
+    is_guess: bool = False
 
 
 @dataclass(slots=True)
@@ -221,6 +223,9 @@ class ChunkBatch:
         self.closed: list[int] = []
         #: {chunk id: its place in quarantine, None if it is not there any more}
         self.quarantined: dict[bytes, ChunkPlace | None] = {}
+        #: the chunks that lose an unreleased reference, and the stored ones that gain one
+        self.released: set[bytes] = set()
+        self.renewed: set[bytes] = set()
         self._gone: set[bytes] = set()
         self._adopted: dict[bytes, FoundEntry] = {}
         #: {chunk id: its place in the index}, as far as it was looked up
@@ -330,7 +335,7 @@ class ChunkBatch:
         self.place(chunk_id, found.place)
         if self._reference(chunk_id, upload_id) is None:
             # Collection finds out whether it is still in use.
-            self._refer(chunk_id, upload_id, found.key, 0)
+            self._refer(chunk_id, upload_id, found.key, GUESSED_MS)
             enqueue(self.writes, chunk_id + upload_id)
 
     def _stored_place(self, chunk_id: bytes) -> ChunkPlace | None:
@@ -409,17 +414,21 @@ class ChunkBatch:
         held = self._reference(write.chunk_id, write.upload_id) if write.keeps_release else None
         if held is None or not held.is_released:
             self._refer(write.chunk_id, write.upload_id, write.key, self._wall_ms())
+            if write.chunk_id not in self.entries:
+                self.renewed.add(write.chunk_id)
 
     def _release(self, write: Release) -> None:
         held = self._reference(write.chunk_id, write.upload_id)
-        if held is not None and not held.is_released:
-            self._refer(write.chunk_id, write.upload_id, held.key, 0)
+        since_ms = GUESSED_MS if write.is_guess else 0
+        if held is not None and held.since_ms > since_ms:
+            self._refer(write.chunk_id, write.upload_id, held.key, since_ms)
             enqueue(self.writes, write.chunk_id + write.upload_id)
+            self.released.add(write.chunk_id)
 
     def _drop(self, write: DropReference) -> None:
         chunk_id, upload_id = write.chunk_id, write.upload_id
         row = chunk_id + upload_id
-        if self._reference(chunk_id, upload_id) != decode_reference(row, write.value):
+        if self._reference(chunk_id, upload_id) != (dropped := decode_reference(row, write.value)):
             return
         is_last = self._is_last(chunk_id, upload_id)
         if is_last and write.keeps_last:
@@ -427,6 +436,8 @@ class ChunkBatch:
         self.writes.delete("references", row)
         dequeue(self.writes, row)
         self._references.setdefault(chunk_id, {})[upload_id] = None
+        if not dropped.has_ended:
+            self.released.add(chunk_id)
         if is_last:
             self.writes.delete("chunks", chunk_id)
             self._end_quarantine(chunk_id)

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from itertools import islice
 
 from dynafs.errors import DynafsError, StoreError, StoreFailed, StoreFull
@@ -26,6 +27,7 @@ from dynafs.storage.chunk_batch import (
 )
 from dynafs.storage.chunk_reader import ChunkReader
 from dynafs.storage.commit_lane import CommitLane
+from dynafs.storage.deleted_chunks import DeletedChunks
 from dynafs.storage.disk import ChunkPlace, Disk
 from dynafs.storage.duplicates import DuplicateChecks
 from dynafs.storage.index.cached_rows import CachedRows
@@ -73,6 +75,7 @@ class ChunkTable:
         )
         marks.preallocated_bytes = self._segments.new.unused_bytes
         self._sums = CachedRows[int](disk.index, SUMS_MAX)
+        self._deleted = DeletedChunks(disk.index)
         self.loader = ChunkLoader(disk, self._segments, rows)
         self.reader = ChunkReader(disk, self._segments, self.loader, marks, self._submit)
         self.segments = SegmentTable(
@@ -143,9 +146,9 @@ class ChunkTable:
         ChunkMissing if the chunk is not stored here."""
         return self._submit(Confirm(chunk_id, self._loop.create_future(), upload_id, key, keeps_release))
 
-    def release_reference(self, chunk_id: bytes, upload_id: bytes) -> asyncio.Future[None]:
+    def release_reference(self, chunk_id: bytes, upload_id: bytes, *, is_guess: bool = False) -> asyncio.Future[None]:
         """Mark a reference to be checked soon, if it exists."""
-        return self._submit(Release(chunk_id, self._loop.create_future(), upload_id))
+        return self._submit(Release(chunk_id, self._loop.create_future(), upload_id, is_guess))
 
     def queue_references(self, references: Sequence[Reference]) -> asyncio.Future[None]:
         """Queue references for collection; those that are queued keep their notes."""
@@ -158,6 +161,16 @@ class ChunkTable:
     async def scan_queue(self, after: bytes, limit: int) -> list[QueueEntry]:
         """Return up to `limit` entries of the queue after a pair of chunk and upload id, in this order."""
         return await self._disk.read(scan_queue, self._index, after, limit)
+
+    def deleted_bytes(self) -> int:
+        """See the port."""
+        return self._deleted.size_bytes
+
+    async def count_deleted(self, limit: int) -> bool:
+        """See the port."""
+        if not self._deleted.is_complete:
+            await self.segments.between_commits(partial(self._deleted.count, limit))
+        return self._deleted.is_complete
 
     def drop_reference(self, reference: Reference, *, keeps_last: bool = False) -> asyncio.Future[None]:
         """Remove a reference unless it has changed since it was read. The chunk is removed with its last reference;
@@ -218,7 +231,11 @@ class ChunkTable:
             batch.writes.put("node", LAST_SEGMENT_KEY, b"%d" % self._segments.last_number)
         batch.settle()
         changed = batch.changed_places()
-        with self.segments.quarantine.changing(batch.quarantined):
+        displaced = {chunk_id for chunk_id, before, _ in changed if before is not None}
+        with (
+            self._deleted.following(batch.released, batch.renewed | displaced),
+            self.segments.quarantine.changing(batch.quarantined),
+        ):
             self._index.apply(batch.writes)
         self.segments.follow(changed, batch)
         if (self._is_synced and batch.must_sync) or batch.removed or batch.truncated:

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from dynafs.errors import RemoteProtocolError
 from dynafs.observe.events import get_logger
+from dynafs.ports.rows import GUESSED_MS
 from dynafs.storage.chunk_checksums import (
     BLOCKS,
     BlockSums,
@@ -159,7 +160,7 @@ def _index_entries(index: Index, number: int, entries: Iterator[FoundEntry], end
             store_sums(batch, chunk_id, entry.sums)
         batch.delete("quarantine", chunk_id)
         trees.set_chunk(chunk_id, is_here=True)
-        batch.put("references", chunk_id + entry.header.upload_id, encode_reference(entry.key, 0))
+        batch.put("references", chunk_id + entry.header.upload_id, encode_reference(entry.key, GUESSED_MS))
         enqueue(batch, chunk_id + entry.header.upload_id)
         count += 1
         if count % _RECOVERY_BATCH == 0:

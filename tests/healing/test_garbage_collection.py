@@ -55,7 +55,7 @@ async def stored_reference(cluster, session: ClientSession):
 
 async def test_repair_does_not_undo_a_release_in_flight(cluster, session: ClientSession) -> None:
     node, (chunk_id, upload_id, key, _) = cluster.nodes["n1"], await stored_reference(cluster, session)
-    cluster.rows("n1").put("references", {chunk_id + upload_id: encode_reference(key, since_ms=1)})
+    cluster.rows("n1").put("references", {chunk_id + upload_id: encode_reference(key, since_ms=1000)})
     requests = ReleaseReferences(chunk_id, upload_id), ConfirmReferences(chunk_id, upload_id, key)
     await asyncio.gather(*(node.services.cluster.call("n1", one) for one in requests))
     assert node.store.reference(chunk_id, upload_id).is_released

@@ -122,7 +122,7 @@ class PieceConverter:
             return await self._transfers.good_copy(chunk_id)
         except ChunkUnavailable:
             # Most likely the leftover of a failed write. Collection finds out.
-            await self._store.release_reference(reference.chunk_id, reference.upload_id)
+            await self._store.release_reference(reference.chunk_id, reference.upload_id, is_guess=True)
             raise
 
     async def _supply(
@@ -177,7 +177,7 @@ class PieceConverter:
     async def _pass_on_release(self, places: Sequence[Place], reference: Reference) -> None:
         await load_rows(partial(self._store.load_chunks, upload_id=reference.upload_id), [reference.chunk_id])
         left = self._store.reference(reference.chunk_id, reference.upload_id)
-        if left is not None and left.is_released:
+        if left is not None and left.has_ended:
             # The release may have reached the other form before its reference did.
             calls = (self._cluster.call(node, ReleaseReferences(one, left.upload_id)) for node, one in places)
             await asyncio.gather(*calls)

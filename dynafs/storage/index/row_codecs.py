@@ -4,7 +4,7 @@ Reference. Row: chunk id (32) | upload id (16). Value: since ms (8) | key of the
 Hint of a record. Row: target NUL "r" key. Value: since ms (8) | size bytes (4) | is counted (1).
 Hint of a chunk. Row: target NUL "c" chunk id (32) upload id (16). Value: as for a record, then the key of the file.
 
-since: wall-clock milliseconds of the creation or last confirmation; for a reference, 0 if it should be checked soon.
+since: wall-clock milliseconds of the creation or last confirmation; for a reference, 0 or 1 if it is released.
 Its first byte is 0 for the next two million years. Values from before references had a time contain only the key, which
 never begins with a 0 byte.
 """

@@ -1,0 +1,71 @@
+"""The size of deleted data that waits for collection: the chunks whose references are all released.
+
+A released reference alone says nothing: the parts of every multipart upload are released, and their chunks live on.
+
+The count is in memory, where no crash or downgrade can make it wrong. It is taken from the queue of collection after
+the index was opened, and then follows each batch. Only reports and the start of a reclaim depend on it.
+"""
+
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
+
+from dynafs.errors import StoreError
+from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
+from dynafs.storage.disk import Index
+from dynafs.storage.index.reference_queue import scan_queue
+from dynafs.storage.index.row_codecs import CHUNK_ID_SIZE_BYTES, decode_reference
+
+_LAST_CHUNK, _LAST_UPLOAD = b"\xff" * CHUNK_ID_SIZE_BYTES, b"\xff" * UPLOAD_ID_SIZE_BYTES
+
+
+class DeletedChunks:
+    """Counts on the thread of the chunk lane; any thread may read the result."""
+
+    def __init__(self, index: Index) -> None:
+        self._index, self._opening = index, index.opening
+        self.size_bytes = 0
+        #: the chunks up to this id are counted
+        self._counted_to = b"" if scan_queue(index, b"", 1) else _LAST_CHUNK
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether all chunks are counted."""
+        return self._counted_to == _LAST_CHUNK and self._opening == self._index.opening
+
+    def count(self, limit: int) -> None:
+        """Count the chunks of up to `limit` more entries of the queue."""
+        if self._opening != self._index.opening:
+            self._opening, self._counted_to, self.size_bytes = self._index.opening, b"", 0
+        page = scan_queue(self._index, self._counted_to and self._counted_to + _LAST_UPLOAD, limit)
+        chunk_ids = {entry.row[:CHUNK_ID_SIZE_BYTES] for entry in page}
+        self.size_bytes += sum(map(self._deleted_bytes, chunk_ids))
+        self._counted_to = max(chunk_ids) if len(page) == limit else _LAST_CHUNK
+
+    @contextmanager
+    def following(self, released: Collection[bytes], changed: Collection[bytes]) -> Iterator[None]:
+        """Return the context in which a batch is applied. released: the chunks that it may make deleted ones.
+        changed: those that it uses again, moves or removes."""
+        touched = {*released, *changed} if self.size_bytes else released
+        counted = [one for one in touched if one <= self._counted_to]
+        before_bytes = self._total_bytes(counted)
+        yield
+        # What an older version has released is not in the queue, and was never added.
+        self.size_bytes = max(self.size_bytes - before_bytes, 0) + self._total_bytes(counted)
+
+    def _total_bytes(self, chunk_ids: Collection[bytes]) -> int:
+        try:
+            return sum(map(self._deleted_bytes, chunk_ids))
+        except StoreError:
+            # A figure for reports must not fail a commit. It is counted again.
+            self._opening = -1
+            return 0
+
+    def _deleted_bytes(self, chunk_id: bytes) -> int:
+        if (place := self._index.chunk(chunk_id)) is None:
+            return 0
+        for row, value in self._index.scan("references", chunk_id):
+            if not row.startswith(chunk_id):
+                break
+            if not decode_reference(row, value).has_ended:
+                return 0
+        return place.size_bytes
