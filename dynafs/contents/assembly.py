@@ -58,15 +58,21 @@ class Assembly:
 
     async def __aenter__(self) -> Self:
         """Return the assembly itself."""
+        self._pin = self._services.files.pins.hold(self._upload_id)
         return self
 
     async def __aexit__(self, *_: object) -> None:
         """Release the chunks, unless a version that uses them may be stored somewhere."""
+        self._pin.release()
         if not self._is_offered:
             self._release()
 
     def _release(self) -> None:
         self._services.references.on_abandoned(self._target.name.key, self._upload_id, self._ids)
+
+    def pin(self, source: Version) -> None:
+        """Keep the chunks of a version from a reclaim, in case it is deleted before they have their new references."""
+        self._pin.upload_ids.append(source.upload_id)
 
     async def add(self, ids: Sequence[bytes], chunk_size_bytes: int) -> None:
         """Refer to chunks of stored versions, of up to this size. Raises QuorumError, ChunkUnavailable."""

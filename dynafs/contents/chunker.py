@@ -11,6 +11,7 @@ from dynafs.contents.claims import ChunkClaim, Claims
 from dynafs.contents.digests import BodyDigests, ExpectedDigest
 from dynafs.contents.lease import Lease, LeaseTerms
 from dynafs.contents.open_chunk import OpenChunk
+from dynafs.contents.pins import Pins
 from dynafs.contents.publish import WriteTarget
 from dynafs.contents.references import ReferenceNotifier
 from dynafs.coordinator.chunk_reads import ChunkBytes
@@ -115,6 +116,7 @@ class ChunkerServices(NamedTuple):
     seats: ByteBudget
     spool: Spool
     claims: Claims
+    pins: Pins
 
 
 class Chunker:
@@ -123,7 +125,7 @@ class Chunker:
     def __init__(self, services: ChunkerServices, plan: UploadPlan, seat: Reservation) -> None:
         """seat: reservation for the buffer of the next slice."""
         self._services, self._plan, self._seat = services, plan, seat
-        self._upload_id = services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
+        self.upload_id = services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
         self._key = plan.target.name.key
         self._buffer = ChunkBuffer()
         self._chunk = OpenChunk(services.seats, services.spool, plan.body.client)
@@ -241,7 +243,7 @@ class Chunker:
         chunks, policy = self._services.chunks, self._plan.target.policy
         self._unstarted.discard(reservation)
         await chunks.store(
-            chunk_id, self._upload_id, self._key, body, policy, reservation.release, checksum, is_followed=is_followed
+            chunk_id, self.upload_id, self._key, body, policy, reservation.release, checksum, is_followed=is_followed
         )
 
     async def _reap(self, until: str) -> None:
@@ -268,7 +270,7 @@ class Chunker:
         await self._digests.check()
         if is_inline:
             inline = b"".join(rest)
-            return plan.draft(self._upload_id, self._size_bytes, [chunk_id_of(inline)], self._digests, inline=inline)
+            return plan.draft(self.upload_id, self._size_bytes, [chunk_id_of(inline)], self._digests, inline=inline)
         if rest or self._chunk.size_bytes:
             await self._send(rest, is_final=True)
         ids = tuple(self._ids)
@@ -278,7 +280,7 @@ class Chunker:
         if self._renewal is not None:
             await self._renewal
         await self.lease.renew(self._renew)
-        return plan.draft(self._upload_id, self._size_bytes, ids, self._digests, manifest=manifest)
+        return plan.draft(self.upload_id, self._size_bytes, ids, self._digests, manifest=manifest)
 
     def _renew_in_background(self) -> None:
         """A renewal may wait for a holder, and a client that cannot send meanwhile would time out. Raises what the last
@@ -295,12 +297,12 @@ class Chunker:
         plan, ids = self._plan, tuple(self._all_ids)
         if self._sends:
             await asyncio.wait(self._sends)
-        claim = ChunkClaim(self._key, self._upload_id, plan.target.policy, ids, plan.chunk_size_bytes, is_renewal=True)
+        claim = ChunkClaim(self._key, self.upload_id, plan.target.policy, ids, plan.chunk_size_bytes, is_renewal=True)
         await self._services.claims.secure(claim)
 
     def abandon(self) -> None:
         """Release all chunks of an upload that was not committed."""
-        self._services.references.on_abandoned(self._key, self._upload_id, self._all_ids)
+        self._services.references.on_abandoned(self._key, self.upload_id, self._all_ids)
 
     async def _manifest(self) -> Manifest:
         size = self._plan.chunk_size_bytes

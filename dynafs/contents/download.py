@@ -10,6 +10,7 @@ from typing import NamedTuple, Protocol
 from dynafs.admission.reservation import Client, Reservation
 from dynafs.contents.cached_runs import CachedRuns
 from dynafs.contents.lookahead import Lookahead
+from dynafs.contents.pins import Pin
 from dynafs.coordinator.prefetch import Prefetcher
 from dynafs.files import FileName, Version
 from dynafs.files.layout import SLICE_SIZE_BYTES, Span, read_size_bytes
@@ -127,12 +128,14 @@ class Download:
         self._is_slow = False
         #: whether any read so far had to wait for a disk or a peer
         self._has_waited = False
+        self._pin: Pin | None = None
 
-    async def begin(self) -> None:
-        """Read the first chunk. Raises ChunkUnavailable, Overloaded."""
+    async def begin(self, pin: Pin | None = None) -> None:
+        """Read the first chunk. pin: of the version, released at the end. Raises ChunkUnavailable, Overloaded."""
+        self._pin = pin
         if self._next_spans is not None:
-            await self._fetch_next(await self._source.take(_size_bytes(self._next_spans), self._client))
             try:
+                await self._fetch_next(await self._source.take(_size_bytes(self._next_spans), self._client))
                 await self._note_wait()
                 await asyncio.shield(self._fetches[0].body)
             except BaseException:
@@ -266,6 +269,8 @@ class Download:
         self._fetches.clear()
         if self._lookahead is not None:
             self._lookahead.close()
+        if self._pin is not None:
+            self._pin.release()
 
 
 def _cover(spans: list[tuple[int, Span]]) -> Span:

@@ -9,6 +9,7 @@ from dynafs.admission.reservation import GROWTH_TIMEOUT_FACTOR, Client, Reservat
 from dynafs.causality import Context
 from dynafs.contents.decryption import DecryptingDownload
 from dynafs.contents.download import Download
+from dynafs.contents.pins import Pins
 from dynafs.coordinator.chunk_reads import ChunkBytes
 from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.coordinator.commit import UNSTAMPED, Committer
@@ -47,6 +48,7 @@ class FileReader:
         self._records, self._committer, self._chunks = records, committer, chunks
         self._budget, self._chunks_ahead = budget, chunks_ahead
         self.cached_range = chunks.cached_range
+        self.pins = Pins()
 
     async def newest(self, name: FileName, policy: QuorumPolicy) -> Version:
         """Return the file's newest version, which W owners have stored. Raises NotFound if R owners have none, and
@@ -107,7 +109,7 @@ class FileReader:
         else:
             assert key is not None
             download = DecryptingDownload(self, name, version, ranges, client, self._chunks.prefetcher, key)
-        await download.begin()
+        await download.begin(self.pins.hold(version.upload_id) if version.manifest else None)
         return download
 
     async def stream(

@@ -124,7 +124,8 @@ async def copy_file(
         if source.name == target.name:
             is_restored = is_by_id and version.history is not None
             target = target._replace(is_restored=True) if is_restored else _replacing_only(record, target)
-        receipt = await store(await _with_attributes(version, attributes), target)
+        with services.files.pins.hold(version.upload_id):
+            receipt = await store(await _with_attributes(version, attributes), target)
     elif source.request is not None and await services.outcomes.find(source.request) is not None:
         return receipt
     if is_move:

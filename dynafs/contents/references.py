@@ -7,7 +7,6 @@ An owner keeps a chunk as long as any upload refers to it. A release only makes 
 import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
 from functools import partial
 from itertools import groupby
 from typing import NamedTuple
@@ -15,6 +14,7 @@ from typing import NamedTuple
 import msgspec
 
 from dynafs.contents.files import FileReader
+from dynafs.contents.missed_releases import MissedReleases, Row
 from dynafs.coordinator.stripes.presence import ask_places
 from dynafs.errors import DynafsError, RingOutdated, failure_code
 from dynafs.files import FileName, Version
@@ -40,9 +40,6 @@ RELEASED_IDS_MAX = 1_000_000
 #: Confirmations under way, each at one node, up to which a request leaves its own behind.
 CONFIRMING_MAX = 512
 
-#: (chunk id, upload id)
-_Row = tuple[bytes, bytes]
-
 
 class _Release(NamedTuple):
     """An upload that no longer needs its chunks. chunk_ids: None if they have to be read from the version's
@@ -61,6 +58,9 @@ class ReferenceNotifier:
         self._cluster, self._files = cluster, files
         self._waiting: deque[_Release] = deque()
         self._waiting_ids = 0
+        self._missed = MissedReleases()
+        #: the nodes to which missed releases are being sent
+        self._returned: list[str] = []
         #: `work` counts a task until a turn of the loop after its end, which would strand a release in the queue
         self._is_draining = False
         self.work = BoundedTasks("release of references", 1)
@@ -87,19 +87,40 @@ class ReferenceNotifier:
             return
         self._waiting.append(release)
         self._waiting_ids += count
+        self._begin_draining()
+
+    @property
+    def is_sending(self) -> bool:
+        """Whether releases are on their way to nodes that are up."""
+        return self._is_draining
+
+    def resend(self) -> None:
+        """Send the nodes that are up the releases that they have missed."""
+        self._returned = list(filter(self._cluster.is_up, self._missed.nodes_among(self._cluster.view.nodes)))
+        if self._returned:
+            self._begin_draining()
+
+    def _begin_draining(self) -> None:
         if not self._is_draining:
             self._is_draining = True
             self.work.begin(self._drain())
 
     async def _drain(self) -> None:
-        while self._waiting:
+        while self._waiting or self._returned:
             with reporting("release of references"):
                 await self._send_some()
+                await self._resend_some()
         self._is_draining = False
+
+    async def _resend_some(self) -> None:
+        if self._returned:
+            node = self._returned.pop(0)
+            if (rows := self._missed.take(node, ROWS_MAX)) and await self._notify(node, rows):
+                self._returned.append(node)
 
     async def _send_some(self) -> None:
         """Send what has piled up in one round: with a round for each upload, mass deletes would overflow the queue."""
-        rows: list[_Row] = []
+        rows: list[Row] = []
         while self._waiting and len(rows) < ROWS_MAX:
             release = self._waiting.popleft()
             self._waiting_ids -= len(release.chunk_ids or ())
@@ -109,7 +130,7 @@ class ReferenceNotifier:
                 rows += self._rows(release, release.chunk_ids)
         await self._notify_owners(rows)
 
-    def _rows(self, release: _Release, ids: Sequence[bytes]) -> list[_Row]:
+    def _rows(self, release: _Release, ids: Sequence[bytes]) -> list[Row]:
         """Return the references to chunks, in each form that they may have."""
         if self._cluster.view.has_holders and (release.version is None or may_be_coded(release.version)):
             ids = [*ids, *(fragment_id(one, slot) for one in ids for slot in range(SLOTS))]
@@ -123,22 +144,26 @@ class ReferenceNotifier:
         except DynafsError as error:
             log.debug("reference.release_failed", code=failure_code(error))
 
-    async def _notify_owners(self, rows: Sequence[_Row]) -> None:
+    async def _notify_owners(self, rows: Sequence[Row]) -> None:
         for start in range(0, len(rows), ROWS_MAX):
-            rows_of: dict[str, list[_Row]] = {}
+            rows_of: dict[str, list[Row]] = {}
             for row in rows[start : start + ROWS_MAX]:
                 for node in self._cluster.owners(row[0]):
                     rows_of.setdefault(node, []).append(row)
             await asyncio.gather(*(self._notify(node, some) for node, some in rows_of.items()))
 
-    async def _notify(self, node: str, rows: list[_Row]) -> None:
-        # References that a node fails to release are checked when they get old.
-        with suppress(DynafsError):
+    async def _notify(self, node: str, rows: list[Row]) -> bool:
+        """Release references at a node; return whether it has done so."""
+        try:
             if self._cluster.supports(node, ReleaseUploads, unknown="old"):
                 await self._cluster.call(node, ReleaseUploads(), msgspec.msgpack.encode(rows))
-                return
-            for upload_id, some in groupby(rows, key=lambda row: row[1]):
-                await self._cluster.call(node, ReleaseReferences(b"".join(one for one, _ in some), upload_id))
+            else:
+                for upload_id, some in groupby(rows, key=lambda row: row[1]):
+                    await self._cluster.call(node, ReleaseReferences(b"".join(one for one, _ in some), upload_id))
+        except DynafsError:
+            self._missed.add(node, rows)
+            return False
+        return True
 
     async def unconfirmed(
         self, key: bytes, upload_id: bytes, ids: Sequence[bytes], policy: QuorumPolicy, *, is_copy: bool = False

@@ -53,6 +53,7 @@ class Uploader:
                 context = self._committer.begin_context(target.name.key, target.policy)
             chunker = Chunker(self._services, plan, seat)
             pieces = ReadAhead(source, plan.body, self._services.spool)
+            pin = self._services.pins.hold(chunker.upload_id)
             try:
                 async with chunker, pieces:
                     async for piece in pieces:
@@ -67,6 +68,7 @@ class Uploader:
                 async with self._windows[target.policy].room_for(draft.size_bytes) if draft.inline else nullcontext():
                     return await self._publisher.publish(target, draft, Held(chunker.lease, chunker.abandon), context)
             finally:
+                pin.release()
                 if context is not None:
                     context.cancel()
                     context.add_done_callback(note_failure)

@@ -106,6 +106,7 @@ class Joiner:
     async def add_chunks(self, name: FileName, version: Version, layout: Layout, first: int = 0) -> None:
         """Add chunks of a stored version, from number `first` on. layout: of these chunks. Raises QuorumError,
         ChunkUnavailable."""
+        self._assembly.pin(version)
         await self._end_row()
         self._layouts.append(layout)
         stop = first + layout.chunk_count
@@ -125,6 +126,7 @@ class Joiner:
         if version.manifest is None:
             await self.add_bytes((version.inline or b"")[start:stop])
             return
+        self._assembly.pin(version)
         layout = version.manifest.layout(version.size_bytes)
         spans = deque(layout.spans(start, stop))
         if spans and not spans[0].is_whole:

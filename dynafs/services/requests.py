@@ -124,6 +124,7 @@ class RequestServices(GroundServices):
             self.seats,
             store.spool,
             claims,
+            self.files.pins,
         )
         #: quorum of the cluster's own records
         self.own_quorum = self.buckets.own_quorum

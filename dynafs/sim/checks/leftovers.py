@@ -20,5 +20,6 @@ def leftovers(world: World, name: str) -> str:
         "bytes of uploads": node.services.seats.held_bytes + node.services.sending.held_bytes,
         "bytes in the spool": node.store.spool.held_bytes,
         "bytes of downloads": node.services.downloads.held_bytes,
+        "pins": len(node.services.files.pins.upload_ids()),
     }
     return ", ".join(f"{what}: {value}" for what, value in found.items() if value)
