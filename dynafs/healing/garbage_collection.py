@@ -10,14 +10,14 @@ a stored file, however the copy arrived.
 A reference is checked when it was released, or when it was not confirmed for `reference_age_s` (the walk confirms the
 references of living versions). The check asks every node that may hold the file's record, all N owners and all
 fallbacks, whether a version of this upload exists; while one of them does not answer, the reference stays. If none has
-such a version, the check is repeated after `collection_grace_s`, measured by the monotonic clock, and the reference has
+such a version, the check is repeated after `collection_grace_s` of running time (`grace`), and the reference has
 then expired unless it was confirmed in the meantime. A reference that was not released may be one of an upload in
 flight, so its grace also outlasts the lease of any gateway (`contents.lease`), whatever the settings. An expired
 reference thus always belongs to an upload that can no longer commit.
 
 The work follows what was deleted. A run reads only the queue on disk, which releases fill, and now and then the sweep
 (`reference_sweep`). The time of a first check is a note in the queue, so any number of references can wait for their
-second one. A note counts only in the process that wrote it, since monotonic clocks start anew.
+second one. A reclaim makes the same checks and the same scan, with a clearance in place of the grace.
 
 Alternatives: reference counts across nodes cannot be kept exact while nodes fail. Trusting the coordinator of an
 overwrite would remove chunks that a stale owner may still return.
@@ -26,12 +26,14 @@ Tested in the simulator: after every run exactly the chunks of living versions a
 """
 
 import asyncio
-import struct
 from collections.abc import AsyncIterator, Awaitable, Iterable, Sequence
+from typing import NamedTuple
 
 from dynafs.config import HealingSettings
 from dynafs.errors import DynafsError, PeerUnreachable
 from dynafs.healing.candidates import Candidates
+from dynafs.healing.deleted_backlog import DeletedBacklog
+from dynafs.healing.grace import Clearance, Grace
 from dynafs.healing.handoff import Handoff
 from dynafs.healing.hidden_versions import HiddenVersions
 from dynafs.healing.manifest_scan import ManifestScan
@@ -57,9 +59,12 @@ DEAD_MAX = 1_000_000
 #: Intervals in which a run should end. Most runs only look at an empty queue, but one with a scan reads all records.
 WITHIN_INTERVALS = 36
 
-#: The note of a first check: the token of the process, the reference's time, and the monotonic seconds of the check.
-_TOKEN_SIZE_BYTES = 8
-_NOTE = struct.Struct(f">{_TOKEN_SIZE_BYTES}sQd")
+
+class _Order(NamedTuple):
+    """A run that a reclaim waits for. done: gets its last error, empty if it had none."""
+
+    clearance: Clearance | None
+    done: asyncio.Future[str]
 
 
 class GarbageCollector:
@@ -84,28 +89,60 @@ class GarbageCollector:
         self._rescue, self._jobs, self._schedule = rescue, jobs, schedule
         interval_s = settings.collection_interval_s
         within_s = min(WITHIN_INTERVALS * interval_s, settings.reference_age_s)
-        self.job = jobs.add("collection", self._collect, interval_s, within_s=within_s, frees_space=True)
-        # A start begins all graces anew. As after a release, they must begin soon to end in time for the same scan.
+        self.job = jobs.add("collection", self._run, interval_s, within_s=within_s, frees_space=True)
+        # As after a release, the graces of what the sweep finds must begin soon to end in time for the same scan.
         self.job.run_soon(self._limits.collect_soon_s)
         self._uploads = UploadLookup(cluster, self.job)
         self._scan = ManifestScan(cluster, store, reader, self.job)
         self._sweep = ReferenceSweep(cluster, store, clock, self.job, settings.reference_age_s)
-        self._token = clock.random_bytes(_TOKEN_SIZE_BYTES)
+        self.grace = Grace(store, clock, cluster.limits)
+        self.backlog = DeletedBacklog(cluster, store, self.grace, self.job, interval_s)
+        self._order: _Order | None = None
 
-    async def _collect(self, job: Job) -> None:
+    def on_released(self) -> None:
+        """Check released references soon."""
+        self.job.run_soon(self._limits.collect_soon_s)
+        self.backlog.has_unchecked = True
+        self.backlog.on_changed()
+
+    async def run_at_once(self, clearance: Clearance | None = None) -> str:
+        """Make all first checks, and remove what a clearance covers. Return why some of that was left out, else
+        nothing. For one caller at a time."""
+        self._order = order = _Order(clearance, self._cluster.loop.create_future())
+        self.job.run_now()
+        self._schedule.end_wait()
+        return await order.done
+
+    async def _run(self, job: Job) -> None:
+        order, self._order, obstacle = self._order, None, "the job collection has failed"
+        self.grace.clearance = None if order is None else order.clearance
+        try:
+            await self._collect(job, is_thorough=job.is_requested and order is None)
+            obstacle = job.status.last_error if job.has_error else ""
+        except DynafsError as error:
+            obstacle = error.message
+            raise
+        finally:
+            self.backlog.on_changed()
+            if order is not None and not order.done.done():
+                order.done.set_result(obstacle)
+
+    async def _collect(self, job: Job, *, is_thorough: bool) -> None:
+        """is_thorough: an operator has started this job, so it waits for no schedule."""
         dropped_before = job.status.mended
-        if self._sweep.is_due():
+        if is_thorough or self._sweep.is_due():
             try:
                 await self._sweep.run()
             except DynafsError as error:
                 job.note(error)
         # A second check frees nothing without a scan, so both wait for their turn.
-        has_turn = may_expire = self._schedule.take_turn() or job.is_requested
+        has_turn = may_expire = self._schedule.take_turn() or is_thorough or self.grace.clearance is not None
+        self.backlog.has_unchecked = False
         candidates, start, end, needs_turn = Candidates(), b"", b"", False
         async for page in self._queue(b""):
             due = await self._triage(page)
             if not needs_turn and not has_turn:
-                needs_turn = any(self._is_past_grace(*one) for one in self._answerable(due).items())
+                needs_turn = any(self.grace.is_over(*one) for one in self._answerable(due).items())
             expired = await self._check(due, may_expire=may_expire)
             assert all(due[one] is not None for one in expired), "a reference would expire at its first check"
             for one in await self._drop_all(expired, keeps_last=True):
@@ -115,6 +152,7 @@ class GarbageCollector:
             if len(candidates) >= DEAD_MAX:
                 may_expire = await self._remove_unused(candidates, start, end)
                 candidates, start = Candidates(), end
+        await self.grace.store()
         if candidates:
             await self._remove_unused(candidates, start, end)
         if needs_turn:
@@ -139,7 +177,7 @@ class GarbageCollector:
             await self.job.turn.give_way()
             one = entry.reference
             if one is not None and not is_within(one, now_ms, self._age_ms):
-                due[one] = self._first_check_s(entry)
+                due[one] = self.grace.first_check_s(entry)
             elif one is not None and self._cluster.me not in self._cluster.owners(one.chunk_id):
                 misplaced.append(one)
             else:
@@ -150,27 +188,14 @@ class GarbageCollector:
             await self._hint_misplaced(misplaced)
         return due
 
-    def _first_check_s(self, entry: QueueEntry) -> float | None:
-        """Return when this process first found no version for the reference as it is now, None if it has not."""
-        if entry.reference is None or entry.note is None or len(entry.note) != _NOTE.size:
-            return None
-        token, since_ms, checked_s = _NOTE.unpack(entry.note)
-        return checked_s if (token, since_ms) == (self._token, entry.reference.since_ms) else None
-
-    def _is_past_grace(self, reference: Reference, first_check_s: float | None) -> bool:
-        grace_s = self._limits.grace_s if reference.is_released else self._limits.unreleased_grace_s
-        return first_check_s is not None and self._clock.monotonic_s() - first_check_s >= grace_s
-
     async def _check(self, due: dict[Reference, float | None], *, may_expire: bool) -> list[Reference]:
         """Check references that are due: confirm those in use, return those found unused twice."""
         # Nothing could follow from a check during the grace.
-        due = {
-            one: at_s for one, at_s in due.items() if at_s is None or (may_expire and self._is_past_grace(one, at_s))
-        }
+        due = {one: at_s for one, at_s in due.items() if at_s is None or (may_expire and self.grace.is_over(one, at_s))}
         if not (due := self._answerable(due)):
             return []
         known = await self._look_up(due)
-        now_s, expired, in_use = self._clock.monotonic_s(), list[Reference](), list[Reference]()
+        expired, in_use = list[Reference](), list[Reference]()
         notes: dict[Reference, bytes] = {}
         for one, first_check_s in due.items():
             await self.job.turn.give_way()
@@ -179,7 +204,7 @@ class GarbageCollector:
             if known.holders[one.key, one.upload_id]:
                 in_use.append(one)
             elif first_check_s is None:
-                notes[one] = _NOTE.pack(self._token, one.since_ms, now_s)
+                notes[one] = self.grace.begin(one)
             else:
                 expired.append(one)
         notes |= {one: b"" for one in in_use if due[one] is not None}
@@ -240,7 +265,7 @@ class GarbageCollector:
             noted = (
                 one.reference
                 for one in page
-                if one.reference and self._is_past_grace(one.reference, self._first_check_s(one))
+                if one.reference and self.grace.is_over(one.reference, self.grace.first_check_s(one))
             )
             is_used = {one: candidates.is_used(one.chunk_id) for one in noted if one in candidates}
             await self._drop_all([one for one in is_used if not is_used[one]], keeps_last=False)
@@ -264,7 +289,7 @@ class GarbageCollector:
                 if self._is_settled(one, known):
                     await self._keep(one)
                 elif not (known.holders[upload] or upload in known.unsure or is_within(one, now_ms, grace_ms)):
-                    await self._store.release_reference(one.chunk_id, one.upload_id)
+                    await self._store.release_reference(one.chunk_id, one.upload_id, is_guess=True)
             except DynafsError as error:
                 self.job.note(error)
 

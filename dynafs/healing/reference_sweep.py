@@ -27,7 +27,7 @@ class ReferenceSweep:
 
     def is_due(self) -> bool:
         """Return whether to sweep now. A node outside the ring always does: all that it has must go to others."""
-        if self._swept is None or self._job.is_requested or not self._cluster.is_member:
+        if self._swept is None or not self._cluster.is_member:
             return True
         ring_version, swept_s = self._swept
         is_old = self._clock.monotonic_s() - swept_s >= self._age_s / SWEEPS_PER_AGE

@@ -39,6 +39,7 @@ class ScanSchedule:
         self._start_s, self._turn_s = -math.inf, math.inf
         #: the end of this node's last work for a scan, and {role: how long it worked for that scan}
         self._worked_s, self._took_s = -math.inf, dict[str, float]()
+        self._is_hurried = asyncio.Event()
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handler for announcements."""
@@ -80,7 +81,14 @@ class ScanSchedule:
 
     async def wait_to_ask(self) -> None:
         """As a collector, wait until just before the planned start, if there is one."""
-        await asyncio.sleep(max(self._start_s - self.slack_s - self._now_s(), 0.0))
+        self._is_hurried.clear()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(max(self._start_s - self.slack_s - self._now_s(), 0.0)):
+                await self._is_hurried.wait()
+
+    def end_wait(self) -> None:
+        """Let a collector that waits to ask go on now."""
+        self._is_hurried.set()
 
     async def wait_to_read(self) -> None:
         """As a member, wait for the planned start if the requests for it are arriving."""

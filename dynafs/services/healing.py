@@ -91,7 +91,7 @@ class HealingServices(GatewayServices):
             clock,
             fence,
             healing.reference_age_s,
-            partial(self.jobs.run_soon, "collection", self.cluster.limits.collect_soon_s),
+            lambda: self.collector.on_released(),  # noqa: PLW0108  created later
         )
         #: merges a record that other owners already have into the local one
         self._merge = partial(self.record_service.merge_record, is_old=True)

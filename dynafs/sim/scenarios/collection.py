@@ -1,6 +1,7 @@
 """Garbage collection: contents that no version uses any more are removed."""
 
 import asyncio
+import struct
 from collections.abc import Generator
 
 import msgspec
@@ -227,18 +228,56 @@ async def work_of_collection_follows_deletes(stage: Stage) -> None:
 @scenario(WorldOptions(caps=TINY_CAPS))
 async def more_deletes_than_every_cap(stage: Stage) -> None:
     """Far more references die at once than a page or a scan holds. During their grace the nodes are killed or lose
-    their power, which starts the grace anew. One grace later all are freed."""
+    their power, which never shortens it. One grace later all are freed."""
     world, kept = stage.world, await _store_and_delete(stage, 12)
-    stored = chunk_count(stage)
+    stored, deleted_s = chunk_count(stage), world.loop.time()
     # Releases are not synced, and one that is lost waits for the age of references. This write makes them durable.
     expect(await stage.put("n1", "small", "small"), "a write fails")
     await asyncio.sleep(HEALING.collection_grace_s * (1 + world.options.seed % 9) / 10)
     world.cut_power(*world.names[: world.options.seed % 4])
     await restart_with(stage, AGELESS)
-    await asyncio.sleep(0.9 * HEALING.collection_grace_s)
-    expect(chunk_count(stage) == stored, "chunks were removed less than a grace after a start")
-    await asyncio.sleep(FREED_S - 0.9 * HEALING.collection_grace_s)
+    started_s = world.loop.time()
+    await asyncio.sleep(deleted_s + 0.95 * HEALING.collection_grace_s - started_s)
+    expect(chunk_count(stage) == stored, "chunks were removed less than a grace after the delete")
+    await asyncio.sleep(started_s + FREED_S - world.loop.time())
     expect(chunk_count(stage) == kept, f"{chunk_count(stage) - kept} chunks are left of deleted files")
+
+
+@scenario()
+async def nodes_never_run_for_a_grace(stage: Stage) -> None:
+    """All nodes are killed again and again, each time before a grace has passed. Deleted files are freed."""
+    kept = await _store_and_delete(stage, 3)
+    for _ in range(6):
+        await asyncio.sleep(0.75 * HEALING.collection_grace_s)
+        await restart_with(stage, AGELESS)
+    expect(chunk_count(stage) == kept, f"{chunk_count(stage) - kept} chunks are left of deleted files")
+
+
+@scenario()
+async def checks_of_an_older_version(stage: Stage) -> None:
+    """An older version of dynafs has noted first checks by the clock of its process. They shorten no grace."""
+    await _store_and_delete(stage, 3)
+    stored, note = chunk_count(stage), struct.pack(">8sQd", b"process", 0, -HEALING.collection_grace_s)
+    for node in stage.world.nodes.values():
+        await node.store.update_queue([entry._replace(note=note) for entry in await node.store.scan_queue(b"", 100)])
+    await restart_with(stage, AGELESS)
+    await asyncio.sleep(0.9 * HEALING.collection_grace_s)
+    expect(chunk_count(stage) == stored, "chunks were removed less than a grace after the delete")
+
+
+@scenario()
+async def owner_misses_a_release(stage: Stage) -> None:
+    """A node is off while a file is deleted. It frees the chunks a grace after its start, like the others."""
+    await restart_with(stage, AGELESS)
+    expect(await stage.put("n1", "f", "v", MIDDLE), "a write fails")
+    await asyncio.sleep(1.0)
+    first, _, last = stage.owners("f")
+    stage.world.kill(last)
+    expect(await stage.client.delete(first, Target("demo", "f")), "a delete fails")
+    await asyncio.sleep(5.0)
+    stage.world.start(last)
+    await asyncio.sleep(2 * FREED_S)
+    expect(chunk_count(stage) == 0, f"{chunk_count(stage)} chunks are left of a deleted file")
 
 
 @scenario()

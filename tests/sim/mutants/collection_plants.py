@@ -1,6 +1,7 @@
 """Bugs in the queue of garbage collection."""
 
-from dynafs.healing import garbage_collection
+from dynafs.contents.missed_releases import MissedReleases
+from dynafs.healing import grace
 from dynafs.healing.garbage_collection import GarbageCollector
 from dynafs.healing.reference_sweep import ReferenceSweep
 from dynafs.storage import chunk_batch
@@ -30,8 +31,8 @@ async def _scan_once_per_run(self, *arguments):
 
 
 def _trust_any_note(self, entry):
-    """Count the grace from a check by an earlier process, whose monotonic clock was another one."""
-    return garbage_collection._NOTE.unpack(entry.note)[2] if entry.note else None
+    """Count the grace from a check by an older version, whose clock was another one."""
+    return grace._NOTE.unpack(entry.note)[2] if entry.note else None
 
 
 async def _keep_dead_references_of_used_chunks(self, *arguments):
@@ -48,6 +49,10 @@ async def _trust_the_first_lookup(self, confirmed):
     """Leave references confirmed whose releases arrived during the check."""
 
 
+async def _store_nothing(self):
+    """Forget the running time with the process."""
+
+
 COLLECTION_PLANTS = {
     "check-undoes-release": [(GarbageCollector, "_recheck", _trust_the_first_lookup)],
     "dead-reference-outlasts-scan": [(GarbageCollector, "_remove_unused", _keep_dead_references_of_used_chunks)],
@@ -55,5 +60,7 @@ COLLECTION_PLANTS = {
     "queue-trusted-at-start": [(ReferenceSweep, "is_due", _trust_the_queue_at_start)],
     "release-not-queued": [(chunk_batch, "enqueue", _queue_nothing)],
     "one-scan-per-run": [(GarbageCollector, "_remove_unused", _scan_once_per_run)],
-    "check-outlives-its-process": [(GarbageCollector, "_first_check_s", _trust_any_note)],
+    "check-outlives-its-process": [(grace.Grace, "first_check_s", _trust_any_note)],
+    "grace-begins-anew": [(grace.Grace, "store", _store_nothing)],
+    "missed-release-forgotten": [(MissedReleases, "add", lambda *_: None)],
 }

@@ -1,0 +1,94 @@
+"""The grace between the two checks of a reference, and the clearance that can stand in for it.
+
+Problem: a wall clock can jump, and a monotonic one starts anew with each process. By that alone, a node that is never
+on for a whole grace would free nothing.
+
+Rule: the grace is measured in the node's running time, which is stored while a grace is under way. A crash sets it back
+to the stored value, so it is never ahead of the time that has really passed. The time of a first check is a note in the
+queue. It counts only with the token of this clock: older versions write notes by a clock of their process.
+"""
+
+import math
+import struct
+from collections.abc import Container
+from contextlib import suppress
+from typing import NamedTuple
+
+from dynafs.config.time_limits import TimeLimits
+from dynafs.errors import StoreError
+from dynafs.ports import Clock, QueueEntry, Reference, Store
+
+RUNNING_TIME_FACT = "collection_running_time"
+_TOKEN_SIZE_BYTES = 8
+#: The token, and the running time.
+_FACT = struct.Struct(f">{_TOKEN_SIZE_BYTES}sd")
+#: The token, the reference's time, and the running time of the check.
+_NOTE = struct.Struct(f">{_TOKEN_SIZE_BYTES}sQd")
+
+
+class Clearance(NamedTuple):
+    """All members have confirmed that what was in flight at a running time has ended, except for these uploads."""
+
+    at_s: float
+    pinned: Container[bytes]
+
+    def covers(self, reference: Reference, first_check_s: float) -> bool:
+        """Return whether a reference needs no grace. An upload that has not ended may be at a node outside the ring,
+        which was not asked."""
+        return reference.has_ended and first_check_s <= self.at_s and reference.upload_id not in self.pinned
+
+
+class Grace:
+    """Decides when the references of one node are due for their second check."""
+
+    def __init__(self, store: Store, clock: Clock, limits: TimeLimits) -> None:
+        self._store, self._clock, self._limits = store, clock, limits
+        self._token, self._stored_s = clock.random_bytes(_TOKEN_SIZE_BYTES), 0.0
+        if len(fact := store.fact(RUNNING_TIME_FACT) or b"") == _FACT.size:
+            self._token, self._stored_s = _FACT.unpack(fact)
+        self._offset_s = self._stored_s - clock.monotonic_s()
+        #: the latest first check that this process has made or seen
+        self._latest_check_s = -math.inf
+        #: for the current run of the collector
+        self.clearance: Clearance | None = None
+
+    def now_s(self) -> float:
+        """Return the running time."""
+        return self._clock.monotonic_s() + self._offset_s
+
+    def begin(self, reference: Reference) -> bytes:
+        """Return the note of a first check that has just found no version."""
+        self._latest_check_s = self.now_s()
+        return _NOTE.pack(self._token, reference.since_ms, self._latest_check_s)
+
+    def first_check_s(self, entry: QueueEntry) -> float | None:
+        """Return when a check first found no version for the reference as it is now, None if that is not known."""
+        if entry.reference is None or entry.note is None or len(entry.note) != _NOTE.size:
+            return None
+        token, since_ms, checked_s = _NOTE.unpack(entry.note)
+        if (token, since_ms) != (self._token, entry.reference.since_ms) or checked_s > self.now_s():
+            return None
+        self._latest_check_s = max(self._latest_check_s, checked_s)
+        return float(checked_s)
+
+    def is_over(self, reference: Reference, first_check_s: float | None) -> bool:
+        """Return whether a second check that finds no version lets the reference expire."""
+        if first_check_s is None:
+            return False
+        if self.clearance is not None and self.clearance.covers(reference, first_check_s):
+            return True
+        grace_s = self._limits.grace_s if reference.is_released else self._limits.unreleased_grace_s
+        return self.now_s() - first_check_s >= grace_s
+
+    @property
+    def left_s(self) -> float:
+        """The time until the grace of all released references is over that have had their first check."""
+        return max(self._latest_check_s + self._limits.grace_s - self.now_s(), 0.0)
+
+    async def store(self) -> None:
+        """Store the running time, unless no grace would gain by it: an idle disk may sleep."""
+        if self._stored_s < self._latest_check_s + self._limits.unreleased_grace_s:
+            now_s = self.now_s()
+            with suppress(StoreError):  # graces are then longer after a restart
+                await self._store.put_fact(RUNNING_TIME_FACT, _FACT.pack(self._token, now_s))
+                self._stored_s = now_s
