@@ -1,6 +1,7 @@
 """Requests of operators: the ring, nodes, jobs, hints, the census."""
 
-from collections.abc import Mapping
+import asyncio
+from collections.abc import Callable, Mapping
 
 import msgspec
 
@@ -22,6 +23,7 @@ from dynafs.api.operating.join_tokens import LIFETIME_S, IssuedJoinToken, NewJoi
 from dynafs.api.operating.losses import LostObjects
 from dynafs.api.operating.nodes import MachineAction, NodeAction, RestartCheck, Throttle
 from dynafs.api.operating.placement import Explanation, Places
+from dynafs.api.operating.reclaim import Reclaim
 from dynafs.api.operating.ring import Ring, RingHistory, RingPlan, RingStatus, RingTransfers
 from dynafs.api.operating.ring_changes import ExpelledNode, RingChange, RingCommit, TrustedNode
 from dynafs.api.operating.ring_keys import RingKeys
@@ -31,6 +33,8 @@ from dynafs.api.spec import Spec, SpecChange, SpecOutcome, SpecRemark
 from dynafs.client.requests.connection import Connection, encoded
 from dynafs.client.requests.urls import quoted, quoted_name
 from dynafs.errors import AnswerUnexpected, ServerRefused
+
+_RECLAIM_POLL_S = 0.25
 
 
 class OperatorCalls(Connection):
@@ -110,6 +114,17 @@ class OperatorCalls(Connection):
     async def confirm_date(self, date: str) -> DateConfirmation:
         """Tell the nodes whose clocks went back that these are right. date: today's in UTC, such as 2026-12-24."""
         return await self.json("POST", "/v1/cluster/confirm-date", DateConfirmation, data=encoded(TodaysDate(date)))
+
+    async def reclaim_space(self, on_progress: Callable[[Reclaim], None] | None = None) -> Reclaim:
+        """Free deleted data on all nodes now, and return when they have finished. `is_complete` of the result is false
+        if something was in the way, such as a member that is down. on_progress: called while nodes are at work."""
+        found = await self.json("POST", "/v1/space/reclaim", Reclaim)
+        while found.is_running:
+            if on_progress is not None:
+                on_progress(found)
+            await asyncio.sleep(_RECLAIM_POLL_S)
+            found = await self.json("GET", "/v1/space/reclaim", Reclaim)
+        return found
 
     async def put_node_out(self, node: str) -> Healing:
         """Stop waiting for a node or a machine that is down. It returns by itself."""

@@ -126,6 +126,11 @@ class TimeLimits:
         return self._longest_silence_s
 
     @property
+    def settled_s(self) -> float:
+        """Until the reads of records that any node has begun have ended, and what it has sent has arrived."""
+        return max(DECIDED_DEADLINES * self.longest_request_s, self.delivered_s)
+
+    @property
     def attempt_s(self) -> float:
         """Until a commit of any node has ended, also at the owner to which it was forwarded."""
         return _attempt_s(self.longest_request_s)

@@ -27,7 +27,6 @@ Tested in the simulator: after every run exactly the chunks of living versions a
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Iterable, Sequence
-from typing import NamedTuple
 
 from dynafs.config import HealingSettings
 from dynafs.errors import DynafsError, PeerUnreachable
@@ -36,6 +35,7 @@ from dynafs.healing.deleted_backlog import DeletedBacklog
 from dynafs.healing.grace import Clearance, Grace
 from dynafs.healing.handoff import Handoff
 from dynafs.healing.hidden_versions import HiddenVersions
+from dynafs.healing.job_runs import run_to_end
 from dynafs.healing.manifest_scan import ManifestScan
 from dynafs.healing.reference_sweep import ReferenceSweep
 from dynafs.healing.rescue import RescueGuard
@@ -58,13 +58,6 @@ PAGE_REFERENCES = 512
 DEAD_MAX = 1_000_000
 #: Intervals in which a run should end. Most runs only look at an empty queue, but one with a scan reads all records.
 WITHIN_INTERVALS = 36
-
-
-class _Order(NamedTuple):
-    """A run that a reclaim waits for. done: gets its last error, empty if it had none."""
-
-    clearance: Clearance | None
-    done: asyncio.Future[str]
 
 
 class GarbageCollector:
@@ -97,7 +90,9 @@ class GarbageCollector:
         self._sweep = ReferenceSweep(cluster, store, clock, self.job, settings.reference_age_s)
         self.grace = Grace(store, clock, cluster.limits)
         self.backlog = DeletedBacklog(cluster, store, self.grace, self.job, interval_s)
-        self._order: _Order | None = None
+        #: for the next run, if a reclaim has asked for it
+        self._is_ordered = False
+        self._clearance: Clearance | None = None
 
     def on_released(self) -> None:
         """Check released references soon."""
@@ -105,27 +100,23 @@ class GarbageCollector:
         self.backlog.has_unchecked = True
         self.backlog.on_changed()
 
-    async def run_at_once(self, clearance: Clearance | None = None) -> str:
-        """Make all first checks, and remove what a clearance covers. Return why some of that was left out, else
-        nothing. For one caller at a time."""
-        self._order = order = _Order(clearance, self._cluster.loop.create_future())
-        self.job.run_now()
+    async def run_at_once(self, clearance: Clearance | None = None) -> None:
+        """Make all first checks, and remove what a clearance covers. For one caller at a time. Raises StoreFailed with
+        the cause if some of that was left out."""
+        self._is_ordered, self._clearance = True, clearance
         self._schedule.end_wait()
-        return await order.done
+        try:
+            await run_to_end(self.job)
+        finally:
+            self._is_ordered, self._clearance = False, None
 
     async def _run(self, job: Job) -> None:
-        order, self._order, obstacle = self._order, None, "the job collection has failed"
-        self.grace.clearance = None if order is None else order.clearance
+        self.grace.clearance = self._clearance
         try:
-            await self._collect(job, is_thorough=job.is_requested and order is None)
-            obstacle = job.status.last_error if job.has_error else ""
-        except DynafsError as error:
-            obstacle = error.message
-            raise
+            await self._collect(job, is_thorough=job.is_requested and not self._is_ordered)
         finally:
+            self.grace.clearance = None
             self.backlog.on_changed()
-            if order is not None and not order.done.done():
-                order.done.set_result(obstacle)
 
     async def _collect(self, job: Job, *, is_thorough: bool) -> None:
         """is_thorough: an operator has started this job, so it waits for no schedule."""

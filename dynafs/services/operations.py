@@ -56,6 +56,10 @@ from dynafs.rebalance.partition_pull import PartitionPull
 from dynafs.rebalance.policy_survey import PolicySurvey
 from dynafs.rebalance.promise_settlement import PromiseSettlement
 from dynafs.rebalance.rebalancer import Rebalancer
+from dynafs.reclaim.confirmation import Confirmation
+from dynafs.reclaim.control import ReclaimControl
+from dynafs.reclaim.reclaimer import Reclaimer
+from dynafs.reclaim.watch import BacklogWatch
 from dynafs.ring.transition import RingState, Step
 from dynafs.services.ground import Ground
 from dynafs.services.healing import HealingServices
@@ -70,6 +74,7 @@ class OperationServices(HealingServices):
         super().__init__(settings, ground)
         self._compose_operations()
         self._compose_ring_changes()
+        self._compose_reclaim()
         self._compose_health()
         self.status.master_key = master_key_status(self.keyring, settings.encryption)
         key_changes = StoreKeyChanges(self.cluster, self.consensus, self.keyring, self.register.kept_keys, self.clock)
@@ -230,6 +235,7 @@ class OperationServices(HealingServices):
             self.jobs.clear_stalls,
             self.walker.on_peer_up,
             self._losses.wake,
+            self.references.resend,
         )
         self.watch = PeerWatch(self.cluster, on_up, self.anti_entropy.on_peer_down, self.absences.note_missed)
 
@@ -245,6 +251,17 @@ class OperationServices(HealingServices):
         self._return = Return(self._review_services, self.committer.gate, self.jobs)
         self._serve(self.absences)
         self._follow_absences()
+
+    def _compose_reclaim(self) -> None:
+        """Create what frees deleted data without its grace."""
+        cluster, store, collector, compactor = self.cluster, self._store, self.collector, self.compactor
+        confirmation = Confirmation(cluster, self.files.pins, self.references, self.committer.drain)
+        self.reclaimer = Reclaimer(cluster, store, confirmation, collector, compactor, self.jobs)
+        self.reclaims = ReclaimControl(cluster, self.reclaimer)
+        self.backlogs = BacklogWatch(
+            cluster, store, collector.backlog, compactor, self.reclaimer, self.settings.healing
+        )
+        self._serve(confirmation, self.reclaims)
 
     def _follow_absences(self) -> None:
         self._return.wake()
@@ -270,6 +287,7 @@ class OperationServices(HealingServices):
         return [
             *self.own_problems(),
             *self._losses.problems(),
+            *self.backlogs.problems(),
             *self._past_losses.problems(),
             *assertions,
             *detour_problems(self._ground.detours()),

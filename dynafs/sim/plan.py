@@ -93,6 +93,7 @@ class Plan(msgspec.Struct, frozen=True):
     fault; only plans for a versioned bucket have them (`versions.plan`). has_last_loss: after repair, as many disks are
     destroyed at once as the code allows. stock: the form of some files that are stored first; empty for none.
     has_events: its buckets send events to a webhook. has_vault: it has a further bucket, see `sim.vault`.
+    has_reclaims: nodes reclaim space all the time.
     """
 
     options: WorldOptions
@@ -107,6 +108,7 @@ class Plan(msgspec.Struct, frozen=True):
     stock: Literal["", "copies", "stripes"] = ""
     has_events: bool = False
     has_vault: bool = False
+    has_reclaims: bool = False
 
     @property
     def size(self) -> tuple[int, int, int]:

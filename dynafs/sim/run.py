@@ -49,6 +49,7 @@ from dynafs.sim.faults import FaultInjector
 from dynafs.sim.guard import isolated
 from dynafs.sim.operators import Decisions, finish_raises, operate
 from dynafs.sim.plan import HARMLESS, Plan, Step
+from dynafs.sim.reclaiming import reclaim_during
 from dynafs.sim.vault import VaultClient
 from dynafs.sim.versions.at_rest import RowsAccounted, read_all_versions
 from dynafs.sim.versions.workload import act, run_prelude
@@ -131,6 +132,8 @@ async def _run_steps(world: World, history: History, plan: Plan, vault: VaultCli
         clients = [_act(world, history, number, steps) for number, steps in enumerate(plan.clients)]
     if vault is not None:
         clients.append(vault.run(plan))
+    if plan.has_reclaims:
+        clients.append(reclaim_during(world, history, plan))
     seed = plan.options.seed
     injector = FaultInjector(world, seed, min((r for r, _ in plan.buckets.values()), default=plan.options.r))
     await asyncio.gather(injector.run(plan.faults), operate(world, plan.changes, seed), *clients)

@@ -14,6 +14,7 @@ from itertools import islice
 from multiprocessing import get_context, parent_process
 from threading import Thread
 
+import msgspec
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
@@ -45,6 +46,7 @@ class Workload(StrEnum):
     EVENTS = " --events"
     ABSENCES = " --absences"
     MAJORITIES = " --majorities"
+    RECLAIMS = " --reclaims"
 
     @property
     def has_plans(self) -> bool:
@@ -61,6 +63,9 @@ class Workload(StrEnum):
         return with_vault(self._draw(seed))
 
     def _draw(self, seed: int) -> Plan:
+        if self is Workload.RECLAIMS:
+            draw = (draw_plan, draw_versioned_plan, draw_coded_plan, draw_absence_plan, draw_plan)[seed % 5]
+            return msgspec.structs.replace(draw(seed), has_reclaims=True)
         if self is Workload.ABSENCES:
             return draw_absence_plan(seed)
         if self is Workload.EVENTS:

@@ -47,6 +47,7 @@ REPLICATION = (
     "multipart",
     "quorum",
     "rebalance",
+    "reclaim",
     "replica",
     "ring",
     "storage",

@@ -16,6 +16,7 @@ class ShortWaits(TimeLimits):
     """Limits that go by the node's own settings alone, and take its grace literally."""
 
     unreleased_grace_s = property(lambda limits: limits.grace_s)
+    settled_s = 0.5
 
     def set_peers(self, peers):
         super().set_peers(())
@@ -34,5 +35,6 @@ def install(assign=setattr):
 
     set_wait_after_loss(WAIT_S / TIMEOUTS["request_s"], assign)
     assign(TimeLimits, "unreleased_grace_s", ShortWaits.__dict__["unreleased_grace_s"])
+    assign(TimeLimits, "settled_s", ShortWaits.settled_s)
     assign(disk_gate.DiskGate, "hold_own_reads", hold_own_reads)
     assign(rollback_watch, "STOP_S_MAX", TIMEOUTS["request_s"])

@@ -49,6 +49,7 @@ from dynafs.api.operating.join_tokens import IssuedJoinToken, NewJoinToken
 from dynafs.api.operating.losses import LostObjects
 from dynafs.api.operating.nodes import ClusterView, Health, MachineAction, NodeAction, Readiness, RestartCheck, Throttle
 from dynafs.api.operating.placement import Explanation, Places
+from dynafs.api.operating.reclaim import Reclaim
 from dynafs.api.operating.ring import Ring, RingHistory, RingOwners, RingPlan, RingStatus, RingTransfers
 from dynafs.api.operating.ring_changes import ExpelledNode, RingChange, RingCommit, TrustedNode
 from dynafs.api.operating.ring_keys import RingKeys
@@ -103,6 +104,7 @@ from dynafs.http.native.operating.oidc import LoginRoutes, ProviderRoutes, provi
 from dynafs.http.native.operating.owners import OwnerRoutes
 from dynafs.http.native.operating.policies import CheckRoutes, PolicyRoutes
 from dynafs.http.native.operating.public import PublicRoutes
+from dynafs.http.native.operating.reclaim import ReclaimRoutes
 from dynafs.http.native.operating.recovery import RecoveryRoutes
 from dynafs.http.native.operating.ring import RingRoutes
 from dynafs.http.native.operating.sessions import SessionRoutes
@@ -327,6 +329,11 @@ HEALING = Resource(HealingRoutes, (
 CLOCKS = Resource(ClockRoutes, (
     Route("POST", "/v1/cluster/confirm-date", Action.OPERATE, ClockRoutes.confirm, "Believe clocks that went back",
           DateConfirmation, takes=JsonBody(TodaysDate, '{"date": "2026-12-24"}')),
+))  # fmt: skip
+
+RECLAIM = Resource(ReclaimRoutes, (
+    Route("POST", "/v1/space/reclaim", Action.OPERATE, ReclaimRoutes.start, "Free deleted data now", Reclaim, 202),
+    Route("GET", "/v1/space/reclaim", Action.INSPECT, ReclaimRoutes.show, "Show the latest reclaim", Reclaim),
 ))  # fmt: skip
 
 TRUST = Resource(TrustRoutes, (
@@ -578,6 +585,7 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 
 RESOURCES: tuple[Resource[Any], ...] = (
     FILES, DELETES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, STATUS, RING, HEALING, CLOCKS, TRUST,
+    RECLAIM,
     RECOVERY, NODES, JOBS, ENCRYPTION,
     EVENTS, KEYS, POLICIES, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS,
     TAGS, ACLS, NOTIFICATIONS, TARGETS, OUTCOMES, SESSIONS, PROVIDERS, LOGINS, DOCUMENT,

@@ -15,7 +15,7 @@ PACKAGES = tuple(
     f"dynafs.{name}." for name in ("catalog", "expiry", "healing", "jobs", "operations", "rebalance", "replica")
 )
 PACKAGES += ("dynafs.coordinator.batch_delete", "dynafs.coordinator.blind_write", "dynafs.events.")
-PACKAGES += ("dynafs.storage.commit_lane",)
+PACKAGES += ("dynafs.storage.commit_lane", "dynafs.reclaim.")
 PACKAGES += (
     "dynafs.contents.chunker",
     "dynafs.contents.open_chunk",

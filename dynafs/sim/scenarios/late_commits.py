@@ -21,7 +21,7 @@ FILE = Target("demo", "f")
 _Step = Callable[[], Awaitable[object]]
 
 
-def _wait_before(owner: object, method: str, wait: _Step, stage: Stage) -> asyncio.Event:
+def wait_before(owner: object, method: str, wait: _Step, stage: Stage) -> asyncio.Event:
     """Make a method of a node wait once: when it is called for FILE, and chunks are stored. The event tells of it."""
     real, is_reached = getattr(owner, method), asyncio.Event()
 
@@ -46,7 +46,7 @@ def _freeze_before_commit(stage: Stage) -> asyncio.Event:
         world.loop.freeze(node.life, STILL_S)
         await asyncio.sleep(0)
 
-    return _wait_before(node.services.quotas, "check", freeze, stage)
+    return wait_before(node.services.quotas, "check", freeze, stage)
 
 
 async def _patient_client(stage: Stage) -> SimClient:
@@ -102,5 +102,5 @@ async def commit_hangs_at_a_node_that_answers(stage: Stage) -> None:
     """Only the commit stands still, so collection does not wait for its node. The commit is given up in time."""
     client = await _patient_client(stage)
     committer = stage.world.nodes["n1"].services.committer
-    is_still = _wait_before(committer, "commit", partial(asyncio.sleep, STILL_S), stage)
+    is_still = wait_before(committer, "commit", partial(asyncio.sleep, STILL_S), stage)
     await _expect_refused(stage, client.put("n1", FILE, "late", MIDDLE), is_still)

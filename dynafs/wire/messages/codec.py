@@ -40,6 +40,7 @@ from dynafs.wire.messages.operations import (
     ReportRequest,
 )
 from dynafs.wire.messages.positions import KnownPosition, ReportPosition
+from dynafs.wire.messages.reclaim import ConfirmTransfers, ControlReclaim, PinnedUploads
 from dynafs.wire.messages.records import (
     ClockReply,
     CommitChange,
@@ -121,6 +122,8 @@ Request = (
     | CloseBucket
     | DrainCommits
     | DropBuckets
+    | ConfirmTransfers
+    | ControlReclaim
     | AddStoreKey
     | ShareKeptKeys
     | AskAbsences
@@ -159,6 +162,7 @@ Reply = (
     | ScannedRecords
     | Report
     | Drained
+    | PinnedUploads
     | Absences
 )
 

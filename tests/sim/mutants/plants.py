@@ -65,6 +65,7 @@ from tests.sim.mutants.lock_plants import LOCK_PLANTS
 from tests.sim.mutants.majority_plants import MAJORITY_PLANTS
 from tests.sim.mutants.move_plants import MOVE_PLANTS
 from tests.sim.mutants.range_plants import RANGE_PLANTS
+from tests.sim.mutants.reclaim_plants import RECLAIM_PLANTS
 from tests.sim.mutants.removal_plants import REMOVAL_PLANTS
 from tests.sim.mutants.restart_plants import RESTART_PLANTS
 from tests.sim.mutants.ring_plants import RING_PLANTS
@@ -160,7 +161,7 @@ async def _collect_without_grace(
 ) -> list[Reference]:
     """Remove a reference after one check, without the grace."""
     self._limits.grace_s = 0.0
-    self._is_past_grace = lambda _, first_check_s: first_check_s is not None
+    self.grace.is_over = lambda _, first_check_s: first_check_s is not None
     return await _check_references(self, due, may_expire=may_expire)
 
 
@@ -323,6 +324,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **MOVE_PLANTS,
     **FORMER_PLANTS,
     **RANGE_PLANTS,
+    **RECLAIM_PLANTS,
     **LARGE_FILE_PLANTS,
     **REMOVAL_PLANTS,
     **RESTART_PLANTS,

@@ -1,0 +1,65 @@
+"""`dynafs space reclaim`: frees deleted data now."""
+
+import typer
+
+from dynafs.api.operating.reclaim import NodeReclaim, Reclaim
+from dynafs.cli.connection import Connection, connected
+from dynafs.cli.operating.progress import duration_in_words
+from dynafs.cli.output import EXIT_REFUSED, human_size
+from dynafs.cli.terminal import out, waiting_bar
+from dynafs.client import DynafsClient
+
+_STEPS = {
+    "checking": "checking what is deleted",
+    "confirming": "members confirm their transfers",
+    "collecting": "removing unused chunks",
+    "compacting": "compacting segments and index",
+}
+
+
+@connected
+def reclaim(connection: Connection) -> None:
+    """Free the space of deleted data now, on all nodes.
+
+    Every member first confirms that no transfer in flight needs the data. If one cannot, the data waits for the usual
+    grace, and the exit code is 1. The nodes go on if you interrupt the command.
+    """
+
+    async def work(client: DynafsClient) -> Reclaim:
+        with waiting_bar("starting") as update:
+
+            def show(found: Reclaim) -> None:
+                last = min((one for one in found.nodes if one.is_running), key=lambda one: one.progress)
+                update(f"{last.node}: {_STEPS.get(last.state, last.state)}", last.progress)
+
+            return await client.reclaim_space(show)
+
+    found = connection.talk(work)
+    connection.show(found, _print)
+    if not found.is_complete:
+        raise typer.Exit(EXIT_REFUSED)
+
+
+def _print(found: Reclaim) -> None:
+    for one in found.nodes:
+        out.say(f"{one.node}: {_outcome(one)}")
+    unconfirmed = {node: why for one in found.nodes for node, why in one.unconfirmed.items()}
+    for node, why in sorted((found.silent | unconfirmed).items()):
+        what = "cannot confirm its transfers, so the grace stands" if node in unconfirmed else "has not reported"
+        out.say(f"{node} {what}: {why}")
+    if not found.is_complete:
+        out.say("`dynafs status` has the next step; then run `dynafs space reclaim` again")
+
+
+def _outcome(one: NodeReclaim) -> str:
+    if one.state == "none":
+        return "was interrupted by a restart"
+    parts = [f"freed {human_size(one.freed_bytes)}"]
+    if one.waiting_bytes:
+        waits = f"{human_size(one.waiting_bytes)} of deleted data still waits"
+        if one.left_s is not None:
+            waits += f", for about {duration_in_words(one.left_s)}"
+        if not (one.unconfirmed or one.error):
+            waits += ": a transfer needs it, or it was deleted just now"
+        parts.append(waits)
+    return "; ".join([*parts, one.error] if one.error else parts)

@@ -1,0 +1,22 @@
+"""Freeing the space of deleted data now."""
+
+from aiohttp import web
+
+from dynafs.http.responses import json_response
+from dynafs.http.routing.route import PlainCall
+from dynafs.services import Services
+
+
+class ReclaimRoutes:
+    """Starts and shows the reclaims of all members."""
+
+    def __init__(self, services: Services) -> None:
+        self._reclaims = services.reclaims
+
+    async def start(self, _: PlainCall) -> web.StreamResponse:
+        """Start a reclaim on every member."""
+        return json_response(await self._reclaims.ask(starts=True), 202)
+
+    async def show(self, _: PlainCall) -> web.StreamResponse:
+        """Describe the latest reclaim of every member."""
+        return json_response(await self._reclaims.ask(starts=False))

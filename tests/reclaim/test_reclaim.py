@@ -1,0 +1,91 @@
+"""Space comes back without the grace, on real nodes with the default settings of healing."""
+
+import json
+import os
+import shutil
+
+import pytest
+
+from dynafs.client import DynafsClient
+from tests.recovery.test_full_disk import delete, disk, until_writable  # noqa: F401  a fixture
+from tests.support.file_requests import put
+from tests.support.lost_nodes import run
+from tests.support.processes import PatientCluster
+from tests.support.releases import release
+from tests.support.stored_files import read_back, running, store
+from tests.support.waiting import until
+
+MIB = 1 << 20
+
+
+def segment_bytes(cluster, name):
+    return sum(file.stat().st_size for file in (cluster.data(name) / "segments").iterdir())
+
+
+async def test_full_disk_takes_uploads_soon_after_a_delete(disk, session):  # noqa: F811
+    async with running(disk) as cluster:
+        files, url = {}, f"{cluster.url('n1')}/v1/files/demo"
+        while (status := await put(session, f"{url}/{len(files)}", body := os.urandom(MIB))) == 201:
+            files[str(len(files))] = body
+        assert status == 507
+        await delete(cluster, session, files, list(files)[::3])
+        await until_writable(cluster, session, files)
+
+
+async def test_upload_that_is_larger_than_the_disk_does_not_keep_it_full(disk, session):  # noqa: F811
+    async with running(disk) as cluster:
+        files = await store(cluster, {"kept": os.urandom(MIB)})
+        assert await put(session, f"{cluster.url('n1')}/v1/files/demo/huge", os.urandom(64 * MIB)) == 507
+        await until(lambda: shutil.disk_usage(disk).free > 32 * MIB)
+        await until_writable(cluster, session, files)
+
+
+async def test_command_names_a_member_that_is_down_and_frees_its_space_after_its_return(tmp_path, session):
+    async with running(tmp_path, 3) as cluster:
+        files = await store(cluster, {str(number): os.urandom(MIB) for number in range(6)})
+        await cluster.stop("n3")
+        await delete(cluster, session, files, ["1"])
+        refusal = await run(cluster, "space reclaim", code=1)
+        assert "n3 cannot confirm its transfers, so the grace stands: it is down" in refusal
+        assert "1.0 MiB of deleted data still waits" in refusal
+        assert segment_bytes(cluster, "n1") > 6 * MIB
+
+        await cluster.start("n3")
+        await run(cluster, "hints wait")
+        async with DynafsClient(cluster.url("n3"), is_ring_aware=False) as client:
+            await until(lambda: _has_freed_all(client))
+        assert all(5 * MIB < segment_bytes(cluster, name) < 5.1 * MIB for name in cluster.names)
+        await read_back(cluster, files)
+
+
+async def _has_freed_all(client):
+    """The returning node keeps the version until repair brings it the delete."""
+    found = await client.reclaim_space()
+    return found.is_complete and not any(one.waiting_bytes for one in found.nodes)
+
+
+async def test_download_in_flight_keeps_its_chunks(tmp_path, session):
+    async with running(tmp_path) as cluster:
+        files = await store(cluster, {"read": (body := os.urandom(48 * MIB)), "other": os.urandom(4 * MIB)})
+        async with session.get(f"{cluster.url('n1')}/v1/files/demo/read") as download:
+            await delete(cluster, session, files, ["read", "other"])
+            said = await run(cluster, "space reclaim")
+            assert "n1: freed 4.0 MiB; 48.0 MiB of deleted data still waits" in said
+            assert await download.read() == body
+        (report,) = json.loads(await run(cluster, "space reclaim --json"))["nodes"]
+        assert report["freed_bytes"] == pytest.approx(48 * MIB, rel=0.01)
+        assert report["waiting_bytes"] == segment_bytes(cluster, "n1") == 0
+
+
+async def test_grace_stands_beside_an_earlier_release(tmp_path, session):
+    cluster = PatientCluster(tmp_path / "cluster")
+    try:
+        await cluster.launch("n3", source=release("ef88f0bc", tmp_path))
+        await cluster.start("n1", "n2")
+        await cluster.wait_ready()
+        await delete(cluster, session, await store(cluster, {"gone": os.urandom(MIB)}), ["gone"])
+        refusal = await run(cluster, "space reclaim", code=1)
+        assert "n3 cannot confirm its transfers, so the grace stands: it runs an earlier release" in refusal
+        assert segment_bytes(cluster, "n1") > MIB
+    finally:
+        await cluster.stop()

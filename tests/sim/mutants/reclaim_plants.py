@@ -1,0 +1,68 @@
+"""Bugs in freeing space without the grace, see `dynafs.reclaim`."""
+
+from dynafs.contents.assembly import Assembly
+from dynafs.contents.download import Download
+from dynafs.contents.pins import Pins
+from dynafs.healing.grace import Clearance
+from dynafs.reclaim.confirmation import Confirmation
+from dynafs.reclaim.watch import BacklogWatch
+from dynafs.storage.chunk_batch import ChunkBatch
+
+_begin, _pause, _drop = Download.begin, Confirmation._pause, ChunkBatch._drop
+
+
+async def _download_without_pin(self, pin=None):
+    """Rely on the grace."""
+    if pin is not None:
+        pin.release()
+    await _begin(self)
+
+
+async def _skip_silent_members(self):
+    """Go by the members that confirm."""
+    outcomes = [await self._ask(node) for node in self._cluster.view.required]
+    return [one for one in outcomes if not isinstance(one, str)]
+
+
+async def _repeat_the_first_round(self):
+    """Ask nobody after the pause."""
+    answers = await self._round()
+
+    async def same_answers():
+        del self._round
+        return answers
+
+    await _pause(self)
+    self._round = same_answers
+
+
+async def _at_once(self):
+    """Do not wait."""
+    return True
+
+
+def _covers_guesses(self, reference, first_check_s):
+    """Take every released reference for one of an upload that has ended."""
+    return reference.is_released and first_check_s <= self.at_s and reference.upload_id not in self.pinned
+
+
+def _drop_as_judged(self, write):
+    """Remove a chunk that the scan has found unused, although an upload has just brought the same bytes."""
+    if not write.keeps_last:
+        self._is_last = lambda *_: True
+    _drop(self, write)
+    vars(self).pop("_is_last", None)
+
+
+RECLAIM_PLANTS = {
+    "download-not-pinned": [(Download, "begin", _download_without_pin)],
+    "source-of-a-part-not-pinned": [(Assembly, "pin", lambda *_: None)],
+    "pins-not-reported": [(Pins, "upload_ids", lambda _: [])],
+    "reclaim-skips-silent-members": [(Confirmation, "_round", _skip_silent_members)],
+    "reclaim-asks-once": [(Confirmation, "_pause", _repeat_the_first_round)],
+    "reclaim-without-pause": [(Confirmation, "_pause", _at_once)],
+    "reclaim-without-drain": [(Confirmation, "_is_drained", _at_once)],
+    "reclaim-trusts-a-guess": [(Clearance, "covers", _covers_guesses)],
+    "same-bytes-freed": [(ChunkBatch, "_drop", _drop_as_judged)],
+    "full-disk-waits-for-the-grace": [(BacklogWatch, "_is_needed", lambda _: False)],
+}
