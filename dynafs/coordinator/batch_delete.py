@@ -16,7 +16,7 @@ Tested by `sim/scenarios/batches.py` with planted bugs, and by the simulator's r
 """
 
 import asyncio
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -24,6 +24,7 @@ import msgspec
 
 from dynafs.causality import Context
 from dynafs.coordinator.blind_write import BlindWriter, receipt_of
+from dynafs.coordinator.bulk.shared_rounds import BATCH_FILES_MAX
 from dynafs.coordinator.commit_gate import CommitGate
 from dynafs.coordinator.fast_read import may_read_fast
 from dynafs.coordinator.forwarding import CommitRequest, Receipt
@@ -42,10 +43,15 @@ from dynafs.wire.messages.records import ConfirmRecords, ReadRecord, StoreWrites
 from dynafs.wire.messages.trees import Differing
 from dynafs.wire.records import decode_record, encode_record
 
-#: Files of a batch. An owner handles all of them in one turn of its event loop, while other requests wait.
-BATCH_FILES_MAX = 100
+#: Returns whether to delete the file with this key and newest version.
+Chooses = Callable[[bytes, Version], bool]
 
 _DRAFT = Version(UNSTAMPED, VersionKind.TOMBSTONE)
+
+
+def any_file(_key: bytes, _version: Version) -> bool:
+    """Choose every file."""
+    return True
 
 
 class DeleteBatch(NamedTuple):
@@ -78,12 +84,15 @@ class BatchDeleter:
             for start in range(0, len(group), BATCH_FILES_MAX)
         ]
 
-    async def delete(self, batch: DeleteBatch) -> dict[bytes, Receipt | DynafsError]:
-        """Return {key: what a single delete would return or raise}. Nothing was written for keys that are left out."""
+    async def delete(self, batch: DeleteBatch, chooses: Chooses = any_file) -> dict[bytes, Receipt | DynafsError]:
+        """Return {key: what a single delete would return or raise}. Nothing was written for keys that are left out.
+
+        chooses: other files count as missing. It is no condition: a write after the read may be deleted, too.
+        """
         outcomes: dict[bytes, Receipt | DynafsError] = {}
         tombstones: dict[bytes, Record] = {}
         try:
-            contexts = await self._read(batch)
+            contexts = await self._read(batch, chooses)
             gate = await self._gate.enter(batch.keys[0])
         except DynafsError:
             return {}
@@ -100,7 +109,7 @@ class BatchDeleter:
                     outcomes[key] = error
             return outcomes | await self._store(batch, tombstones) if tombstones else outcomes
 
-    async def _read(self, batch: DeleteBatch) -> dict[bytes, Context | None]:
+    async def _read(self, batch: DeleteBatch, chooses: Chooses) -> dict[bytes, Context | None]:
         """Return {key: its context, None without a file} of the records that are plain and the same at R owners.
         Raises DynafsError if this node cannot read its own."""
         cluster, version = self._cluster, batch.view.version
@@ -111,7 +120,7 @@ class BatchDeleter:
             answer = await cluster.call(cluster.me, ReadRecord(key, whole=True, ring_version=version))
             record = decode_record(answer.body)
             if not record.versions or record.versions[0].history is None:
-                contexts[key] = record.context if record.files else None
+                contexts[key] = record.context if record.files and chooses(key, record.files[0]) else None
             digests.append((key, answer.message.digest))
         differing = await self._confirm(batch, ConfirmRecords(wall_ms, version), msgspec.msgpack.encode(digests))
         if differing is None:

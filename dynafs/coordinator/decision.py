@@ -26,13 +26,16 @@ from dynafs.causality import Context, Stamp
 from dynafs.causality.lineage import Effect, Lineage, lineage_above
 from dynafs.causality.stamp import hybrid_time
 from dynafs.causality.version_set import join
+from dynafs.coordinator.bulk.shared_rounds import WAVE, SharedRounds
 from dynafs.coordinator.quorum_read import QuorumReader, ReadGoal
 from dynafs.coordinator.quorum_write import store_record_at
 from dynafs.coordinator.ring_retry import with_current_ring
-from dynafs.coordinator.rounds import SLOW_S, PromiseRound, pause_before, promised_time
+from dynafs.coordinator.rounds import SLOW_S, SparingRound, pause_before, promised_time
 from dynafs.errors import (
     DynafsError,
     OutcomeUnknown,
+    PeerTimeout,
+    PeerUnreachable,
     Promised,
     ReadQuorumLost,
     RingChanged,
@@ -284,13 +287,15 @@ class Decider:
         """Return what R owners hold that have promised the stamp, None if a later promise is in the way. During a ring
         change, R owners of each ring have to promise: else a version that the new ones got from the old ones could
         become readable below the promise."""
+        if not goal.offered and (shared := _shared_rounds(goal, view)) is not None:
+            return await _prepare_shared(shared, goal, stamp, view)
         sets = view.writers(file_hash(goal.key))
         quorums = [goal.policy.at(len(owners)) for owners in sets]
         # A retry asks as many owners as must accept; else it might never learn which promise it has to exceed.
         needed = [one.needed if goal.offered else one.r for one in quorums]
         fold = WriteFold(max(needed), *sets, needed=needed)
         request = PrepareRecord(goal.key, stamp, view.version)
-        promises = PromiseRound(self._cluster, request, fold, self._latencies, is_retry=goal.is_contended)
+        promises = SparingRound(self._cluster, request, fold, self._latencies, is_retry=goal.is_contended)
         await promises.run()
         if fold.verdict is not Verdict.MET:
             _check_is_contended(goal, view, fold)
@@ -328,6 +333,8 @@ class Decider:
 
     async def _accept(self, goal: Goal, record: Record, view: RingView) -> list[str] | None:
         """Store a decided record; return the nodes that have it, None if other writes were in the way."""
+        if (shared := _shared_rounds(goal, view)) is not None:
+            return await _accept_shared(shared, goal, record, view)
         place = file_hash(goal.key)
         fold = WriteFold.of(goal.policy, view.writers(place))
         request = StoreRecord(goal.key, ring_version=view.version, is_accept=True, is_forced=goal.is_forced)
@@ -337,6 +344,40 @@ class Decider:
             return list(fold.acked)
         _check_is_contended(goal, view, fold)
         return None
+
+
+def _shared_rounds(goal: Goal, view: RingView) -> SharedRounds | None:
+    """Return the rounds that an attempt shares with other deletes. Only the first one does."""
+    shared = WAVE.get()
+    is_first = not (goal.is_contended or goal.is_forced)
+    return shared if shared is not None and is_first and shared.takes(goal.key, goal.policy, view) else None
+
+
+async def _prepare_shared(shared: SharedRounds, goal: Goal, stamp: Stamp, view: RingView) -> PromisedState | None:
+    found = await shared.prepare(goal.key, goal.policy, stamp)
+    if found is None or found.record is None:
+        _go_alone(goal, view, None if found is None else found.fold)
+        return None
+    # R owners have this record, and rounds are shared only if R is at least W.
+    record, is_held = found.record, True
+    return PromisedState(record.newest, record.context, is_held, found.fold.acked, found.clocks_ms, found.reached_ms)
+
+
+async def _accept_shared(shared: SharedRounds, goal: Goal, record: Record, view: RingView) -> list[str] | None:
+    fold = await shared.accept(goal.key, goal.policy, encode_record(record))
+    if fold is None or fold.verdict is not Verdict.MET:
+        _go_alone(goal, view, fold)
+        return None
+    return list(fold.acked)
+
+
+def _go_alone(goal: Goal, view: RingView, fold: WriteFold | None) -> None:
+    """Share no further round: a refusal may have been due to another file. Raises WriteQuorumLost if the owners have
+    not replied at all."""
+    goal.is_contended = True
+    silent = {PeerTimeout.code, PeerUnreachable.code}
+    if fold is not None and fold.verdict is Verdict.LOST and silent.issuperset(fold.failed.values()):
+        raise _lost(goal, view, fold.acked, fold.failed)
 
 
 def _noting_no_versions(key: bytes, record: Record, view: RingView) -> Record:

@@ -6,6 +6,7 @@ from functools import partial
 
 from dynafs.causality import Context
 from dynafs.causality.version_set import join
+from dynafs.coordinator.bulk.shared_rounds import WAVE
 from dynafs.coordinator.decision import Decider, Goal, keep
 from dynafs.coordinator.fast_read import FastRead, has_one_owner_set, may_read_fast
 from dynafs.coordinator.only_owner import read_alone
@@ -68,12 +69,17 @@ class ReplicatedRecords:
         The context is None unless R >= W owners hold the same record and have checked the clock; then call
         `read_context`. wall_ms: 0 when nothing will be stamped.
         """
+        if (wave := WAVE.get()) is not None and wave.takes(key, policy, self._cluster.view):
+            record = await wave.read(key, policy, wall_ms)
+            if record is not None:
+                return record, record.context if wall_ms else None
         cluster, view = self._cluster, self._cluster.view
         started_s, fast = cluster.loop.time(), None
         if view.only_node == cluster.me and not policy.is_available:
             record = await read_alone(cluster, ReadRecord(key, whole=True, wall_ms=wall_ms, ring_version=view.version))
             if record is not None:
-                self._throttle.add("read", cluster.loop.time() - started_s)
+                if wave is None or not wave.is_open:
+                    self._throttle.add("read", cluster.loop.time() - started_s)
                 return record, record.context if wall_ms else None
         elif may_read_fast(cluster, quorum := policy.at(view.n)):
             fast = FastRead(cluster, key, quorum.r, self._latency.hedge_s)
@@ -86,7 +92,9 @@ class ReplicatedRecords:
     def _note_latency(self, started_s: float) -> None:
         took_s = self._cluster.loop.time() - started_s
         self._latency.add(took_s)
-        self._throttle.add("read", took_s)
+        # A job that deletes would otherwise give way to its own reads.
+        if (wave := WAVE.get()) is None or not wave.is_open:
+            self._throttle.add("read", took_s)
 
     async def _read_by(
         self,

@@ -1,16 +1,18 @@
-"""The first round of a decision: owners promise a stamp."""
+"""Rounds that ask few owners, such as the first of a decision, in which they promise a stamp."""
 
 import asyncio
 from functools import partial
+from typing import Generic
 
 from dynafs.errors import PeerRefused, Promised, failure_code
 from dynafs.jobs.tasks import note_failure
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.stragglers import has_replied
 from dynafs.ports import Answer, Clock
+from dynafs.ports.peers import R
 from dynafs.quorum import Verdict, WriteFold
 from dynafs.timing.latency import PeerLatency
-from dynafs.wire.messages.records import PrepareRecord, RecordReply
+from dynafs.wire.messages.message import Question
 
 #: Least length from which pauses between the attempts of a decision are drawn.
 PAUSE_S = 0.01
@@ -18,8 +20,8 @@ PAUSE_S = 0.01
 SLOW_S = 0.1
 
 
-class PromiseRound:
-    """Asks nodes that a fold waits for to promise a stamp, until enough have.
+class SparingRound(Generic[R]):
+    """Asks nodes that a fold waits for to promise a stamp, or to confirm records, until enough have.
 
     Only as many are asked as have to promise, since each promise costs a write to its disk; all of them when one
     refuses, fails or is slow, when it is unknown which are quick, while the ring changes, and in a retry, so that the
@@ -27,17 +29,25 @@ class PromiseRound:
     """
 
     def __init__(
-        self, cluster: Cluster, request: PrepareRecord, fold: WriteFold, latencies: PeerLatency, *, is_retry: bool
+        self,
+        cluster: Cluster,
+        request: Question[R],
+        fold: WriteFold,
+        latencies: PeerLatency,
+        body: bytes = b"",
+        *,
+        is_retry: bool = False,
     ) -> None:
-        """latencies: of earlier promises. They include a sync, so those of reads do not compare."""
-        self._cluster, self._request, self._fold, self._latencies = cluster, request, fold, latencies
+        """latencies: of earlier requests of this kind. Promises include a sync, so reads do not compare."""
+        self._cluster, self._request, self.fold, self._latencies = cluster, request, fold, latencies
+        self._body = body
         self._unasked = latencies.slow_last(cluster.by_read_preference(fold.waiting))
         peers = [node for node in self._unasked if node != cluster.me and cluster.is_up(node)]
         is_known = fold.w == 1 or None not in map(latencies.recent_s, peers)
         #: whether only as many nodes are asked as have to promise
         self._is_sparing = is_known and not is_retry and cluster.view.is_stable
         self._decided: asyncio.Future[None] = cluster.loop.create_future()
-        self.replies: dict[str, Answer[RecordReply]] = {}
+        self.replies: dict[str, Answer[R]] = {}
         self.errors: dict[str, BaseException] = {}
 
     async def run(self) -> None:
@@ -54,15 +64,15 @@ class PromiseRound:
         self._ask()
 
     def _ask(self) -> None:
-        fold = self._fold
+        fold = self.fold
         under_way = len(fold.waiting) - len(self._unasked)
         count = max(fold.w - len(fold.acked) - under_way, 0) if self._is_sparing else len(self._unasked)
         asked, self._unasked = self._unasked[:count], self._unasked[count:]
         for node in asked:
             on_reply = partial(self._on_reply, node, self._cluster.loop.time())
-            self._cluster.call(node, self._request).add_done_callback(on_reply)
+            self._cluster.call(node, self._request, self._body).add_done_callback(on_reply)
 
-    def _on_reply(self, node: str, sent_s: float, future: "asyncio.Future[Answer[RecordReply]]") -> None:
+    def _on_reply(self, node: str, sent_s: float, future: "asyncio.Future[Answer[R]]") -> None:
         if node != self._cluster.me and has_replied(future):
             self._latencies.add(node, self._cluster.loop.time() - sent_s)
         if self._decided.done():
@@ -71,12 +81,12 @@ class PromiseRound:
         error = asyncio.CancelledError() if future.cancelled() else future.exception()
         if error is None:
             self.replies[node] = future.result()
-            self._fold.add_ack(node)
+            self.fold.add_ack(node)
         else:
             self.errors[node] = error
             self._is_sparing = False
-            self._fold.add_failure(node, failure_code(error))
-        if self._fold.verdict is not Verdict.PENDING:
+            self.fold.add_failure(node, failure_code(error))
+        if self.fold.verdict is not Verdict.PENDING:
             self._decided.set_result(None)
         else:
             self._ask()

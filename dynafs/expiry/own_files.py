@@ -1,6 +1,7 @@
 """The files that one node judges: those in its own index of which it is the first owner that is up."""
 
 from collections.abc import AsyncIterator
+from typing import NamedTuple
 
 from dynafs.files import FileName, Version
 from dynafs.jobs.job import Job
@@ -12,6 +13,13 @@ from dynafs.wire.messages.listings import COUNTED_SLICES, PathRange
 
 #: Rows between which the node serves clients.
 PAGE_FILES = 64
+
+
+class OwnPage(NamedTuple):
+    """files: with their newest versions; there may be none. after: the path after which the next page begins."""
+
+    files: list[tuple[FileName, Version]]
+    after: str
 
 
 class OwnFiles:
@@ -29,22 +37,20 @@ class OwnFiles:
         (usage,) = await self._store.count_files([bucket], b"\1" * COUNTED_SLICES)
         self._job.progress.begin("objects of a bucket", usage.files)
 
-    async def under(
-        self, bucket: str, prefix: str = "", *, with_markers: bool = False
-    ) -> AsyncIterator[tuple[str, Version]]:
-        """Yield the paths under a prefix with their newest versions. with_markers: also delete markers. Raises
-        StoreError."""
-        after, is_end = b"", False
+    async def pages(
+        self, bucket: str, prefix: str, after: str, *, with_markers: bool = False
+    ) -> AsyncIterator[OwnPage]:
+        """Yield the files under a prefix and after a path, in at least one page. with_markers: also delete markers.
+        Raises StoreError."""
+        is_end = False
         while not is_end:
-            paths = PathRange(prefix, "", after, PAGE_FILES)
+            paths = PathRange(prefix, "", after.encode(), PAGE_FILES)
             (page,) = await self._store.list_ranges(bucket, [paths], with_markers=with_markers, is_bulk=True)
+            files, is_end = [], page.is_end
             for row in page.records:
-                after = row.path.encode()
-                if not self.is_own(FileName(bucket, row.path)):
-                    continue
-                newest = stored_record(row.data).newest
+                name, after = FileName(bucket, row.path), row.path
+                newest = stored_record(row.data).newest if self.is_own(name) else None
                 if newest is not None and (newest.is_file or (with_markers and newest.is_marker)):
-                    yield row.path, newest
-            is_end = page.is_end
+                    files.append((name, newest))
             self._job.progress.advance(len(page.records))
-            await self._job.step()
+            yield OwnPage(files, after)

@@ -14,12 +14,11 @@ from collections.abc import AsyncIterator, Callable
 from typing import NamedTuple
 
 from dynafs.catalog.versions import START, Position, VersionLister
-from dynafs.expiry.own_files import OwnFiles
+from dynafs.expiry.own_files import OwnFiles, OwnPage
 from dynafs.files import FileName, Version
 from dynafs.files.history.changes import Guard, Purge
 from dynafs.files.history.ids import NUMBER_MAX, internal_id
 from dynafs.files.lifecycle import Due, Lifecycle
-from dynafs.jobs.job import Job
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring import file_hash
 
@@ -68,31 +67,33 @@ def _is_boundary(name: FileName) -> bool:
     return int.from_bytes(file_hash(name.key)[-4:], "big") % SLICE_RECORDS == 0
 
 
-async def own_ranges(own: OwnFiles, bucket: str, prefix: str) -> AsyncIterator[Position]:
-    """Yield the starts of the ranges under a prefix that fall to this node. Raises StoreError."""
-    if own.is_own(FileName.of_bucket(bucket)):
-        yield START
-    async for path, _ in own.under(bucket, prefix, with_markers=True):
-        if _is_boundary(FileName(bucket, path)):
-            yield Position(path, BEFORE_ALL_IDS)
+def first_range(own: OwnFiles, bucket: str) -> list[Position]:
+    """Return the start of the range before the first boundary, if it falls to this node."""
+    return [START] if own.is_own(FileName.of_bucket(bucket)) else []
+
+
+def ranges_in(page: OwnPage) -> list[Position]:
+    """Return the starts of the ranges that begin with these files."""
+    return [Position(name.path, BEFORE_ALL_IDS) for name, _ in page.files if _is_boundary(name)]
 
 
 async def candidates(
-    lister: VersionLister, bucket: str, prefix: str, start: Position, policy: QuorumPolicy, job: Job
-) -> AsyncIterator[Candidate]:
-    """Yield the candidates of one range. Raises ReadQuorumLost."""
+    lister: VersionLister, bucket: str, prefix: str, start: Position, policy: QuorumPolicy
+) -> AsyncIterator[list[Candidate]]:
+    """Yield the candidates of one range, a page at a time. Raises ReadQuorumLost."""
     after: Position | None = start
     replaced_ms = newer = 0
     while after is not None:
-        await job.step()
         page = await lister.page(bucket, prefix, "", after, PAGE_VERSIONS, policy)
+        found, after = [], page.after
         for one in page.versions:
             name, history = FileName(bucket, one.path), one.version.history
             if one.is_latest and one.path != start.path and _is_boundary(name):
-                return
+                after = None
+                break
             if not one.is_latest:
-                yield Candidate(name, one.version, replaced_ms, newer)
+                found.append(Candidate(name, one.version, replaced_ms, newer))
             elif history is not None and history.is_marker and not history.older:
-                yield Candidate(name, one.version)
+                found.append(Candidate(name, one.version))
             replaced_ms, newer = one.version.modified_ms, 0 if one.is_latest else newer + 1
-        after = page.after
+        yield found

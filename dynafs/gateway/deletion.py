@@ -2,11 +2,13 @@
 
 from collections import Counter
 from collections.abc import Sequence
+from functools import partial
 from typing import NamedTuple, Protocol
 
 from dynafs.catalog.buckets import Buckets
 from dynafs.contents.publish import Recheck
-from dynafs.coordinator.batch_delete import BatchDeleter, DeleteBatch
+from dynafs.coordinator.batch_delete import DeleteBatch
+from dynafs.coordinator.bulk.waves import BulkDeleter, Deletion, Waves
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import DynafsError, NotFound, OutcomeUnknown
 from dynafs.events.announcer import Announcement, Announcer, Cause, durable
@@ -19,7 +21,7 @@ from dynafs.gateway.requests import NO_OVERRIDE, QuorumOverride, Write
 from dynafs.jobs.tasks import gather_bounded
 from dynafs.quorum import QuorumPolicy
 
-#: What one request has in flight: single deletes or batches, and the files in its batches.
+#: What one request has in flight: entries that are being admitted or batches, and the files in its batches.
 DELETES_AT_ONCE, BATCHED_FILES_MAX = 16, 400
 
 
@@ -54,10 +56,11 @@ _Left = dict[bytes, tuple[DeletionEntry, Write | Removal]]
 
 
 class DeletionGateway:
-    """Gives each entry the outcome that `FileGateway.delete` or `change` would. Plain deletes share their messages."""
+    """Gives each entry the outcome that `FileGateway.delete` or `change` would. They share their messages."""
 
-    def __init__(self, buckets: Buckets, files: FileGateway, batches: BatchDeleter, events: Announcer) -> None:
-        self._buckets, self._files, self._batches, self._events = buckets, files, batches, events
+    def __init__(self, buckets: Buckets, files: FileGateway, bulk: BulkDeleter, events: Announcer) -> None:
+        self._buckets, self._files, self._batches, self._events = buckets, files, bulk.batches, events
+        self._bulk = bulk
 
     async def delete(self, wanted: Write | Removal, override: QuorumOverride = NO_OVERRIDE) -> Version:
         """Carry out one delete; return its tombstone or marker, or the removed version. Raises like `FileGateway`."""
@@ -74,13 +77,13 @@ class DeletionGateway:
         Raises NotFound for a missing bucket, PolicyRefused and ReadQuorumLost, before anything is deleted.
         """
         quorum = self._buckets.quorum(await self._buckets.find(bucket), *override, is_write=True)
+        waves = Waves(self._bulk)
         for some in _in_turns(entries):
             admitted = await gather_bounded(map(_admit, some), min(len(some), DELETES_AT_ONCE))
             left = {wanted.name.key: (entry, wanted) for entry, wanted in zip(some, admitted, strict=True) if wanted}
             try:
                 await self._delete_batches(bucket, left, quorum)
-                singles = (self._delete_one(key, left, override) for key in list(left))
-                await gather_bounded(singles, min(len(left), DELETES_AT_ONCE))
+                await waves.run_all([Deletion(key, partial(self._delete_one, key, left, override)) for key in left])
             finally:
                 # Only after an interruption. The audit log has no other record of which files may be gone.
                 for entry, _ in left.values():

@@ -38,7 +38,7 @@ from dynafs.files.history.locks import Lock
 from dynafs.files.layout import RUNS_MAX
 from dynafs.files.name import UPLOADS_BUCKET
 from dynafs.files.version import CHECKSUM_FIELDS, ETAG_DIGEST
-from dynafs.jobs.tasks import BoundedTasks, gather_bounded
+from dynafs.jobs.tasks import BoundedTasks
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.last_run import LastRun
 from dynafs.multipart.joining import Joiner
@@ -56,8 +56,6 @@ UNALIGNED_PARTS_MAX = RUNS_MAX // 2 - 100
 ID_TIME_SIZE_BYTES, ID_RANDOM_SIZE_BYTES = 6, 6
 #: Completed uploads whose parts are being deleted; further ones are deleted when they expire.
 CLEANUPS_MAX = 16
-#: Parts of one upload that are deleted at the same time.
-DELETES_AT_ONCE = 8
 
 
 class UploadSession(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -370,11 +368,12 @@ class UploadSessions:
                 await self._services.files.delete(FileName.of_open_upload(session.name, upload_id), self._policy)
 
     async def _delete_parts(self, upload_id: str, numbers: Sequence[int]) -> None:
-        async def delete(number: int) -> None:
-            with suppress(DynafsError):  # what is left is deleted when the upload expires
-                await self._services.files.delete(FileName.of_part(upload_id, number), self._policy)
-
-        await gather_bounded(map(delete, numbers), min(len(numbers), DELETES_AT_ONCE))
+        """What is left after a failure is deleted when the upload expires."""
+        delete, policy = self._services.files.delete, self._policy
+        keys = [FileName.of_part(upload_id, number).key for number in numbers]
+        await self._services.committer.bulk.delete_records(
+            keys, policy, lambda key: delete(FileName.from_key(key), policy)
+        )
 
 
 def etag_of_parts(parts: Sequence[Version]) -> str:

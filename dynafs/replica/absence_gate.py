@@ -9,6 +9,7 @@ from typing import Any
 from dynafs.errors import PeerUnreachable, ReplicaIncomplete, RingBehind, RingOutdated
 from dynafs.replica.request_kinds import COMMITS, READS, UNAFFECTED
 from dynafs.ring.view import RingView
+from dynafs.wire.messages.batches import PrepareRecords
 from dynafs.wire.messages.codec import Request
 from dynafs.wire.messages.listings import CountFiles
 from dynafs.wire.messages.message import Question
@@ -44,7 +45,7 @@ def check_incoming(view: RingView, me: str, peer: str, request: Request) -> None
         # A returning member may repair what it has read from a quorum.
         is_refused = peer in view.out or not request.ring_version
     else:
-        is_refused = peer in view.out and isinstance(request, COMMITS | PrepareRecord)
+        is_refused = peer in view.out and isinstance(request, COMMITS | PrepareRecord | PrepareRecords)
     if is_refused:
         raise RingOutdated(f"{peer} cannot write: {state_of(view, peer)}", version=view.version)
 

@@ -20,6 +20,7 @@ from dynafs.ports.peers import R
 from dynafs.replica import absence_gate
 from dynafs.replica.request_kinds import COMMITS, QUORUM, READS, UNAFFECTED, is_confirming
 from dynafs.replica.rows import keys_of
+from dynafs.wire.messages.batches import PrepareRecords
 from dynafs.wire.messages.bulk import checked_ids, checked_rows
 from dynafs.wire.messages.chunks import StatChunks
 from dynafs.wire.messages.codec import Request
@@ -95,7 +96,7 @@ class DiskGate:
                 return None if peer == self._me else self._store.load_record(request.key)
             case StatChunks() | ConfirmReferences():
                 return self._store.load_chunks(checked_ids(request.chunk_ids), request.upload_id)
-            case ConfirmRecords() | CompareRecords() | ReapRecords():
+            case ConfirmRecords() | PrepareRecords() | CompareRecords() | ReapRecords():
                 return self._store.load_records(key for key, _ in checked_rows(bytes(body), "key and digest"))
             case StoreWrites() if peer != self._me:
                 return self._store.load_records(key for key, _ in checked_rows(bytes(body), "key and record"))

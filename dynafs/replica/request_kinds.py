@@ -1,5 +1,6 @@
 """The kinds of requests that the gates of a node tell apart."""
 
+from dynafs.wire.messages.batches import PrepareRecords
 from dynafs.wire.messages.chunks import PrefetchChunks, ReadChunk, StatChunks, StoreChunk
 from dynafs.wire.messages.listings import ListRanges, ListRecords, ReadRows
 from dynafs.wire.messages.operations import OperatorRequest, ReportRequest
@@ -37,7 +38,7 @@ UNAFFECTED = (
 )
 _CONFIRMING = StoreRecord | StoreChunk | StatChunks | ScanRecords | CompareRecords | StoreWrites
 COMMITS = CommitVersion | CommitIf | CommitChange
-READS = ReadRecord | PrepareRecord | ListRecords | ListRanges | ReadRows | ConfirmRecords
+READS = ReadRecord | PrepareRecord | PrepareRecords | ListRecords | ListRanges | ReadRows | ConfirmRecords
 #: Requests that are combined with an earlier reply of this node into a quorum.
 QUORUM = READS | StoreRecord | StoreWrites
 

@@ -20,7 +20,7 @@ class GatewayServices(RequestServices):
         planner = Planner(self.bucket_writes, self.records, self.clock, self._ground.chunk_size_bytes, self.file_keys)
         own_writes = OwnWriteReader(self.cluster, self.records)
         self.gateway = FileGateway(self.buckets, planner, self.uploader, self.assembly, own_writes, self.lister)
-        self.deletion = DeletionGateway(self.buckets, self.gateway, self.committer.batch_deleter, self.announcer)
+        self.deletion = DeletionGateway(self.buckets, self.gateway, self.committer.bulk, self.announcer)
         past = PastReader(self.lister, self.versions)
         self.history = HistoryGateway(
             self.buckets, self.bucket_settings, self.versions, past, self.gateway, self.clock, self.clocks

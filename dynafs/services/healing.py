@@ -3,6 +3,7 @@
 from functools import partial
 
 from dynafs.config import Settings
+from dynafs.expiry.bucket_pass import PassServices
 from dynafs.expiry.leftovers import LeftoverKeeper
 from dynafs.expiry.lifecycle import LifecycleKeeper
 from dynafs.healing.anti_entropy import AntiEntropy
@@ -33,6 +34,7 @@ from dynafs.healing.unconfirmed_records import UnconfirmedRecords
 from dynafs.healing.use_reader import UseReader
 from dynafs.healing.zombies import ZombieSweep
 from dynafs.membership.founding import Founding
+from dynafs.replica.batches import BatchService
 from dynafs.replica.forked_heads import ForkedHeads
 from dynafs.replica.fragments import FragmentService
 from dynafs.replica.manifests import ManifestService
@@ -56,6 +58,7 @@ class HealingServices(GatewayServices):
         self._compose_fragments()
         self._serve(
             self.record_service,
+            BatchService(self.record_service),
             self._rows,
             self._manifests,
             self._reference_service,
@@ -148,29 +151,32 @@ class HealingServices(GatewayServices):
         await self.forked_heads.expect(is_on=True)
         await self.histories.request()
 
-    def _compose_healing(self) -> None:
-        """Create the jobs that repair and expire records."""
-        healing, clock, store, jobs = self.settings.healing, self.clock, self._store, self.jobs
-        self.handoff = Handoff(self.cluster, store, self._hints, self._rescue, self._transfers, clock, jobs, healing)
+    def _compose_expiry(self) -> None:
+        cluster, store, jobs, policy = self.cluster, self._store, self.jobs, self.own_quorum
         self.expiry = LeftoverKeeper(
-            self.cluster, store, self.files, self.committer, jobs, self.own_quorum, self.clocks
+            cluster, store, self.files, self.committer, jobs, self.throttle, policy, self.clocks
         )
-        self.lifecycle = LifecycleKeeper(
-            self.cluster,
-            store,
-            self.lister,
+        passes = PassServices(
             self.buckets,
             self.bucket_settings,
             self.files,
             self.uploads,
-            self.committer,
-            jobs,
-            self.own_quorum,
             self.versions,
-            self.upgrade,
+            self.committer,
             self.announcer,
-            self.clocks,
+            policy,
+            self.last_run.counted_ms,
         )
+        self.lifecycle = LifecycleKeeper(
+            cluster, store, self.lister, passes, jobs, self.throttle, self.upgrade, self.clocks
+        )
+        self._serve(self.lifecycle.changes)
+
+    def _compose_healing(self) -> None:
+        """Create the jobs that repair and expire records."""
+        healing, clock, store, jobs = self.settings.healing, self.clock, self._store, self.jobs
+        self.handoff = Handoff(self.cluster, store, self._hints, self._rescue, self._transfers, clock, jobs, healing)
+        self._compose_expiry()
         self.reaper = TombstoneReaper(
             self.cluster, store, self.disk, self._promises, self.jumps, self.last_run, healing.tombstone_grace_s
         )

@@ -289,6 +289,8 @@ class OperationServices(HealingServices):
             *self._losses.problems(),
             *self.backlogs.problems(),
             *self._past_losses.problems(),
+            *self.lifecycle.problems(),
+            *self.expiry.problems(),
             *assertions,
             *detour_problems(self._ground.detours()),
         ]

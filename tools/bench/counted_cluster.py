@@ -135,13 +135,14 @@ async def _run(job: Job) -> None:
 
 
 def with_cluster(nodes: int, use: Callable[[CountedCluster], Awaitable[T]], partitions: int = 1024) -> T:
-    """Run a function in virtual time, with a new cluster that has three copies and the page sizes of real nodes."""
+    """Run a function in virtual time, with a new cluster that has up to three copies and real page sizes."""
 
     async def main() -> T:
         trace = Trace(asyncio.get_running_loop().time)
         trace.capture_logs()
         caps = {"ROWS_MAX": LimitSettings().listing_rows_max}
-        world = World(WorldOptions(nodes=nodes, partitions=partitions, caps=caps), trace)
+        n, majority = min(nodes, 3), min(nodes, 2)
+        world = World(WorldOptions(nodes=nodes, n=n, r=majority, w=majority, partitions=partitions, caps=caps), trace)
         world.healing = HealingSettings()
         world.start()
         await world.wait_connected()

@@ -16,6 +16,7 @@ PACKAGES = tuple(
 )
 PACKAGES += ("dynafs.coordinator.batch_delete", "dynafs.coordinator.blind_write", "dynafs.events.")
 PACKAGES += ("dynafs.storage.commit_lane", "dynafs.reclaim.")
+PACKAGES += ("dynafs.coordinator.bulk.",)
 PACKAGES += (
     "dynafs.contents.chunker",
     "dynafs.contents.open_chunk",

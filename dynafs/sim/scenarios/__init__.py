@@ -64,6 +64,7 @@ from dynafs.sim.scenarios import (
     version_upkeep,
     versions,
     walks,
+    waves,
     wrong_clocks,
     zones,
 )
@@ -130,6 +131,7 @@ __all__ = [
     "version_upkeep",
     "versions",
     "walks",
+    "waves",
     "wrong_clocks",
     "zones",
 ]

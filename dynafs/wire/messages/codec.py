@@ -5,6 +5,7 @@ from typing import TypeVar
 import msgspec
 
 from dynafs.errors import LocalProtocolError, RemoteProtocolError
+from dynafs.wire.messages.batches import AcceptWrites, PreparedRecords, PrepareRecords
 from dynafs.wire.messages.chunks import (
     ChunkPlaces,
     ChunkReply,
@@ -17,6 +18,7 @@ from dynafs.wire.messages.chunks import (
     StoreHint,
 )
 from dynafs.wire.messages.fragments import ListedFragments, ListFragments
+from dynafs.wire.messages.lifecycle import ApplyRules
 from dynafs.wire.messages.listening import PolledEvents, PollEvents
 from dynafs.wire.messages.listings import (
     CountFiles,
@@ -106,6 +108,9 @@ Request = (
     | ReplaceRecord
     | CommitVersion
     | PrepareRecord
+    | PrepareRecords
+    | AcceptWrites
+    | ApplyRules
     | CommitIf
     | CommitChange
     | ReadClock
@@ -140,6 +145,7 @@ Reply = (
     | RowsReply
     | FileCounts
     | CommitReply
+    | PreparedRecords
     | ClockReply
     | PolledEvents
     | PulledRecords

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from dynafs.coordinator.commit import Committer
 from dynafs.coordinator.decision import Decider, Goal
-from dynafs.expiry.lifecycle import LifecycleKeeper
+from dynafs.expiry.bucket_pass import BucketPass
 from dynafs.files import FileName, Version
 from dynafs.files.write_condition import WriteCondition
 from dynafs.multipart.upload_sessions import UploadSessions
@@ -17,11 +17,9 @@ from dynafs.ring.view import RingView
 _failure = WriteCondition.failure
 
 
-async def _delete_whatever_is_there(self: LifecycleKeeper, name: FileName, version: Version) -> None:
+async def _delete_whatever_is_there(self: BucketPass, name: FileName, *_: object) -> None:
     """Delete a file although another version has replaced the old one."""
-    await self._rules_now(name.bucket)
-    policy = self._buckets.quorum(await self._buckets.find(name.bucket), is_write=True)
-    await self._files.delete(name, policy)
+    await self._services.files.delete(name, self._quorum)
 
 
 def _ignore_tags(self: WriteCondition, newest: Version | None) -> Exception | None:
@@ -48,7 +46,7 @@ async def _delete_parts_first(self: UploadSessions, upload_id: str) -> None:
 
 
 AGING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
-    "replaced-file-expires": [(LifecycleKeeper, "_delete", _delete_whatever_is_there)],
+    "replaced-file-expires": [(BucketPass, "_delete", _delete_whatever_is_there)],
     "untagged-file-expires": [(WriteCondition, "failure", _ignore_tags)],
     "expired-by-unchecked-clock": [
         (Committer, "checked_wall_ms", _trust_own_clock),

@@ -1,0 +1,168 @@
+"""Waves: how many deletes run at once.
+
+A wave has one delete each of distinct files. It grows while waves are quick, and shrinks when they take much longer
+than their round trips, so that no request times out behind the others on a slow link or disk.
+"""
+
+import asyncio
+from collections import deque
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
+from itertools import islice
+from typing import NamedTuple
+
+from dynafs.coordinator.batch_delete import BatchDeleter, Chooses, any_file
+from dynafs.coordinator.bulk.shared_rounds import WAVE, SharedRounds
+from dynafs.coordinator.forwarding import Receipt
+from dynafs.errors import DynafsError, StoreError
+from dynafs.jobs.tasks import gather_bounded
+from dynafs.membership.cluster import Cluster
+from dynafs.ports import Store
+from dynafs.quorum import QuorumPolicy
+from dynafs.timing.latency import PeerLatency
+
+#: The weight that a wave may have beside any others, and that of all waves of a node.
+NARROW, WIDTH_MAX = 16, 400
+#: A record weighs one more for so many bytes: a versioned one travels with its inline contents.
+WEIGHT_SIZE_BYTES = 8 << 10
+#: Of the longest delete.
+ROUND_TRIPS = 8
+#: Part of the request timeout that a wave should take beyond these.
+QUEUED_SHARE = 0.25
+GROWTH_MAX = 4
+
+
+class Deletion(NamedTuple):
+    """One delete. run: carries it out, and handles its errors. weight: about the requests that it has in flight."""
+
+    key: bytes
+    run: Callable[[], Awaitable[None]]
+    weight: int = 1
+
+
+class BulkDeleter:
+    """What the waves of one node share."""
+
+    def __init__(self, cluster: Cluster, store: Store, batches: BatchDeleter) -> None:
+        self.cluster, self.store, self.batches = cluster, store, batches
+        self._reads, self._promises = PeerLatency(cluster.loop.time), PeerLatency(cluster.loop.time)
+        #: the weight of all running waves
+        self.running = 0
+
+    @contextmanager
+    def sharing(self, weight: int = 0) -> Iterator[None]:
+        """Let the tasks that are started in this context share their rounds. Their reads do not slow jobs down."""
+        rounds = SharedRounds(self.cluster, self.store, self._reads, self._promises)
+        before = WAVE.get()
+        WAVE.set(rounds)
+        self.running += weight
+        try:
+            yield
+        finally:
+            self.running -= weight
+            rounds.is_open = False
+            WAVE.set(before)
+
+    async def delete_records(
+        self,
+        keys: Sequence[bytes],
+        policy: QuorumPolicy,
+        delete_one: Callable[[bytes], Awaitable[Receipt]],
+        chooses: Chooses = any_file,
+    ) -> list[Receipt | DynafsError]:
+        """Delete distinct records of one of the cluster's own buckets, which have neither versions nor events; return
+        the outcomes in any order. delete_one: for those that no batch takes. chooses: see `BatchDeleter.delete`."""
+        outcomes: dict[bytes, Receipt | DynafsError] = {}
+
+        async def delete(key: bytes) -> None:
+            try:
+                outcomes[key] = await delete_one(key)
+            except DynafsError as error:
+                outcomes[key] = error
+
+        waves = Waves(self)
+        for start in range(0, len(keys), WIDTH_MAX):
+            some = keys[start : start + WIDTH_MAX]
+            batches = self.batches.batches(some, policy)
+            deleting = (self.batches.delete(batch, chooses) for batch in batches)
+            for ended in await gather_bounded(deleting, min(len(batches), waves.room)):
+                outcomes |= ended
+            await waves.run_all([Deletion(key, partial(delete, key)) for key in some if key not in outcomes])
+        return list(outcomes.values())
+
+
+class Waves:
+    """The deletes of one request or job. Those of one file run in their order."""
+
+    def __init__(self, node: BulkDeleter, width: int = NARROW) -> None:
+        """width: the weight of the first wave."""
+        self._node, self._width = node, width
+        self._waiting: dict[bytes, deque[Deletion]] = {}
+        #: deletes that have not begun
+        self.count = 0
+
+    @property
+    def room(self) -> int:
+        """The weight that the node's other waves leave."""
+        return max(WIDTH_MAX - self._node.running, NARROW)
+
+    @property
+    def is_full(self) -> bool:
+        """Whether enough files wait for the next wave."""
+        return len(self._waiting) >= self._width
+
+    def add(self, deletions: Sequence[Deletion]) -> None:
+        """Queue deletes."""
+        for one in deletions:
+            self._waiting.setdefault(one.key, deque()).append(one)
+        self.count += len(deletions)
+
+    async def run_all(self, deletions: Sequence[Deletion]) -> None:
+        """Queue deletes, and run waves until none waits."""
+        self.add(deletions)
+        while self.count:
+            await self.run_next()
+
+    async def run_next(self) -> None:
+        """Run one wave."""
+        cluster = self._node.cluster
+        keys = list(islice(self._waiting, self._width))
+        if (loading := self._node.store.load_records(keys)) is not None:
+            # Deletes that wait for the disk one by one would fall out of step.
+            await loading
+        wave, weight = self._take(keys)
+        began_s = cluster.loop.time()
+        with self._node.sharing(weight):
+            await _together(wave)
+        queued_s = cluster.loop.time() - began_s - ROUND_TRIPS * cluster.longest_round_trip_s()
+        self._adapt(weight, queued_s / (QUEUED_SHARE * cluster.timeout_s))
+
+    def _take(self, keys: Sequence[bytes]) -> tuple[list[Deletion], int]:
+        wave, weight, width = list[Deletion](), 0, min(self._width, self.room)
+        for key in keys:
+            if weight >= width:
+                break
+            wave.append(self._waiting[key].popleft())
+            if not self._waiting[key]:
+                del self._waiting[key]
+            weight += wave[-1].weight
+            with suppress(StoreError):  # the other owners may do without this one
+                weight += len(self._node.store.latest_record(key)) // WEIGHT_SIZE_BYTES
+        self.count -= len(wave)
+        return wave, weight
+
+    def _adapt(self, weight: int, load: float) -> None:
+        """load: the time that a wave of this weight has taken, as a multiple of what it should take."""
+        fitting = int(weight / max(load, 1 / GROWTH_MAX))
+        # Not below NARROW: a node that does not reply delays a wave of any width.
+        self._width = max(fitting, min(self._width, NARROW)) if load > 1 else min(max(fitting, self._width), WIDTH_MAX)
+
+
+async def _together(wave: Sequence[Deletion]) -> None:
+    tasks = [asyncio.ensure_future(one.run()) for one in wave]
+    try:
+        await asyncio.gather(*tasks)
+    finally:
+        for task in tasks:
+            task.cancel()

@@ -1,0 +1,58 @@
+"""Whether a job deletes as fast as things become due.
+
+Counting what is due would take the scan that the job itself makes, so runs are compared instead. One long run is no
+problem: the rules count in days, so the objects of a whole day are due at once.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from dynafs.api.operating.status import Problem
+from dynafs.errors.counts import counted
+
+#: Time spent on deletes after which a run is long, and after which it is a problem by itself.
+LONG_S, TOO_LONG_S = 1800.0, 12 * 3600.0
+
+
+@dataclass
+class Tally:
+    """Of one run. due: what it has found to delete. failed: how much of that stays. deleting_s: with the pauses."""
+
+    due: int = 0
+    failed: int = 0
+    deleting_s: float = 0.0
+
+    def is_worse_than(self, before: "Tally") -> bool:
+        """Return whether more is left than after the run before, or has become due during that one."""
+        return self.failed > before.failed > 0 or (before.deleting_s > LONG_S and self.due > before.due)
+
+
+class Backlog:
+    """Of one job on one node."""
+
+    def __init__(self, job_name: str, node: str, run_soon: Callable[[], None]) -> None:
+        self._job_name, self._node, self._run_soon = job_name, node, run_soon
+        self.run, self._last, self._before_last = Tally(), Tally(), Tally()
+
+    def end_run(self) -> None:
+        """Begin a new tally. A long run is followed by the next at once."""
+        self.run, self._last, self._before_last = Tally(), self.run, self._last
+        if self._last.deleting_s > LONG_S and self._last.failed < self._last.due:
+            self._run_soon()
+
+    def problems(self) -> list[Problem]:
+        """Return a warning if the backlog grows."""
+        for run, before in ((self.run, self._last), (self._last, self._before_last)):
+            if run.is_worse_than(before):
+                return [self._problem(run, f"a run has found {run.due} items to delete, the one before {before.due}")]
+        if self.run.deleting_s > TOO_LONG_S:
+            hours = counted(int(self.run.deleting_s // 3600), "hour")
+            return [self._problem(self.run, f"it has been deleting for {hours}")]
+        return []
+
+    def _problem(self, run: Tally, evidence: str) -> Problem:
+        jobs = f"dynafs jobs --node {self._node}"
+        action = f"write fewer objects that expire, or add nodes; `{jobs}` shows the progress"
+        if run.failed:
+            action = f"cure the error that `{jobs}` shows, then run `{jobs} --start {self._job_name}`"
+        return Problem("warning", f"the backlog of the job {self._job_name} grows: {evidence}", action)
