@@ -19,6 +19,7 @@ go on where a connection broke off.
 
 from dynafs.api.deletes import FileToDelete
 from dynafs.client.client import DynafsClient, Prefix
+from dynafs.client.emptying import delete_prefix
 from dynafs.client.remote_file import RemoteFile
 from dynafs.client.source import LocalSource, open_source, open_standard_input
 from dynafs.files.notifications import NotificationRule
@@ -33,6 +34,7 @@ __all__ = [
     "Prefix",
     "RemoteFile",
     "RetentionMode",
+    "delete_prefix",
     "open_source",
     "open_standard_input",
 ]

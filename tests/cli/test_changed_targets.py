@@ -134,9 +134,9 @@ async def test_purge_spares_a_null_version_that_was_written_after_the_listing(cl
     purge = Purge(["demo/f"], None, is_recursive=False, bypass_governance=False)
     listed = await purge.find(client)
     await client.put("demo", "f", b"new")
-    outcome = await purge.run(listed, client)
+    total = await purge.run(listed, client)
     assert await contents(client, "demo") == {"f": b"new"}
-    assert list(outcome.errors) == ["demo/f"]
-    assert not (await purge.run(await purge.find(client), client)).errors
+    assert (total.done, total.code) == (0, 1)
+    assert not (await purge.run(await purge.find(client), client)).code
     with pytest.raises(ServerRefused):
         await client.get("demo", "f")

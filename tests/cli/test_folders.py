@@ -246,7 +246,8 @@ async def test_shared_link_keeps_dot_segments(make_cluster, session) -> None:
 
 
 async def test_rm_takes_overlapping_folders_in_batches_and_each_file_once(cluster, monkeypatch) -> None:
-    monkeypatch.setattr("dynafs.cli.files.folder_names.BATCH_NAMES", 2)
+    for module in ("cli.files.selection", "client.emptying"):
+        monkeypatch.setattr(f"dynafs.{module}.DELETES_MAX", 2)
     url, paths = cluster.url(), ["a/1", "a/b/line\nbreak", "a/b/\u00e9", "a/c", "ab"]
     async with DynafsClient(url) as client:
         for path in [*paths, "kept"]:

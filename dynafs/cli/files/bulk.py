@@ -2,12 +2,14 @@
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import asdict
+from dataclasses import asdict, dataclass, field
 from functools import partial
 from typing import NamedTuple
 
+import typer
+
 from dynafs.cli.output import complain, details_of, error_json, exit_code, message_of, of_thing
-from dynafs.cli.terminal import item_bar, transfer_bar
+from dynafs.cli.terminal import item_bar, out, print_json, transfer_bar
 from dynafs.client import DynafsClient
 from dynafs.client.deletes import delete_all
 from dynafs.client.requests.retries import asks_for_patience, for_each
@@ -43,6 +45,31 @@ class Outcome(NamedTuple):
         return max(map(exit_code, self.errors.values()), default=0)
 
 
+@dataclass
+class Total:
+    """The outcomes of all batches. Only --json keeps them."""
+
+    as_json: bool
+    results: list[object] = field(default_factory=list)
+    done: int = 0
+    code: int = 0
+
+    def add(self, outcome: Outcome) -> None:
+        """Count a batch."""
+        self.results += outcome.results if self.as_json else ()
+        self.done += len(outcome.results) - len(outcome.errors)
+        self.code = max(self.code, outcome.code)
+
+    def finish(self, done: str) -> None:
+        """Print the results as JSON, or their number; exit with the worst code."""
+        if self.as_json:
+            print_json(self.results)
+        else:
+            out.say(f"{self.done} files {done}")
+        if self.code:
+            raise typer.Exit(self.code)
+
+
 async def run_deletes(
     client: DynafsClient, files: Mapping[str, FileName], etags: Mapping[str, str] | None = None
 ) -> Outcome:
@@ -53,10 +80,12 @@ async def run_deletes(
 
 
 @contextmanager
-def deletion_bar(count: int) -> Iterator[Callable[[], None]]:
-    """Show a bar for deleting so many files; yield a function that counts one."""
+def deletion_bar(count: int | None, what: str = "delete") -> Iterator[Callable[[], None]]:
+    """Show a bar for deleting so many files, None if unknown; yield a function that counts one."""
     with item_bar() as bar:
-        shown = bar.add_task(f"delete {counted(count, 'file')}", total=count, visible=bool(count))
+        shown = bar.add_task(
+            what if count is None else f"{what} {counted(count, 'file')}", total=count, visible=count != 0
+        )
         yield partial(bar.advance, shown, 1)
 
 
@@ -75,16 +104,21 @@ async def delete_files(
     def end(names: Mapping[str, str], path: str, error: DynafsError | None) -> None:
         if isinstance(error, ServerUnreachable):
             raise error
-        if isinstance(error, ServerRefused) and error.remote_code == PreconditionFailed.code:
-            error = TargetChanged()
         if error is not None:
-            errors[names[path]] = error
-            _complain_of(names[path], error)
+            errors[names[path]] = reported(names[path], error)
         advance()
 
     for bucket, names in names_of.items():
         await delete_all(client, bucket, list(names), partial(end, names), asks_for_patience, etags)
     return Outcome([error_json(errors[name]) if name in errors else asdict(files[name]) for name in files], errors)
+
+
+def reported(name: str, error: DynafsError) -> DynafsError:
+    """Print why a listed file was not deleted, and return that error."""
+    if isinstance(error, ServerRefused) and error.remote_code == PreconditionFailed.code:
+        error = TargetChanged()
+    _complain_of(name, error)
+    return error
 
 
 def _complain_of(name: str, error: DynafsError | OSError) -> None:

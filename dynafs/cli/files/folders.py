@@ -13,10 +13,10 @@ import typer
 from dynafs.api.buckets import Bucket
 from dynafs.api.files import ListedFile
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.files.bulk import Outcome
+from dynafs.cli.files.bulk import Outcome, Total
 from dynafs.cli.output import human_size
 from dynafs.cli.targets import path_argument
-from dynafs.cli.terminal import err, out, print_json
+from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.client.folders import stream_permitted
 from dynafs.errors import NotFound
@@ -82,12 +82,9 @@ def is_within(path: str, target: str) -> bool:
 
 def finish(outcome: Outcome, done: str, *, as_json: bool) -> None:
     """Print the results of some steps as JSON, or their number; exit with the worst code."""
-    if as_json:
-        print_json(outcome.results)
-    else:
-        out.say(f"{len(outcome.results) - len(outcome.errors)} files {done}")
-    if outcome.code:
-        raise typer.Exit(outcome.code)
+    total = Total(as_json)
+    total.add(outcome)
+    total.finish(done)
 
 
 @connected

@@ -1,26 +1,28 @@
 """`dynafs rm`: files, folders and versions."""
 
 import sys
+from collections.abc import AsyncIterator, Mapping
 from dataclasses import asdict
 from functools import partial
-from tempfile import SpooledTemporaryFile
 from typing import Annotated
 
 import typer
 
+from dynafs.api.files import ListedFile
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.files.advice import advice_if_missing
-from dynafs.cli.files.bulk import Outcome, delete_files, deletion_bar
-from dynafs.cli.files.folder_names import UNSPOOLED_BYTES_MAX, FolderNames
-from dynafs.cli.files.folders import RecursiveOption, finish
+from dynafs.cli.files.bulk import Total, delete_files, deletion_bar
+from dynafs.cli.files.folders import RecursiveOption, listed_at
+from dynafs.cli.files.selection import Selection
 from dynafs.cli.history.options import BypassOption, VersionIdOption
-from dynafs.cli.history.purge import Purge, amount_of, print_purges, purge_json
+from dynafs.cli.history.purge import Purge, amount_of, print_purges
 from dynafs.cli.history.undo import end_of_question, say_undo, undo_times
 from dynafs.cli.options import IfMatchOption, YesOption
 from dynafs.cli.output import EXIT_USAGE, confirm, counted, fail, human_size, split_target
 from dynafs.cli.targets import path_argument
-from dynafs.cli.terminal import out, print_json
+from dynafs.cli.terminal import err, out, print_json
 from dynafs.client import DynafsClient
+from dynafs.client.emptying import in_batches
 from dynafs.client.terms import write_terms
 from dynafs.errors import PreconditionFailed
 from dynafs.files import FileName
@@ -80,45 +82,56 @@ def rm(
 
 
 def _purge(connection: Connection, purge: Purge, *, yes: bool, dry_run: bool) -> None:
-    found = connection.talk(purge.find)
+    found = connection.talk(partial(purge.find, is_asked=not (yes or dry_run)))
     if dry_run:
-        connection.show([purge_json(*one) for one in found.items()], lambda _: print_purges(found))
+        connection.talk(partial(print_purges, found, as_json=connection.as_json))
         return
-    if found and not yes:
+    if found.first and not yes:
         confirm(f"Remove {amount_of(found)} in {', '.join(map(repr, purge.targets))}? This cannot be undone.")
-    finish(connection.talk(partial(purge.run, found), is_bulk=True), "purged", as_json=connection.as_json)
+    connection.talk(partial(purge.run, found, as_json=connection.as_json), is_bulk=True).finish("purged")
 
 
 def _delete_folders(
     connection: Connection, context: typer.Context, targets: list[str], *, yes: bool, dry_run: bool
 ) -> None:
-    async def delete(client: DynafsClient) -> Outcome:
-        times = await undo_times(client, targets, found.modified_unix_ms)
+    async def delete(client: DynafsClient) -> Total:
+        times = await undo_times(client, targets, max(one.modified_unix_ms for one in found.first.values()))
         try:
-            return await _delete_all(client, found, keeps_results=connection.as_json)
+            return await _delete_all(client, found, times, Total(connection.as_json))
         finally:  # after an interruption, too
             say_undo(context, times)
 
-    with SpooledTemporaryFile(UNSPOOLED_BYTES_MAX) as spool:
-        found = FolderNames(spool)
-        connection.talk(partial(found.find, targets=targets))
-        if dry_run:
-            _print_deletions(found, as_json=connection.as_json)
-            return
-        if not yes and sys.stdin.isatty():
-            what = f"{counted(found.count, 'file')} ({human_size(found.size_bytes)}) in {', '.join(map(repr, targets))}"
-            confirm(f"Delete {what}{connection.talk(partial(end_of_question, targets=targets))}")
-        finish(connection.talk(delete, is_bulk=True), "deleted", as_json=connection.as_json)
+    found, is_asked = Selection(targets, _listing), not (yes or dry_run) and sys.stdin.isatty()
+    connection.talk(partial(found.begin, is_asked=is_asked))
+    if dry_run:
+        connection.talk(partial(_print_deletions, found, as_json=connection.as_json))
+        return
+    if is_asked:
+        size = human_size(sum(one.size_bytes for one in found.first.values()))
+        amount = f"{'' if found.is_whole else 'at least '}{counted(len(found.first), 'file')} ({size})"
+        ending = connection.talk(partial(end_of_question, targets=targets))
+        confirm(f"Delete {amount} in {', '.join(map(repr, targets))}{ending}")
+    connection.talk(delete, is_bulk=True).finish("deleted")
 
 
-async def _delete_all(client: DynafsClient, found: FolderNames, *, keeps_results: bool) -> Outcome:
-    """Delete the files. keeps_results: else each result is None, which only counts."""
-    total = Outcome([], {})
+async def _listing(client: DynafsClient, target: str) -> AsyncIterator[tuple[FileName, ListedFile]]:
+    bucket = target.partition("/")[0]
+    async for one in listed_at(client, target):
+        yield FileName(bucket, one.path), one
+
+
+async def _delete_all(
+    client: DynafsClient, found: Selection[ListedFile], times: Mapping[str, int], total: Total
+) -> Total:
+    """Delete the files. times: see `undo_times`."""
+    undo_ms = {} if found.is_whole else {target.partition("/")[0]: unix_ms for target, unix_ms in times.items()}
     with deletion_bar(found.count) as advance:
-        for batch in found.batches():
-            outcome = await delete_files(client, {str(name): name for name in batch}, advance)
-            total.results.extend(outcome.results if keeps_results else [None] * len(batch))
-            total.errors.update(outcome.errors)
+        async for batch in in_batches(found.files(client)):
+            for name, one in batch:
+                if name.bucket in undo_ms and one.modified_unix_ms > undo_ms[name.bucket]:
+                    err.warn(f"the undo misses files that were written after this command began, such as {name}")
+                    del undo_ms[name.bucket]
+            total.add(await delete_files(client, {str(name): name for name, _ in batch}, advance))
     return total
 
 
@@ -130,13 +143,15 @@ async def _check_deletion(client: DynafsClient, name: FileName, if_match: str | 
         raise PreconditionFailed("If-Match", etag)
 
 
-def _print_deletions(found: FolderNames, *, as_json: bool) -> None:
+async def _print_deletions(found: Selection[ListedFile], client: DynafsClient, *, as_json: bool) -> None:
     if as_json:
-        print_json([asdict(name) for name in found])
+        print_json([asdict(name) async for name, _ in found.files(client)])
         return
-    for name in found:
+    count = size_bytes = 0
+    async for name, one in found.files(client):
         out.say(f"delete   {name}")
-    out.say(f"{found.count} files would be deleted; {human_size(found.size_bytes)}")
+        count, size_bytes = count + 1, size_bytes + one.size_bytes
+    out.say(f"{count} files would be deleted; {human_size(size_bytes)}")
 
 
 async def _delete(client: DynafsClient, name: FileName, if_match: str | None) -> dict[str, str]:

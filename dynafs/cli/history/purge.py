@@ -1,27 +1,28 @@
 """`dynafs rm --version-id` and `--all-versions`: removing versions for good."""
 
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import asdict
 from functools import partial
 from typing import NamedTuple
 
 from dynafs.api.versions import VersionEntry
-from dynafs.cli.files.bulk import Outcome, Progress, Step, run_steps
-from dynafs.cli.files.unchanged import on_condition
+from dynafs.cli.files.bulk import Outcome, Total, deletion_bar, reported
+from dynafs.cli.files.folders import is_within
+from dynafs.cli.files.selection import Selection
 from dynafs.cli.history.locks import locks_of
-from dynafs.cli.output import human_size, split_target
-from dynafs.cli.terminal import out
+from dynafs.cli.output import error_json, human_size, split_target
+from dynafs.cli.terminal import out, print_json
 from dynafs.client import DynafsClient
-from dynafs.client.folders import list_permitted
-from dynafs.client.requests.retries import asks_for_patience, delete_with_retries
-from dynafs.errors import NotFound, NotSupported, ServerRefused, VersionLocked
+from dynafs.client.emptying import Purger, histories, in_batches
+from dynafs.client.folders import stream_permitted
+from dynafs.errors import DynafsError, NotFound
 from dynafs.errors.counts import counted
 from dynafs.files import FileName
-from dynafs.files.history.ids import NULL_ID, check_version_id
+from dynafs.files.history.ids import check_version_id
 from dynafs.files.name import check_bucket
 
 #: The versions of each file, newest first.
-Histories = dict[FileName, list[VersionEntry]]
+Histories = Selection[list[VersionEntry]]
 
 
 class Purge(NamedTuple):
@@ -32,65 +33,49 @@ class Purge(NamedTuple):
     is_recursive: bool
     bypass_governance: bool
 
-    async def find(self, client: DynafsClient) -> Histories:
+    async def find(self, client: DynafsClient, *, is_asked: bool = False) -> Histories:
         """Return the versions to remove. Raises NotFound for a file or folder without any."""
-        found: Histories = {}
-        for target in self.targets:
-            found |= await self._find(client, target)
+        found = Histories(self.targets, self._listing, len, self.is_recursive)
+        await found.begin(client, is_asked=is_asked)
         return found
 
-    async def _find(self, client: DynafsClient, target: str) -> Histories:
+    async def _listing(self, client: DynafsClient, target: str) -> AsyncIterator[tuple[FileName, list[VersionEntry]]]:
         bucket, path = target.partition("/")[::2] if self.is_recursive else split_target(target)
         check_bucket(bucket)
-        wanted = None if self.version_id is None else check_version_id(self.version_id)
-        folder = path if path.endswith("/") or not path else f"{path}/"
-        found: Histories = {}
+        wanted, is_empty = None if self.version_id is None else check_version_id(self.version_id), True
         if self.is_recursive:
-            listed = await list_permitted(lambda prefix: client.list_versions(bucket, prefix), path)
+            listed = histories(stream_permitted(partial(client.list_versions, bucket), path))
         else:
-            listed = [one async for one in client.versions(bucket, path)]
-        for one in listed:
-            assert isinstance(one, VersionEntry)
-            if (one.path == path or one.path.startswith(folder)) and wanted in (None, one.version_id):
-                found.setdefault(FileName(bucket, one.path), []).append(one)
-        if path and not found:
+            listed = histories(client.versions(bucket, path))
+        async for versions in listed:
+            chosen = [one for one in versions if wanted in (None, one.version_id)]
+            if chosen and is_within(chosen[0].path, path):
+                is_empty = False
+                yield FileName(bucket, chosen[0].path), chosen
+        if path and is_empty:
             raise NotFound("file or folder", target) if wanted is None else NotFound("version", f"{target} {wanted}")
-        return found
 
-    async def run(self, histories: Histories, client: DynafsClient) -> Outcome:
+    async def run(self, found: Histories, client: DynafsClient, *, as_json: bool = False) -> Total:
         """Remove these versions, and none that was written since they were listed."""
-        steps = [Step(str(name), 0, partial(self._remove, client, name, some)) for name, some in histories.items()]
-        return await run_steps("purge", steps)
+        total = Total(as_json)
+        with deletion_bar(found.count, "purge") as advance:
+            async for batch in in_batches(found.files(client), lambda file: len(file[1])):
+                total.add(await self._remove(client, dict(batch)))
+                for _ in batch:
+                    advance()
+        return total
 
-    async def _remove(self, client: DynafsClient, name: FileName, versions: list[VersionEntry], _: Progress) -> object:
-        """Remove the latest version last, and only if no other stays: an old one would become current."""
-        locked = None
-        for one in reversed(versions):
-            if locked is not None and one.is_latest:
-                break
-            try:
-                await delete_with_retries(partial(self._purge, client, name, one), asks_for_patience)
-            except ServerRefused as error:
-                if error.remote_code == VersionLocked.code:
-                    locked = error
-                elif error.remote_code != NotFound.code:
-                    raise
-        if locked is not None:
-            raise locked
-        return purge_json(name, versions)
-
-    async def _purge(self, client: DynafsClient, name: FileName, one: VersionEntry) -> None:
-        """Remove one version. The id "null" may name a newer one by now, so it takes a condition."""
-        purge = partial(client.purge, name.bucket, name.path, one.version_id, bypass_governance=self.bypass_governance)
-        if one.version_id != NULL_ID:
-            return await purge()
-        try:
-            with on_condition():
-                await purge(if_match=one.etag or None, is_marker=one.is_delete_marker)
-        except ServerRefused as error:
-            if error.remote_code != NotSupported.code:
-                raise
-            await purge()  # an available bucket has no conditions
+    async def _remove(self, client: DynafsClient, files: Mapping[FileName, list[VersionEntry]]) -> Outcome:
+        errors: dict[str, DynafsError | OSError] = {}
+        for bucket in dict.fromkeys(name.bucket for name in files):
+            purger = Purger(client, bucket, bypass_governance=self.bypass_governance)
+            refused = await purger.purge([versions for name, versions in files.items() if name.bucket == bucket])
+            errors |= {f"{bucket}/{path}": reported(f"{bucket}/{path}", error) for path, error in refused.items()}
+        results = [
+            error_json(errors[str(name)]) if str(name) in errors else purge_json(name, versions)
+            for name, versions in files.items()
+        ]
+        return Outcome(results, errors)
 
 
 def purge_json(name: FileName, versions: list[VersionEntry]) -> object:
@@ -98,15 +83,25 @@ def purge_json(name: FileName, versions: list[VersionEntry]) -> object:
     return {**asdict(name), "version_ids": [one.version_id for one in versions]}
 
 
-def amount_of(histories: Histories) -> str:
+def amount_of(found: Histories) -> str:
     """Return in words how much would be removed."""
-    sizes = [one.size_bytes for versions in histories.values() for one in versions]
-    return f"{counted(len(sizes), 'version')} of {counted(len(histories), 'file')} ({human_size(sum(sizes))})"
+    sizes = [one.size_bytes for versions in found.first.values() for one in versions]
+    return ("" if found.is_whole else "at least ") + _amount(len(sizes), len(found.first), sum(sizes))
 
 
-def print_purges(histories: Histories) -> None:
+def _amount(versions: int, files: int, size_bytes: int) -> str:
+    return f"{counted(versions, 'version')} of {counted(files, 'file')} ({human_size(size_bytes)})"
+
+
+async def print_purges(found: Histories, client: DynafsClient, *, as_json: bool) -> None:
     """Print the result of a dry run."""
-    for name, versions in histories.items():
+    if as_json:
+        print_json([purge_json(*file) async for file in found.files(client)])
+        return
+    count = files = size_bytes = 0
+    async for name, versions in found.files(client):
+        files += 1
         for one in versions:
             out.say("  ".join([f"purge    {name}", one.version_id, *locks_of(one)]))
-    out.say(f"{amount_of(histories)} would be removed for good, unless they are locked")
+            count, size_bytes = count + 1, size_bytes + one.size_bytes
+    out.say(f"{_amount(count, files, size_bytes)} would be removed for good, unless they are locked")

@@ -3,8 +3,9 @@
 import { ApiError, call, consoleHeader, fileUrl, send } from "../api.js";
 import { counted } from "../format.js";
 import { askText, note, noteFailure } from "../notes.js";
+import { withRetries } from "../retries.js";
 import { folderAddress, go } from "../router.js";
-import { deleteFiles } from "./deletes.js";
+import { FILES_MAX, deleteFiles } from "./deletes.js";
 import { fate } from "./history/wording.js";
 
 /** Files are deleted this long after the click, unless it is taken back. */
@@ -18,7 +19,7 @@ const LAST_REQUESTS_MAX = 200;
 /** Addresses of entries that are deleted unless that is taken back. @type {Set<string>} */
 const leaving = new Set();
 
-/** What carries out each deletion that can still be taken back, and its paths, null until they are known. @type {Map<() => Promise<void>, string[] | null>} */
+/** What carries out each deletion that can still be taken back, and its first paths, null until they are known. @type {Map<() => Promise<void>, string[] | null>} */
 const waiting = new Map();
 
 addEventListener("beforeunload", (event) => {
@@ -71,10 +72,16 @@ export function removeEntries(bucket, entries, onchanged, versioning) {
     removeEventListener("pagehide", actNow);
     for (const address of addresses) leaving.delete(address);
   };
-  const paths = allPaths(bucket, entries);
+  // The first paths are listed now, for a page that is left; the others as they are deleted.
+  const later = batchesOf(bucket, entries);
+  const paths = later.next().then(({ value }) => value ?? []);
+  const batches = async function* () {
+    yield await paths;
+    yield* later;
+  };
   const act = async () => {
     try {
-      await deleteFiles(bucket, await paths);
+      await deleteFiles(bucket, batches());
     } catch (error) {
       noteFailure(error);
     }
@@ -106,10 +113,15 @@ export function removeEntries(bucket, entries, onchanged, versioning) {
   const removeNote = note(`${what} deleted${kept}`, { action: "Undo", onaction, lasts_ms: UNDO_MS });
 }
 
-/** @param {string} bucket @param {Entry[]} entries @returns {Promise<string[]>} the paths of files, and of all files in folders */
-async function allPaths(bucket, entries) {
-  const found = entries.map((entry) => (entry.isFolder ? pathsBelow(bucket, entry.path) : [entry.path]));
-  return (await Promise.all(found)).flat();
+/** Yield the paths of files, and of all files in folders, whenever they fill a request. @param {string} bucket @param {Entry[]} entries @returns {AsyncGenerator<string[]>} */
+async function* batchesOf(bucket, entries) {
+  const paths = entries.filter((entry) => !entry.isFolder).map((entry) => entry.path);
+  for (const folder of entries.filter((entry) => entry.isFolder)) {
+    for await (const page of pagesBelow(bucket, folder.path, undefined, withRetries)) {
+      if (paths.push(...page) >= FILES_MAX) yield paths.splice(0);
+    }
+  }
+  yield paths;
 }
 
 /** Do something for all paths, some at once; throws the first failure when nothing is under way any more. @param {string[]} paths @param {(path: string) => Promise<any>} action */
@@ -129,11 +141,20 @@ export async function atOnce(paths, action) {
 export async function pathsBelow(bucket, prefix, delimiter) {
   /** @type {string[]} */
   const paths = [];
+  for await (const page of pagesBelow(bucket, prefix, delimiter)) paths.push(...page);
+  return paths;
+}
+
+/**
+ * @param {string} bucket @param {string} prefix @param {string} [delimiter] @param {(request: () => Promise<any>) => Promise<any>} [attempt]
+ * @returns {AsyncGenerator<string[]>}
+ */
+async function* pagesBelow(bucket, prefix, delimiter, attempt = (request) => request()) {
+  /** @type {string | null} */
   let cursor = null;
   do {
-    const page = await call("GET", `/v1/files/${encodeURIComponent(bucket)}`, { query: { prefix, delimiter, cursor } });
-    paths.push(...page.files.map((/** @type {Entry} */ file) => file.path));
+    const page = await attempt(() => call("GET", `/v1/files/${encodeURIComponent(bucket)}`, { query: { prefix, delimiter, cursor } }));
+    yield page.files.map((/** @type {Entry} */ file) => file.path);
     cursor = page.cursor;
   } while (cursor);
-  return paths;
 }

@@ -6,15 +6,16 @@ import { count, counted } from "../../format.js";
 import { ask, confirmByTyping, note } from "../../notes.js";
 import { withProgress } from "../../progress.js";
 import { atOnce, finishDeletions } from "../changes.js";
-import { locksInWords } from "./locks.js";
-import { listVersions, makeCurrent, purge, routeUrl } from "./requests.js";
+import { WRITTEN_MEANWHILE, purgeFiles } from "./purging.js";
+import { listVersions, makeCurrent, routeUrl } from "./requests.js";
 import { Tally } from "./tally.js";
 
 /** @typedef {import("./requests.js").Scope} Scope */
 /** @typedef {Pick<import("../listing.js").Entry, "path" | "isFolder" | "is_delete_marker">} Target */
 /** @typedef {(bucket: string, path: string, signal: AbortSignal) => Promise<string>} FileAction resolves to why the file is left alone, or "" */
 
-const WRITTEN_MEANWHILE = "It was written meanwhile.";
+/** Deleted files that are counted before they are removed. */
+const COUNTED_MAX = 10_000;
 
 /** @param {Scope} scope @param {Target[]} targets */
 export async function undelete({ bucket }, targets) {
@@ -29,22 +30,36 @@ export async function undelete({ bucket }, targets) {
 
 /** @param {Scope} scope @param {Target[]} targets */
 export async function purgeDeleted({ bucket }, targets) {
-  const paths = await deletedPaths(bucket, targets);
+  const paths = await deletedPaths(bucket, targets, COUNTED_MAX);
   if (!paths.length) return;
-  const what = paths.length === 1 ? `“${paths[0]}”` : counted(paths.length, "deleted file");
+  const chosen = paths.length < COUNTED_MAX ? new Set(paths) : null;
+  const what = paths.length === 1 ? `“${paths[0]}”` : `${chosen ? "" : "at least "}${counted(paths.length, "deleted file")}`;
   const text = `All versions of ${what} are removed, except for files that have a locked version. This cannot be undone.`;
   if (!(await confirmByTyping({ title: "Remove for good?", text, name: bucket, submit: "Remove for good", act: async () => {} }))) return;
-  await forAll(bucket, paths, purgeFile, "Removing", "removed for good");
+  const tally = new Tally();
+  await withProgress("Removing", async ({ report, signal }) => {
+    try {
+      for await (const [outcome, path, reason] of purgeFiles(bucket, targets, chosen, signal)) {
+        tally.add(outcome, path, reason);
+        if (chosen) report(`${count(tally.total)} of ${counted(chosen.size, "file")}`, tally.total / chosen.size);
+        else report(counted(tally.total, "file"));
+      }
+    } catch (error) {
+      tally.add("failed", "All further files", reasonOf(error, signal));
+    }
+  });
+  await showOutcomes(tally, "removed for good");
 }
 
-/** @param {string} bucket @param {Target[]} targets @returns {Promise<string[]>} */
-function deletedPaths(bucket, targets) {
+/** @param {string} bucket @param {Target[]} targets @param {number} [limit] @returns {Promise<string[]>} */
+function deletedPaths(bucket, targets, limit = Infinity) {
   return withProgress("Looking for deleted files", async ({ report, signal }) => {
     await finishDeletions();
     const paths = targets.filter((one) => one.is_delete_marker).map((one) => one.path);
     for (const { path: prefix } of targets.filter((one) => one.isFolder)) {
       for await (const one of listVersions(`/v1/versions/${encodeURIComponent(bucket)}`, { prefix, latest: true }, signal)) {
         if (one.is_delete_marker) report(`${count(paths.push(one.path))} found`);
+        if (paths.length >= limit) return paths;
       }
     }
     signal.throwIfAborted();
@@ -63,13 +78,24 @@ async function forAll(bucket, paths, act, title, done) {
         const reason = await act(bucket, path, signal);
         tally.add(reason ? "skipped" : "done", path, reason);
       } catch (error) {
-        if (!(error instanceof ApiError || signal.aborted)) throw error;
-        tally.add("failed", path, error instanceof ApiError ? error.message : "Stopped.");
+        tally.add("failed", path, reasonOf(error, signal));
       }
       report(`${count(tally.total)} of ${counted(paths.length, "file")}`, tally.total / paths.length);
     }),
   );
-  if (tally.count("done") === paths.length) note(`${counted(paths.length, "file")} ${done}`);
+  await showOutcomes(tally, done);
+}
+
+/** Throws an error that is neither a refusal nor due to a stop. @param {unknown} error @param {AbortSignal} signal */
+function reasonOf(error, signal) {
+  if (error instanceof ApiError) return error.message;
+  if (signal.aborted) return "Stopped.";
+  throw error;
+}
+
+/** @param {Tally} tally @param {string} done */
+async function showOutcomes(tally, done) {
+  if (tally.count("done") === tally.total) note(`${counted(tally.total, "file")} ${done}`);
   else await ask({ title: `Not all files were ${done}`, content: [tally.show({ done, skipped: "left alone", failed: "not finished" })], submit: "Close", isResult: true, read: () => true });
 }
 
@@ -82,20 +108,4 @@ async function undeleteFile(bucket, path, signal) {
     return "";
   }
   return "No version of it is kept.";
-}
-
-/** @type {FileAction} */
-async function purgeFile(bucket, path, signal) {
-  const versions = [];
-  for await (const version of listVersions(routeUrl("versions", bucket, path), {}, signal)) {
-    if (version.is_latest && !version.is_delete_marker) return WRITTEN_MEANWHILE;
-    if (locksInWords(version).length) return "It has a locked version.";
-    versions.push(version);
-  }
-  // The delete marker goes last, so that an interruption does not bring the file back.
-  for (const version of versions.reverse()) {
-    signal.throwIfAborted();
-    await purge(bucket, version);
-  }
-  return "";
 }

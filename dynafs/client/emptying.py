@@ -1,0 +1,144 @@
+"""Deleting all files under a prefix, or all their versions, a page of the listing at a time."""
+
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import TypeVar
+
+from msgspec import UNSET
+
+from dynafs.api.deletes import DELETES_MAX, DeleteResult, FileToDelete
+from dynafs.api.files import ListedFile
+from dynafs.api.versions import VersionEntry
+from dynafs.client.client import DynafsClient, Prefix
+from dynafs.client.deletes import SINGLES_AT_ONCE, delete_all, refusal_of
+from dynafs.client.requests.retries import asks_for_patience, delete_with_retries, for_each
+from dynafs.errors import DynafsError, NotFound, NotSupported, RequestInvalid, ServerRefused
+from dynafs.files.history.ids import NULL_ID
+
+T = TypeVar("T")
+
+#: Versions of one file in a request. A node removes them one after the other, and the response waits for all.
+FILE_VERSIONS_MAX = 16
+
+
+async def delete_prefix(
+    client: DynafsClient, bucket: str, prefix: str, *, all_versions: bool = False, bypass_governance: bool = False
+) -> int:
+    """Delete the files whose paths begin with a prefix, and return their number. The prefix "" empties the bucket.
+
+    all_versions: remove their versions and delete markers for good. A file that cannot be deleted does not stop the
+    others; the first such ServerRefused is raised at the end.
+    """
+    if not isinstance(prefix, str):
+        raise RequestInvalid("prefix", 'give a str; "" means the whole bucket')
+    if bypass_governance and not all_versions:
+        raise RequestInvalid("bypass_governance", "it applies to the removal of versions; add all_versions")
+    count, first_error = 0, None
+
+    def end(_: str, error: DynafsError | None) -> None:
+        nonlocal count, first_error
+        if error is None:
+            count += 1
+        elif not isinstance(error, ServerRefused):
+            raise error
+        elif error.remote_code != NotFound.code:
+            first_error = first_error or error
+
+    if all_versions:
+        async for files in in_batches(histories(client.list_versions(bucket, prefix)), len):
+            errors = await Purger(client, bucket, bypass_governance=bypass_governance).purge(files)
+            for newest, *_ in files:
+                end(newest.path, errors.get(newest.path))
+    else:
+        async for listed in in_batches(client.list(bucket, prefix)):
+            await delete_all(client, bucket, [one.path for one in listed if isinstance(one, ListedFile)], end)
+    if first_error is not None:
+        raise first_error
+    return count
+
+
+async def in_batches(items: AsyncIterator[T], entries_of: Callable[[T], int] = lambda _: 1) -> AsyncIterator[list[T]]:
+    """Yield items as soon as they fill a request."""
+    batch, entries = list[T](), 0
+    async for one in items:
+        batch.append(one)
+        if (entries := entries + entries_of(one)) >= DELETES_MAX:
+            yield batch
+            batch, entries = [], 0
+    if batch:
+        yield batch
+
+
+async def histories(listing: AsyncIterator[VersionEntry | Prefix]) -> AsyncIterator[list[VersionEntry]]:
+    """Yield the versions of each file of a listing, newest first."""
+    versions: list[VersionEntry] = []
+    async for one in listing:
+        assert isinstance(one, VersionEntry)
+        if versions and one.path != versions[0].path:
+            yield versions
+            versions = []
+        versions.append(one)
+    if versions:
+        yield versions
+
+
+class Purger:
+    """Removes listed versions of one bucket, and none that was written since."""
+
+    def __init__(self, client: DynafsClient, bucket: str, *, bypass_governance: bool) -> None:
+        self._client, self._bucket, self._bypasses = client, bucket, bypass_governance
+
+    async def purge(self, files: Sequence[Sequence[VersionEntry]]) -> dict[str, ServerRefused]:
+        """Remove the versions of distinct files; return {path: why one of them stays}. Raises ServerUnreachable.
+
+        The latest version goes last, and only if no other stays: an old one would become current.
+        """
+        errors: dict[str, ServerRefused] = {}
+        older = [[one for one in reversed(versions) if not one.is_latest] for versions in files]
+        for start in range(0, max(map(len, older), default=0), FILE_VERSIONS_MAX):
+            errors |= await self._remove([one for some in older for one in some[start : start + FILE_VERSIONS_MAX]])
+        latest = [one for versions in files for one in versions if one.is_latest and one.path not in errors]
+        return errors | await self._remove(latest)
+
+    async def _remove(self, versions: list[VersionEntry]) -> dict[str, ServerRefused]:
+        """Send versions together, and then singly those that need a retry or another condition."""
+        together = [one for one in versions if not _is_null_marker(one)]
+        results: list[DeleteResult] = []
+        with suppress(ServerRefused):
+            await self._client.delete_many(self._bucket, map(self._entry, together), on_result=results.append)
+        singles = [*filter(_is_null_marker, versions), *together[len(results) :]]
+        errors: list[tuple[str, ServerRefused]] = []
+        for one, error in zip(together, map(refusal_of, results), strict=False):
+            if error is not None and (asks_for_patience(error) or error.remote_code == NotSupported.code):
+                singles.append(one)
+            elif error is not None:
+                errors.append((one.path, error))
+
+        async def remove(one: VersionEntry) -> None:
+            try:
+                await delete_with_retries(partial(self._remove_one, one), asks_for_patience)
+            except ServerRefused as error:
+                errors.append((one.path, error))
+
+        await for_each(singles, remove, SINGLES_AT_ONCE)
+        return {path: error for path, error in errors if error.remote_code != NotFound.code}
+
+    def _entry(self, one: VersionEntry) -> FileToDelete:
+        """The id "null" may name a newer version by now, so it takes a condition."""
+        return FileToDelete(one.path, one.version_id, one.etag if one.version_id == NULL_ID else UNSET, self._bypasses)
+
+    async def _remove_one(self, one: VersionEntry) -> None:
+        purge = partial(self._client.purge, self._bucket, one.path, one.version_id, bypass_governance=self._bypasses)
+        if one.version_id != NULL_ID:
+            return await purge()
+        try:
+            await purge(if_match=one.etag or None, is_marker=one.is_delete_marker)
+        except ServerRefused as error:
+            if error.remote_code != NotSupported.code:
+                raise
+            await purge()  # an available bucket has no conditions
+
+
+def _is_null_marker(one: VersionEntry) -> bool:
+    return one.version_id == NULL_ID and one.is_delete_marker
