@@ -1,0 +1,1 @@
+"""`tools/dev bench turnover`: whether expiring and freeing keep pace with writing."""
