@@ -3,9 +3,9 @@
 Problem: a flipped bit in a chunk that is never read goes unnoticed, and the other copies may decay in the meantime.
 
 Rule: all chunks are read in the order of the disk (`disk_order`) and verified against their ids, at the pace that
-finishes one pass in a quarter of `scrub_period_s`, but at least at `RATE_BYTES_PER_S_MIN`, and faster when an operator
-started the scrub. It then rests up to three times as long, so that an idle disk can spin down. A pass that lags behind
-this plan, as on a node that is off at night, doubles its pace for each tenth of the period that it lags.
+finishes one pass in just under a quarter of `scrub_period_s`, but at least at `RATE_BYTES_PER_S_MIN`, and faster when
+an operator started the scrub. It then rests up to three times as long, so that an idle disk can spin down. A pass that
+lags behind this plan, as on a node that is off at night, doubles its pace for each tenth of the period that it lags.
 The store quarantines a corrupt chunk, and a good copy from another owner replaces it at once. Each run begins with the
 chunks that are still in quarantine.
 
@@ -64,6 +64,7 @@ class Scrubber:
 
     def __init__(self, store: Store, chunks: ReplicatedChunks, jobs: JobRegistry, period_s: float) -> None:
         self._store, self._chunks, self._period_s = store, chunks, period_s
+        self._cycle_s = CYCLE_SHARE * period_s
         self.job = jobs.add(
             "scrub", self._scrub, period_s / 100, RATE_BYTES_PER_S_MIN, within_s=period_s, promised_s=period_s
         )
@@ -94,7 +95,7 @@ class Scrubber:
                         await job.save_position(msgspec.msgpack.encode(Cursor(last, open_ends, cursor.after_id)))
         # A pass that clients have slowed down, or that has left damage behind, must not delay the next one.
         took_s = job.schedule.pass_s
-        job.rest(0.0 if job.has_error else min(took_s / BUSY_SHARE, CYCLE_SHARE * self._period_s) - took_s)
+        job.rest(0.0 if job.has_error else min(took_s / BUSY_SHARE, self._cycle_s) - took_s)
 
     async def _check_batch(self, job: Job, batch: Sequence[StoredChunk]) -> None:
         size_bytes = sum(one.size_bytes for one in batch)
@@ -116,8 +117,8 @@ class Scrubber:
             after = page[-1]
 
     def _rate(self, job: Job) -> int:
-        planned = max(RATE_BYTES_PER_S_MIN, self._total_bytes / (BUSY_SHARE * self._period_s))
-        rate = int(planned * self._speedup(job, planned))
+        planned = max(RATE_BYTES_PER_S_MIN, self._total_bytes / (BUSY_SHARE * self._cycle_s))
+        rate = math.ceil(planned * self._speedup(job, planned))
         return min(max(rate, RATE_ASKED_FOR_BYTES_PER_S_MIN if job.is_requested else 0), UNLIMITED)
 
     def _speedup(self, job: Job, planned_bytes_per_s: float) -> float:

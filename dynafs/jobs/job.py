@@ -136,7 +136,7 @@ class Job(Steps):
     def run_now(self) -> None:
         """Request a run; resumes a paused job. A run in progress finishes first and another one follows, because the
         current one may have missed recent changes."""
-        self.is_requested = True
+        self._note_request()
         self._is_requested_again = self.status.begun > self.status.runs + self.status.failures
         if self.status.state != "busy":
             self.status.state = "starting"
@@ -192,7 +192,6 @@ class Job(Steps):
         self._begin_steps(None if self._allow is None else self._allow())
         self.on_begin()
         error = await outcome_of(self._make_pass)
-        self._allowance = None
         self.progress.end()
         if error is not None:
             self.status.failures += 1
@@ -202,8 +201,8 @@ class Job(Steps):
             self._settle(error)
         else:
             self._fail(error)
-        self.is_requested = self._is_requested_again and self._next_s <= self._clock.monotonic_s()
-        self._is_requested_again, self.status.bytes_per_s = False, 0
+        self._end_steps(is_requested=self._is_requested_again and self._next_s <= self._clock.monotonic_s())
+        self._is_requested_again = False
         self.status.state = "starting" if self.is_requested else self._rest_state
 
     async def _make_pass(self) -> None:

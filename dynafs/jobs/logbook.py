@@ -53,10 +53,18 @@ class Logbook:
             self._stored = _Stored(entries=former or {})
         #: when it was last written before this start, 0 if never
         self.written_ms = self._stored.written_ms
+        self._unfinished = self._with_positions()
 
     def entry(self, name: str) -> Entry:
         """Return the entry of a job, to read and to change."""
         return self._stored.entries.setdefault(name, Entry(is_age_unknown=self._has_past))
+
+    def has_stored_position(self, name: str) -> bool:
+        """Return whether a job would resume a pass after a crash. Any job's write may have stored its position."""
+        return name in self._unfinished
+
+    def _with_positions(self) -> set[str]:
+        return {name for name, entry in self._stored.entries.items() if entry.position}
 
     async def write(self) -> None:
         """Store all entries if the disk takes them. The store reports its own failures."""
@@ -70,5 +78,5 @@ class Logbook:
             put_fact_soon(self._store, LOGBOOK_FACT, self._encode())
 
     def _encode(self) -> bytes:
-        self._stored.written_ms = self._clock.wall_ms()
+        self._stored.written_ms, self._unfinished = self._clock.wall_ms(), self._with_positions()
         return msgspec.msgpack.encode(self._stored)

@@ -5,6 +5,7 @@ logbook. After a long shutdown, or a jump of the clock, a job that was within it
 One that was not gets none, so a node that runs briefly once a week is found out too.
 """
 
+from dynafs.causality.clock import EARLIEST_MS
 from dynafs.config.sections import DAY_S
 from dynafs.jobs.logbook import Entry, Logbook
 from dynafs.ports import Clock
@@ -34,6 +35,8 @@ class OverdueWatch:
     def overdue_s(self) -> int | None:
         """Return the time without a complete pass if that is far too long, else None."""
         entry, now_ms = self._entry, self._clock.wall_ms()
+        if now_ms < EARLIEST_MS:
+            return None  # a machine without a battery has yet to learn the time
         # Dates of a clock that was ahead would silence the warning until they are reached.
         entry.since_ms = min(entry.since_ms, now_ms)
         entry.excused_until_ms = min(entry.excused_until_ms, now_ms + self._excused_ms)

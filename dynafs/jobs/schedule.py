@@ -50,7 +50,7 @@ class Schedule:
     """When one job runs next, and where it continues."""
 
     def __init__(self, name: str, timing: Timing, clock: Clock, logbook: Logbook) -> None:
-        self._timing, self._clock, self._logbook = timing, clock, logbook
+        self._name, self._timing, self._clock, self._logbook = name, timing, clock, logbook
         self._interval_s = timing.interval_s or math.inf
         self._is_long = LONG_INTERVAL_S <= self._interval_s < math.inf
         self._catches_up = self._is_long or (timing.is_routine and self.is_periodic)
@@ -68,7 +68,7 @@ class Schedule:
         self._retry_s = self._soon_s
         #: wall-clock time of the next run
         self._due_ms = math.inf
-        self._is_in_pass, self._is_position_stored = False, bool(entry.position)
+        self._is_in_pass = False
         #: the monotonic time at which the position was last stored, and the uptime at which the pass began
         self._stored_s, self._began_s = clock.monotonic_s(), clock.uptime_s()
         #: how long the current pass had been due when it began
@@ -131,7 +131,9 @@ class Schedule:
     def begin_run(self) -> None:
         """Begin a pass, or continue the unfinished one."""
         entry, now_ms = self.entry, self._clock.wall_ms()
-        if not entry.position or not 0 < entry.began_ms <= now_ms:
+        # A pass without a position starts over, but stays as late as it was: else it might never fit into the uptime.
+        is_resumed = bool(entry.position) or self.is_catching_up
+        if not (is_resumed and 0 < entry.began_ms <= now_ms):
             entry.began_ms = now_ms
         self._is_in_pass, self._stored_s = True, self._clock.monotonic_s()
         self._began_s = self._clock.uptime_s() - (now_ms - entry.began_ms) / 1000
@@ -142,7 +144,6 @@ class Schedule:
         """Note how far the pass is, and store that from time to time."""
         self.entry.position, self.entry.advanced_ms = position, self._clock.wall_ms()
         if self._clock.monotonic_s() - self._stored_s >= POSITION_INTERVAL_S:
-            self._is_position_stored = True
             await self._logbook.write()
             self._stored_s = self._clock.monotonic_s()
 
@@ -153,10 +154,8 @@ class Schedule:
         entry = self.entry
         entry.finished_ms, entry.rest_s, entry.is_age_unknown = self._clock.wall_ms(), rest_s, False
         entry.position, entry.began_ms, entry.advanced_ms, entry.excused_until_ms = b"", 0, 0, 0
-        is_written = (
-            is_disk_awake or self._is_position_stored or self.is_catching_up or (is_requested and self._is_long)
-        )
-        self._is_in_pass = self._is_position_stored = self.is_catching_up = False
+        is_written = is_disk_awake or self.is_catching_up or (is_requested and self._is_long)
+        self._is_in_pass = self.is_catching_up = False
         self._retry_s = self._soon_s
-        if is_written:
+        if is_written or self._logbook.has_stored_position(self._name):
             await self._logbook.write()

@@ -52,6 +52,13 @@ class Steps:
         self._stepped_s = self._moved_since_s = self._clock.monotonic_s()
         self._moved_bytes, self._allowance = 0, allowance
 
+    def _end_steps(self, *, is_requested: bool) -> None:
+        """is_requested: whether the next run is."""
+        self._allowance, self.status.bytes_per_s, self.is_requested = None, 0, is_requested
+
+    def _note_request(self) -> None:
+        self.is_requested = True
+
     def backdate(self, passed_s: float) -> None:
         """Note that the current run resumes work which began this long ago, and has less time left."""
         if self._allowance is not None:

@@ -19,6 +19,7 @@ from dynafs.catalog.usage import UsageReader
 from dynafs.errors import DynafsError, Overloaded, failure_code
 from dynafs.observe.activity import ActivityLog
 from dynafs.observe.supervision import supervised
+from dynafs.operations.background import LONG_JOBS
 from dynafs.operations.newcomers import Newcomers
 from dynafs.operations.node_health import HealthSurvey
 from dynafs.operations.node_reports import NodeJobs
@@ -166,6 +167,8 @@ class Changes:
                 one.failures,
                 one.last_error,
                 one.bytes_per_s_max,
+                bool(one.overdue_s),
+                one.name in LONG_JOBS and one.finished_unix_ms,
             )
             for one in (await self._jobs.statuses(node)).jobs
         ]

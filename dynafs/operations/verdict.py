@@ -21,6 +21,7 @@ from dynafs.operations.link_problems import link_problems
 from dynafs.operations.loop_advice import loop_advice
 from dynafs.operations.next_step import next_step, stall_step
 from dynafs.operations.node_health import Directory, Survey, newest_census
+from dynafs.operations.overdue_jobs import overdue_problems
 from dynafs.operations.past_losses import aside_advice
 from dynafs.operations.remedies import REVIEW_STAGED
 from dynafs.operations.ring_problems import ring_blockers, ring_problems, room_problems
@@ -126,6 +127,7 @@ def _problems(survey: Survey, standards: Standards, census: Census | None) -> li
         *_replaced_disks(survey, standards),
         *_job_problems(survey),
         *clock_problems(survey),
+        *overdue_problems(survey),
     ]
     found += failure_problems(survey, found)
     found += _missed_writes(survey)

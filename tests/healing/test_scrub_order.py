@@ -6,12 +6,13 @@ import os
 import msgspec
 import pytest
 
-from dynafs.errors import ChunkUnavailable, StoreFailed
+from dynafs.errors import ChunkUnavailable, StoreFailed, StoreFull
 from dynafs.healing.former_positions import former_entries
 from dynafs.healing.scrub import Scrubber
 from dynafs.jobs.job import JobRegistry
 from dynafs.jobs.logbook import Logbook
 from dynafs.jobs.throttle import Throttle
+from dynafs.storage.watermarks import Watermarks
 from dynafs.system import SystemClock
 from dynafs.wire.segments import MAGIC, chunk_id_of
 from tests.storage.test_failing_disk import failing_writes
@@ -69,6 +70,10 @@ async def interrupt():
     raise StoreFailed("the node stops")
 
 
+def refuse(_marks):
+    raise StoreFull("the disk is above its reserve mark")
+
+
 def newest_segment(tmp_path):
     return max(tmp_path.glob("**/segments/*"))
 
@@ -86,6 +91,13 @@ async def test_disk_without_room_for_the_list_is_scrubbed(posix_box):
     _, ids = await write_segment(store, 24)
     with failing_writes():
         assert sorted(await scrub(store)) == sorted(ids)
+
+
+async def test_pass_without_room_for_the_list_resumes(posix_box, monkeypatch):
+    store = posix_box.open()
+    _, ids = await write_segment(store, 24)
+    monkeypatch.setattr(Watermarks, "check_reserve", refuse)
+    assert sorted(await scrub(store, interrupt) + await scrub(store)) == sorted(ids)
 
 
 async def test_chunk_that_moves_during_the_pass_is_read_at_its_new_place(posix_box, tmp_path):

@@ -163,6 +163,8 @@ async def test_background_work_of_a_node_is_paused(open_page: OpenPage, expect: 
     assert not {one["name"]: one["is_paused"] for one in jobs["jobs"]}["scrub"]
     await page.get_by_role("button", name="Resume scrub").click()
     await expect(page.get_by_role("button", name="Pause scrub")).to_be_visible()
+    await page.get_by_role("button", name="Run scrub now").click()
+    await expect(page.get_by_role("listitem").filter(has_text="scrub")).to_contain_text("Last complete run")
 
 
 async def test_late_response_does_not_hide_an_order(open_page: OpenPage, expect: Any) -> None:

@@ -21,6 +21,8 @@ from dynafs.ring.names import BYTES_PER_S_MAX, excerpt, is_node_name
 
 #: Pause between two looks at the hints.
 POLL_S = 0.5
+#: In a narrower terminal, the columns of the jobs move together.
+WIDE_COLUMNS = 100
 
 
 class ScrubAction(StrEnum):
@@ -151,8 +153,8 @@ def _print_hints(found: Hints) -> None:
 
 
 def _print_table(rows: Iterable[JobStatus]) -> None:
-    table = Table(box=None, pad_edge=False)
-    for column in ("job", "state", "runs", "items", "repaired", "queued", "rate", "limit", "share"):
+    table = Table(box=None, pad_edge=False, collapse_padding=out.width < WIDE_COLUMNS)
+    for column in ("job", "state", "runs", "items", "repaired", "queued", "rate", "limit", "share", "last run"):
         table.add_column(column, no_wrap=True)
     jobs = list(rows)
     for job in jobs:
@@ -168,10 +170,21 @@ def _print_table(rows: Iterable[JobStatus]) -> None:
             rate,
             "none" if job.bytes_per_s_max == BYTES_PER_S_MAX else limit,
             f"{job.share:.0%}",
+            f"{_briefly(time.time() - job.finished_unix_ms / 1000)} ago" if job.finished_unix_ms else "",
         )
     out.print(table)
     for job in jobs:
         if job.progress is not None:
             out.say(f"{job.name}: {progress_in_words(job)}")
+        if job.overdue_s:
+            out.say(f"{job.name} is overdue: no complete run for {_briefly(job.overdue_s)}")
         if job.last_error:
             out.say(f"last error of {job.name}: {job.last_error}")
+
+
+def _briefly(seconds: float) -> str:
+    """Return a duration in one unit, as commands take it."""
+    for unit, unit_s in (("d", 86_400), ("h", 3600), ("m", 60)):
+        if seconds >= 2 * unit_s:
+            return f"{seconds // unit_s:.0f}{unit}"
+    return f"{max(seconds, 0):.0f}s"

@@ -2,7 +2,7 @@
 
 import { call } from "../api.js";
 import { h } from "../element.js";
-import { count, duration, size } from "../format.js";
+import { count, duration, moment, size } from "../format.js";
 import { icon } from "../icons.js";
 import { ask, noteFailure } from "../notes.js";
 
@@ -14,6 +14,7 @@ const PURPOSES = {
   recount: "Finds the old versions of files again after a data loss",
   expiry: "Removes uploads that were never finished, and results that are no longer kept",
   "anti-entropy": "Compares copies with other nodes, and repairs what differs",
+  "tree-rebuild": "Recomputes the checksums by which nodes compare their replicas",
   walk: "Checks that every file's owners have it",
   scrub: "Reads everything on the disk, and replaces what is damaged",
   collection: "Finds contents that no file uses any more",
@@ -36,6 +37,7 @@ const UNLIMITED = 2 ** 40;
  * @property {number} items @property {number} mended @property {number} queued @property {number} bytes_per_s
  * @property {number | null} bytes_per_s_max @property {string} last_error
  * @property {string} phase @property {number | null} progress @property {number | null} left_s
+ * @property {number | null} finished_unix_ms @property {number | null} overdue_s
  *
  * @typedef {Pick<Job, "phase" | "progress" | "left_s" | "bytes_per_s" | "is_paused">} Transfer
  */
@@ -67,7 +69,7 @@ function row(node, job, draw) {
     "li",
     { "data-key": job.name },
     h("div", { class: "what" }, h("strong", {}, job.name), h("span", { class: "soft" }, PURPOSES[job.name])),
-    h("div", { class: job.last_error ? "state bad" : "state" }, stateInWords(job)),
+    h("div", { class: job.last_error || job.overdue_s ? "state bad" : "state" }, h("div", {}, stateInWords(job)), h("div", {}, lastRunInWords(job))),
     h(
       "div",
       { class: "actions" },
@@ -86,13 +88,18 @@ function stateInWords(job) {
   if (job.last_error) return job.last_error;
   if (job.is_paused) return "Paused";
   if (job.state !== "busy") {
-    if (!job.runs) return "Waiting for its first run";
+    if (!job.runs && !job.finished_unix_ms) return "Waiting for its first run";
     if (!job.items) return "Idle";
     return job.mended ? `${count(job.items)} checked, ${count(job.mended)} repaired` : `${count(job.items)} checked, all good`;
   }
   const left = job.queued ? `, ${count(job.queued)} left` : "";
   const speed = job.bytes_per_s ? `, ${size(job.bytes_per_s)}/s` : "";
   return `Running: ${count(job.items)} checked${left}${speed}`;
+}
+
+/** @param {Job} job @returns {string} */
+function lastRunInWords(job) {
+  return [job.overdue_s && "Overdue", job.finished_unix_ms && `Last complete run: ${moment(job.finished_unix_ms)}`].filter(Boolean).join(". ");
 }
 
 /** @param {Job} job @returns {Promise<{bytes_per_s_max: number} | null>} */
