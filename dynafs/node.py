@@ -45,6 +45,7 @@ from dynafs.ring.machines import Location
 from dynafs.ring.node_keys import fingerprint
 from dynafs.ring.transition import RingState
 from dynafs.services import Ground, Services
+from dynafs.space.directories import Directories
 from dynafs.storage import open_store_in
 from dynafs.storage.checkpoints import CheckpointWriter
 from dynafs.storage.directory import GENERATION_SIZE_BYTES, KEY_SIZE_BYTES, DataDirectory
@@ -275,6 +276,7 @@ class Node:
             failed_assertions=self.failed_assertions.found,
             detours=self.pool.detours,
             unreached=self.pool.unreached,
+            directories=Directories(Path(node.data_dir), index_home_of(self.settings), self.settings.audit.path),
             remains=Remains(Path(self.settings.node.data_dir), index_home_of(self.settings)),
             failures=self.failures,
         )

@@ -12,8 +12,12 @@ the sum is divided by n: copies for other nodes count too until they are handed 
 n is being raised the sum is divided by the new one, so that no quota refuses a write because of the new copies.
 """
 
-from collections.abc import Iterable, Sequence
+from collections import Counter
+from collections.abc import Collection, Iterable, Sequence
 from functools import partial
+from typing import NamedTuple
+
+import msgspec
 
 from dynafs.coordinator.ring_retry import with_current_ring
 from dynafs.errors import ReadQuorumLost, RemoteProtocolError, RingOutdated
@@ -22,6 +26,14 @@ from dynafs.membership.poll import poll
 from dynafs.ports import Usage
 from dynafs.ring.view import RingView
 from dynafs.wire.messages.listings import COUNTED_BUCKETS_MAX, COUNTED_SLICES, CountFiles
+from dynafs.wire.messages.operations import SumCounters
+
+
+class Sums(NamedTuple):
+    """sizes_bytes: {counter: bytes}. share: of the hash space, that some owner has counted."""
+
+    sizes_bytes: Counter[str]
+    share: float
 
 
 class UsageReader:
@@ -38,15 +50,47 @@ class UsageReader:
             found += await with_current_ring(self._cluster, partial(self._add_up, some))
         return found
 
+    async def sums(self, prefix: str, without: Collection[str] = ()) -> Sums:
+        """Return the counters whose names begin like this (`files.counters`), as far as any owner replies.
+
+        without: nodes that are not asked.
+        """
+        view, totals, counted = self._cluster.view, Counter[str](), 0
+        failed = {*without, *view.away}
+        left: Sequence[int] = range(COUNTED_SLICES)
+        if view.partition_count > COUNTED_SLICES:
+            asked = await poll({node: self._sum(node, prefix, left) for node in view.nodes if node not in failed})
+            for sums in asked.replies.values():
+                totals.update(sums)
+            copies = sum(view.ring.loads.get(node, 0) for node in asked.replies) / view.partition_count
+            return Sums(Counter({name: round(size / max(copies, 1)) for name, size in totals.items()}), min(copies, 1))
+        while shares := self._shares(view, left, failed):
+            asked = await poll({node: self._sum(node, prefix, slices) for node, slices in shares.items()})
+            for node, sums in asked.replies.items():
+                totals.update(sums)
+                counted += len(shares[node])
+            failed.update(asked.failures)
+            left = [number for node in asked.failures for number in shares[node]]
+        return Sums(totals, counted / COUNTED_SLICES)
+
+    async def _sum(self, node: str, prefix: str, slices: Iterable[int]) -> dict[str, int]:
+        answer = await self._cluster.call(node, SumCounters(prefix), _marks(slices))
+        try:
+            return msgspec.msgpack.decode(answer.body, type=dict[str, int])
+        except (msgspec.DecodeError, UnicodeDecodeError) as error:
+            raise RemoteProtocolError(f"the counters of {node} cannot be decoded: {error}") from None
+
     async def _add_up(self, buckets: Sequence[str], view: RingView) -> list[Usage]:
         request = CountFiles([*buckets], view.version)
         totals = [Usage(0, 0)] * len(buckets)
         failures: dict[str, str] = {}
         is_divided = view.partition_count > COUNTED_SLICES
         present = [node for node in view.nodes if node not in view.away]
-        left: Iterable[int] = range(COUNTED_SLICES)
+        left: Sequence[int] = range(COUNTED_SLICES)
         while left:
             shares = dict.fromkeys(present, left) if is_divided else self._shares(view, left, failures)
+            if sum(map(len, shares.values())) < len(left):
+                raise ReadQuorumLost(1, [], failures)
             asked = await poll({node: self._count(node, request, slices) for node, slices in shares.items()})
             for counts in asked.replies.values():
                 totals = [Usage(a + c, b + d) for (a, b), (c, d) in zip(totals, counts, strict=True)]
@@ -62,21 +106,24 @@ class UsageReader:
         return [Usage(files * count // counted, size * count // counted) for files, size in totals]
 
     async def _count(self, node: str, request: CountFiles, slices: Iterable[int]) -> list[tuple[int, int]]:
-        marks = bytearray(COUNTED_SLICES)
-        for number in slices:
-            marks[number] = 1
-        counts = (await self._cluster.call(node, request, bytes(marks))).message.counts
+        counts = (await self._cluster.call(node, request, _marks(slices))).message.counts
         if len(counts) != len(request.buckets):
             raise RemoteProtocolError(f"{node} sent {len(counts)} counts for {len(request.buckets)} buckets")
         return counts
 
-    def _shares(self, view: RingView, slices: Iterable[int], failures: dict[str, str]) -> dict[str, list[int]]:
-        """Return {node: slices that it counts}. Raises ReadQuorumLost when all owners of a slice have failed."""
+    def _shares(self, view: RingView, slices: Iterable[int], failures: Collection[str]) -> dict[str, list[int]]:
+        """Return {node: slices that it counts}, without the slices whose owners have all failed."""
         shares: dict[str, list[int]] = {}
         for number in slices:
             owners = view.state.readers(number * view.partition_count // COUNTED_SLICES)
             node = next((node for node in self._cluster.by_read_preference(owners) if node not in failures), None)
-            if node is None:
-                raise ReadQuorumLost(1, [], failures)
-            shares.setdefault(node, []).append(number)
+            if node is not None:
+                shares.setdefault(node, []).append(number)
         return shares
+
+
+def _marks(slices: Iterable[int]) -> bytes:
+    marks = bytearray(COUNTED_SLICES)
+    for number in slices:
+        marks[number] = 1
+    return bytes(marks)

@@ -83,6 +83,7 @@ TASKS = {
         Entry("cluster", "operating.maintenance:cluster_app", "Maintain all nodes."),
     ),
     "Checks and repair": (
+        Entry("space", "operating.space:space_app", "Show what takes the space of the disks, and free it."),
         Entry("census", "operating.census:census", "Count the good copies of all data."),
         Entry("lost", "operating.lost:lost", "List the objects whose contents no node has intact."),
         Entry("explain", "operating.explain:explain", "Show what each node holds of a file."),

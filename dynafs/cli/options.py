@@ -72,10 +72,15 @@ def data_directory(context: typer.Context, environment: Mapping[str, str]) -> Pa
     return min(paths, key=lambda path: not os.path.lexists(path / MANAGED_FOLDER / ENDPOINT_FILE), default=None)
 
 
+def _is_only_group(context: Any) -> bool:
+    """Return whether this part of a command never talks to a node itself."""
+    return hasattr(context.command, "commands") and not context.command.invoke_without_command
+
+
 def _local_node(context: typer.Context) -> Endpoint | None:
     """Return the node that --data or DYNAFS_DATA names; None if there is a URL, which must not get its token."""
     data = data_directory(context, os.environ)
-    if data is None or hasattr(context.command, "commands") or _giver(context, "url"):
+    if data is None or _is_only_group(context) or _giver(context, "url"):
         return None
     if not _giver(context, "data"):
         # The image sets DYNAFS_DATA also for nodes with a settings file, and for use as a client.
@@ -106,7 +111,7 @@ def _connection(context: typer.Context, parameter: typer.CallbackParam, value: s
 
 def _warn_of_empty_directory(context: typer.Context) -> None:
     """Say why DYNAFS_DATA logs nobody in after a disk is lost; the request's own error would not name it."""
-    if hasattr(context.command, "commands") or _giver(context, "url") or os.environ.get("DYNAFS_URL"):
+    if _is_only_group(context) or _giver(context, "url") or os.environ.get("DYNAFS_URL"):
         return
     with suppress(OSError):
         data = data_directory(context, os.environ)

@@ -28,6 +28,7 @@ from dynafs.api.operating.ring import Ring, RingHistory, RingPlan, RingStatus, R
 from dynafs.api.operating.ring_changes import ExpelledNode, RingChange, RingCommit, TrustedNode
 from dynafs.api.operating.ring_keys import RingKeys
 from dynafs.api.operating.ring_recovery import ChosenRing, RecoveryCommit, RecoveryNodes, RecoveryPlan, RingChoice
+from dynafs.api.operating.space import Space
 from dynafs.api.operating.status import ClusterStatus
 from dynafs.api.spec import Spec, SpecChange, SpecOutcome, SpecRemark
 from dynafs.client.requests.connection import Connection, encoded
@@ -201,6 +202,10 @@ class OperatorCalls(Connection):
     async def status(self) -> ClusterStatus:
         """Return whether the cluster's data is safe, what it survives, and what to do next."""
         return await self.json("GET", "/v1/status", ClusterStatus)
+
+    async def space(self) -> Space:
+        """Return what takes the space of the data directories, and what frees it."""
+        return await self.json("GET", "/v1/space", Space)
 
     async def ring_status(self) -> RingStatus:
         """Return the status of every member, and the problems that need an operator."""

@@ -24,6 +24,7 @@ from dynafs.operations.node_status import NodeReport, StatusSurvey
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
 from dynafs.ring.view import RingView
+from dynafs.space.meter import Waiting
 from dynafs.wire.messages.operations import ReadHealth, Report
 
 #: Time without progress after which a repair has stalled, in multiples of `timeouts.request_s`.
@@ -87,16 +88,23 @@ class NodeHealth(msgspec.Struct, frozen=True):
     stalled: dict[str, str] = {}
     aside: str = ""
     clock_behind_ms: int = 0
+    deleted: Waiting = Waiting()
 
 
 class Survey(NamedTuple):
     """All that the nodes have reported. healths: empty for one that is down or runs an earlier wire version.
-    hints: {node: how many wait for it}."""
+    hints: {node: how many wait for it}. cures: {node above a watermark: what frees most of its disk}."""
 
     view: RingView
     reports: Mapping[str, NodeReport]
     healths: Mapping[str, NodeHealth]
     hints: Counter[str]
+    cures: Mapping[str, str] = {}
+
+    @property
+    def silent(self) -> dict[str, str]:
+        """{member that does not answer: error code}"""
+        return {node: one.problem for node, one in self.reports.items() if one.problem}
 
     @property
     def directories(self) -> dict[str, Directory]:
@@ -179,6 +187,7 @@ class OwnHealth(NamedTuple):
     future: Callable[[], FutureCount]
     more_nodes: Callable[[], MoreNodes | None]
     aside: Callable[[], str]
+    deleted: Callable[[], Waiting]
     unreached: Callable[[], Mapping[str, Mapping[str, str]]]
 
 
@@ -220,6 +229,7 @@ class HealthSurvey:
             more_nodes=own.more_nodes(),
             unreached={node: {at: sendable(why) for at, why in one.items()} for node, one in own.unreached().items()},
             aside=own.aside(),
+            deleted=own.deleted(),
             moving=[job for job, one in repairs.items() if one.is_moving(stall_s)],
             stalled={job: error for job, one in repairs.items() if (error := one.stall(stall_s))},
         )

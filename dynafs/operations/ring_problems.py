@@ -77,11 +77,15 @@ def access_key_problems(unreadable: Sequence[str]) -> list[Problem]:
     ]
 
 
-def room_problems(full: Sequence[str]) -> list[Problem]:
-    """Return that these nodes, which have reached storage.hard_mark, take no new contents."""
+def room_problems(full: Sequence[str], cures: Mapping[str, str]) -> list[Problem]:
+    """Return that these nodes, which have reached storage.hard_mark, take no new contents. cures: see `Survey`."""
     effect = "it misses new copies, and uploads get 507 once too few nodes have room; free space or add nodes"
     return [
-        Problem("degraded", f"the disk of {node} is full: {effect}", f"free space on the disk of {node}, or add a disk")
+        Problem(
+            "degraded",
+            f"the disk of {node} is full: {effect}",
+            cures.get(node) or f"free space on the disk of {node}, or add a disk",
+        )
         for node in sorted(full)
     ]
 

@@ -67,6 +67,7 @@ def verdict_of(
     more: Sequence[Problem] = (),
     refusal: Problem | None = None,
     waiting: Collection[str] = (),
+    space: Sequence[str] = (),
 ) -> ClusterStatus:
     """Return the status. more: problems of what the cluster stores. refusal: why the node that asks is shut out.
 
@@ -93,6 +94,7 @@ def verdict_of(
         not view.is_stable,
         code_status(view, reports),
         LatestCensus(census.seen_by, census.finished_unix_ms, census.is_whole) if census else None,
+        space=[*space],
     )
 
 
@@ -204,11 +206,12 @@ def _space_problems(survey: Survey, quorum: QuorumPolicy, *, is_serving: bool) -
     full = [node for node, one in survey.reports.items() if one.status.is_full]
     if is_serving and not has_quorum(survey, quorum, without=full):
         yield Problem("unavailable", "uploads fail: too many disks are full")
-    yield from room_problems(full)
+    yield from room_problems(full, survey.cures)
     for disk in _disks(survey):
         if disk.state == "filling":
             text = f"the disk {disk.path} of {disk.machine} is above storage.soft_mark, and will soon be full"
-            yield Problem("warning", text, f"free space on {disk.path} of {disk.machine}, or add a disk")
+            cure = survey.cures.get(disk.nodes[0]) or f"free space on {disk.path} of {disk.machine}, or add a disk"
+            yield Problem("warning", text, cure)
 
 
 def _job_problems(survey: Survey, without: Collection[str] = ()) -> Iterator[Problem]:

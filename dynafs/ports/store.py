@@ -3,7 +3,7 @@
 from asyncio import Future
 from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
-from typing import Literal, Protocol
+from typing import Literal, Protocol, TypeVar
 
 from dynafs.config.obstacles import Obstacle
 from dynafs.ports.progress import Progress
@@ -27,6 +27,8 @@ from dynafs.ports.spool import Spool
 from dynafs.wire.messages.chunks import PieceRange
 from dynafs.wire.messages.listings import PathRange
 from dynafs.wire.messages.ring import ChunkForms, DiskSpace
+
+T = TypeVar("T")
 
 
 class Records(Protocol):
@@ -495,6 +497,10 @@ class Store(Records, Hints, Facts, Chunks, References, Segments, Trees, Protocol
 
     def index_size_bytes(self) -> int:
         """Return the size of the index, which holds the contents of small files too."""
+        ...
+
+    async def read_index(self, read: Callable[..., T], *arguments: object) -> T:
+        """Call a function with the index and these arguments, on a reading thread. Raises StoreError."""
         ...
 
     def index_state(self) -> str:

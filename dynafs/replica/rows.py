@@ -10,6 +10,7 @@ from dynafs.files.envelope import Envelope
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Store
 from dynafs.replica.fence import Fence
+from dynafs.storage.index.bucket_counts import sum_counters
 from dynafs.storage.index.stored import stored_record
 from dynafs.wire.messages.bulk import ROWS_MAX
 from dynafs.wire.messages.listings import (
@@ -26,6 +27,7 @@ from dynafs.wire.messages.listings import (
     ReadRows,
     RowsReply,
 )
+from dynafs.wire.messages.operations import Report, SumCounters
 from dynafs.wire.records import encode_record
 
 T = TypeVar("T")
@@ -45,6 +47,7 @@ class RowService:
         dispatcher.register(ListRanges, lambda _, request, body: self.pages(request, bytes(body)))
         dispatcher.register(ReadRows, lambda _, request, body: self.rows(request, bytes(body)))
         dispatcher.register(CountFiles, lambda _, request, body: self.count(request, bytes(body)))
+        dispatcher.register(SumCounters, lambda _, request, body: self.sums(request, bytes(body)))
 
     async def page(self, request: ListRecords) -> Answer[ListReply]:
         """Return a page of rows in path order. Raises ReplicaIncomplete, RingOutdated, RingBehind, StoreCorrupt."""
@@ -89,6 +92,13 @@ class RowService:
             raise RequestInvalid("body", f"a byte for each of {COUNTED_SLICES} slices is needed")
         usages = await self._store.count_files(request.buckets, slices)
         return Answer(FileCounts([(files, size_bytes) for files, size_bytes in usages]))
+
+    async def sums(self, request: SumCounters, slices: bytes) -> Answer[Report]:
+        """Return the bytes of some counters. Raises ReplicaIncomplete, StoreCorrupt."""
+        self._fence.check_all_held()
+        return Answer(
+            Report(), msgspec.msgpack.encode(await self._store.read_index(sum_counters, request.prefix, slices))
+        )
 
 
 def keys_of(request: ReadRows, body: bytes) -> list[bytes]:

@@ -35,6 +35,7 @@ from dynafs.replica.fence import Fence
 from dynafs.replica.hints import HintBook
 from dynafs.replica.stamps import StampSource
 from dynafs.ring import Ring
+from dynafs.space.directories import Directories
 from dynafs.storage.remains import Remains
 
 
@@ -63,6 +64,7 @@ class Ground(NamedTuple):
     failures: Failures | None = None
     unreached: Callable[[], Mapping[str, Mapping[str, str]]] = dict
     remains: Remains | None = None
+    directories: Directories | None = None
 
 
 class _PeerService(Protocol):

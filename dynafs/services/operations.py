@@ -63,6 +63,8 @@ from dynafs.reclaim.watch import BacklogWatch
 from dynafs.ring.transition import RingState, Step
 from dynafs.services.ground import Ground
 from dynafs.services.healing import HealingServices
+from dynafs.space.meter import SpaceMeter, Waiting
+from dynafs.space.survey import SpaceSurvey
 from dynafs.wire import features
 from dynafs.wire.messages.ring import CodingStatus
 
@@ -76,6 +78,7 @@ class OperationServices(HealingServices):
         self._compose_ring_changes()
         self._compose_reclaim()
         self._compose_health()
+        self._compose_space()
         self.status.master_key = master_key_status(self.keyring, settings.encryption)
         key_changes = StoreKeyChanges(self.cluster, self.consensus, self.keyring, self.register.kept_keys, self.clock)
         unreadable = UnreadableCount(self.lister, self.files, self.uploads, self.policies, self.clock)
@@ -223,6 +226,7 @@ class OperationServices(HealingServices):
             more_nodes=lambda: self.more_nodes,
             unreached=self._ground.unreached,
             aside=self._past_losses.aside,
+            deleted=self._waiting,
         )
         self.health = HealthSurvey(self.cluster, self.clock, self.surveyor, self.inspector, own)
         self.changes = Changes(self.health, self.newcomers, self.node_jobs, self.activity.log, self.usage)
@@ -238,6 +242,19 @@ class OperationServices(HealingServices):
             self.references.resend,
         )
         self.watch = PeerWatch(self.cluster, on_up, self.anti_entropy.on_peer_down, self.absences.note_missed)
+
+    def _compose_space(self) -> None:
+        """Create what explains the space of the disks."""
+        inline_limit_bytes = self.settings.cluster.inline_limit_bytes
+        self.space_meter = SpaceMeter(
+            self._store, self._ground.directories, self._hints, self._waiting, self.clock, inline_limit_bytes
+        )
+        self.space = SpaceSurvey(self.cluster, self.usage, self.upload_usage, self.clock)
+        self._serve(self.space_meter)
+
+    def _waiting(self) -> Waiting:
+        backlog = self.collector.backlog
+        return Waiting(backlog.size_bytes, backlog.left_s, sorted(backlog.awaited), backlog.is_reclaiming)
 
     def _compose_absences(self) -> None:
         """Create what puts members out, rebuilds their data, and brings this node back."""
@@ -310,8 +327,8 @@ class OperationServices(HealingServices):
                 found.append(Problem("warning", reason, reason))
         return found
 
-    async def verdict(self) -> ClusterStatus:
-        """Survey all nodes, and return whether the data is safe."""
+    async def verdict(self, *, with_space: bool = False) -> ClusterStatus:
+        """Survey all nodes, and return whether the data is safe. with_space: also what takes space unseen."""
         survey, refusal = await self.health.take(), self.register.refusal
         more = await self.access_problems(with_roles=True) if has_quorum(survey, self.own_quorum) else []
         more += MasterKeys(survey.reports, self.keyring.stored).problems()
@@ -321,11 +338,14 @@ class OperationServices(HealingServices):
         skew_ms = self.settings.cluster.max_clock_skew_ms
         too_old = self.cluster.lacking(features.SELF_HEALING, unknown="new")
         standards = Standards(self.own_quorum, skew_ms, self.absences.is_on, self.cluster.unmet, too_old)
+        filling = [node for node, one in survey.healths.items() if one.watermark]
+        deleted = [one.deleted for one in survey.healths.values()]
         return verdict_of(
-            survey,
+            survey._replace(cures=await self.space.cures(filling, survey.silent)),
             standards,
             seen_by=self.cluster.me,
             more=more,
+            space=await self.space.hidden(deleted, survey.silent) if with_space else (),
             waiting=self.newcomers.joinable,
             refusal=refusal_problem(refusal) if refusal else None,
         )

@@ -25,6 +25,7 @@ from dynafs.catalog.roles import Roles
 from dynafs.catalog.sessions import Sessions
 from dynafs.catalog.targets import Targets
 from dynafs.catalog.upgrade_gate import UpgradeGate
+from dynafs.catalog.upload_usage import UploadUsage
 from dynafs.catalog.usage import UsageReader
 from dynafs.catalog.versioning import VersioningSwitch
 from dynafs.catalog.versions import VersionLister
@@ -129,6 +130,7 @@ class RequestServices(GroundServices):
         #: quorum of the cluster's own records
         self.own_quorum = self.buckets.own_quorum
         self.usage = UsageReader(self.cluster)
+        self.upload_usage = UploadUsage(self.usage, self.records, self.own_quorum)
         self.bucket_settings = BucketSettings(self.buckets, self.records, self.committer, clock, self.own_quorum)
         self.quotas = Quotas(self.cluster, self.records, self.bucket_settings, self.usage, self.buckets)
         self.versions = VersionLister(self.lister)

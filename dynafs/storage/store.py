@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
+from typing import TypeVar
 
 from dynafs.config import StorageSettings
 from dynafs.observe.events import get_logger
@@ -26,6 +27,7 @@ from dynafs.storage.watermarks import Watermarks
 from dynafs.wire.messages.ring import DiskSpace
 
 log = get_logger()
+T = TypeVar("T")
 
 
 class LocalStore:
@@ -216,6 +218,10 @@ class LocalStore:
     def watch_dead(self, callback: Callable[[], None]) -> None:
         """See the port."""
         self.records.dead.on_dead = self.chunks.on_dead = self.marks.on_filled = callback
+
+    async def read_index(self, read: Callable[..., T], *arguments: object) -> T:
+        """Call a function with the index and these arguments, on a reading thread."""
+        return await self._disk.read(read, self._index, *arguments)
 
     async def tree_sums(self, kind: str, firsts: Sequence[int], span: int) -> list[bytes]:
         """Return a 16-byte checksum for each range of `span` leaves, starting at these leaves, ascending."""

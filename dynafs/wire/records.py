@@ -185,6 +185,15 @@ def file_sizes(row: bytes) -> list[int]:
     return [version.size_bytes for version in versions if version.is_counted]
 
 
+def promoted_sizes(row: bytes) -> list[int]:
+    """Like `file_sizes`, for a head that it leaves out because its version has kept its row."""
+    try:
+        _, versions = _sizes_decoder.decode(memoryview(row)[PREFIX_SIZE_BYTES:])
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        return []
+    return [one.size_bytes for one in versions if one.kind is VersionKind.FILE and one.history and one.history.has_row]
+
+
 def may_list_chunks(data: bytes) -> bool:
     """Return False if no reader can find a manifest in a record, at a part of the cost of decoding it. The checksum is
     not verified."""

@@ -24,6 +24,7 @@ HELPERS = (
     "operations/remedies.py",
     "operations/rebuilds.py",
     "operations/rollback_report.py",
+    "space/advice.py",
     "access/role_warnings.py",
 )
 AT_ONCE = {"out_after_s": 0.5, "rebuild_after_s": 0.5}
@@ -53,7 +54,7 @@ def parse(line):
     """Raise the usage error of a command line, without running it."""
     words = shlex.split(re.sub(r"\{\w*\}|\b[A-Z]{2,}\b", VALUE, line))
     command = typer.main.get_command(app)
-    while hasattr(command, "commands"):
+    while hasattr(command, "commands") and (words or not command.invoke_without_command):
         assert words, "a subcommand is missing"
         command = command.commands[words.pop(0)]
     if words != ["--help"]:

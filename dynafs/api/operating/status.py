@@ -64,6 +64,7 @@ class ClusterStatus(Result, frozen=True):
     verdict: "healthy", the level of the worst problem, or "unknown" from a node that the others have shut out.
     summary: the verdict as a sentence. problems: the worst first. next_step: empty if there is nothing to do.
     survives: what can be lost in addition to what is missing now; null while data cannot be read.
+    space: sentences about deleted data that waits, and about incomplete uploads.
     """
 
     seen_by: str
@@ -79,3 +80,4 @@ class ClusterStatus(Result, frozen=True):
     is_ring_changing: bool
     coding: CodeStatus | None
     census: LatestCensus | None
+    space: list[str] = []

@@ -1,5 +1,6 @@
 """`dynafs du` and `tree`: folders of a bucket."""
 
+import asyncio
 import itertools
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -19,12 +20,14 @@ from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.client.folders import stream_permitted
-from dynafs.errors import NotFound
+from dynafs.errors import DynafsError, NotFound
 from dynafs.files import FileName
 from dynafs.files.name import check_bucket
 
 #: How often a command shows how many files it has listed.
 SHOWN_EVERY_FILES = 10_000
+#: How long `du` waits for what it only mentions.
+NOTE_WAIT_S = 3.0
 
 FolderArgument = Annotated[str, path_argument("A bucket, or a folder in it.", "BUCKET[/PREFIX]")]
 RecursiveOption = Annotated[
@@ -100,7 +103,7 @@ def du(
     """Show how much is in each bucket, or in each folder of one.
 
     Sizes are those of the present files. Copies on other nodes and earlier versions do not count. Nodes keep the size
-    of each bucket; folders and versioned buckets are added up file by file. `dynafs quota` counts all versions.
+    of each bucket; folders and versioned buckets are added up file by file. `dynafs space` explains the disks.
     """
 
     async def work(client: DynafsClient) -> list[Usage]:
@@ -111,6 +114,24 @@ def du(
         return await _usage_in(client, target, is_summary=summary)
 
     connection.report(work, _print_usage)
+    if not connection.as_json and not target.partition("/")[2]:
+        connection.talk(partial(_note_unlisted, target.rstrip("/")))
+
+
+async def _note_unlisted(bucket: str, client: DynafsClient) -> None:
+    """Say what else takes space in a bucket, or with an empty name, in all."""
+    try:
+        space = await asyncio.wait_for(client.space(), NOTE_WAIT_S)
+    except (DynafsError, TimeoutError):  # the key is not an operator's, or the node is older
+        return
+    held = [one for one in space.buckets if bucket in ("", one.bucket)]
+    sizes_bytes = {
+        "old versions": sum(one.versions_bytes for one in held),
+        "incomplete uploads": sum(one.uploads_bytes for one in held),
+        "deleted data that waits": 0 if bucket else space.deleted.size_bytes,
+    }
+    if more := ", ".join(f"{human_size(size)} of {what}" for what, size in sizes_bytes.items() if size):
+        err.warn(f"not counted: {more}; see `dynafs space`", word="note")
 
 
 async def _usage_of(client: DynafsClient, bucket: Bucket) -> Usage:

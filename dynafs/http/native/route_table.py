@@ -54,6 +54,7 @@ from dynafs.api.operating.ring import Ring, RingHistory, RingOwners, RingPlan, R
 from dynafs.api.operating.ring_changes import ExpelledNode, RingChange, RingCommit, TrustedNode
 from dynafs.api.operating.ring_keys import RingKeys
 from dynafs.api.operating.ring_recovery import ChosenRing, RecoveryCommit, RecoveryNodes, RecoveryPlan, RingChoice
+from dynafs.api.operating.space import Space
 from dynafs.api.operating.status import ClusterStatus
 from dynafs.api.outcomes import Outcome
 from dynafs.api.policies import AccessAnswer, AccessQuestion, PathAccess, PolicyDraft, PolicyProblems, PolicyText
@@ -277,6 +278,7 @@ OWNERS = Resource(OwnerRoutes, (
 
 STATUS = Resource(StatusRoutes, (
     Route("GET", "/v1/status", Action.INSPECT, StatusRoutes.verdict, "Show whether the data is safe", ClusterStatus),
+    Route("GET", "/v1/space", Action.INSPECT, StatusRoutes.space, "Show what takes the space of the disks", Space),
     Route("GET", "/v1/ring/status", Action.INSPECT, StatusRoutes.members, "Show every member, and problems",
           RingStatus),
 ))  # fmt: skip

@@ -12,28 +12,41 @@ Alternatives: a single count per bucket and node cannot be added up, because it 
 counting only files whose first owner is this node requires a recount whenever the ring changes.
 
 Counts are stored in `node`: "count:", bucket, NUL, number of the row in one byte -> [files of each slice, bytes of each
-slice] in msgpack.
+slice, bytes of small files in each size class, seal] in msgpack. `files.counters` has the names besides buckets.
+
+Earlier versions keep neither those counters nor the size classes, but carry the end of a row along. The seal is the sum
+of the counts that they do keep, so a start finds the buckets that they have changed, and counts only those again.
 """
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from itertools import chain, compress, groupby, islice, takewhile
 
 import msgspec
 
-from dynafs.files.name import rows_bucket
+from dynafs.errors import StoreError
+from dynafs.files.counters import PARTS_PREFIX, PROMOTED_PREFIX, upload_of_part
+from dynafs.files.name import ROWS_PREFIX, SYSTEM_BUCKETS, UPLOADS_BUCKET, rows_bucket
 from dynafs.ports import Usage
 from dynafs.ring import BRANCH_LEAVES, LEAF_COUNT, file_hash, leaf_of
 from dynafs.storage.disk import Batch, Index
 from dynafs.storage.index.stored import decode_stored
 from dynafs.wire.messages.listings import COUNTED_SLICES
-from dynafs.wire.records import file_sizes
+from dynafs.wire.records import file_sizes, promoted_sizes
 
 assert LEAF_COUNT // BRANCH_LEAVES == COUNTED_SLICES
 ROW_SLICES = 16
+ALL_SLICES = b"\1" * COUNTED_SLICES
+#: Class k has the files of up to 2^k bytes, as far as the index can hold their contents.
+SIZE_CLASSES = 17
 #: Rows of counts that a store keeps in memory, about 1 KiB each.
 CACHED_ROWS_MAX = 4096
 
 _PREFIX = b"count:"
+_CLASSES_AT, _SEAL_AT = 2 * ROW_SLICES, 2 * ROW_SLICES + SIZE_CLASSES
+_SMALL_BYTES_MAX = 1 << (SIZE_CLASSES - 1)
+_UPLOADS = UPLOADS_BUCKET.encode()
 #: The state of the counts, stored in `node`. With any other value, they must be built.
 _STATE_KEY, _STATE = b"counts", b"1"
 _BUILD_ROWS = 1000
@@ -44,29 +57,39 @@ _encoder = msgspec.msgpack.Encoder()
 class CountWrites:
     """The changes of the counts in one batch of writes."""
 
-    def __init__(self, index: Index, known: dict[bytes, list[int]]) -> None:
-        """known: {row of counts: counts}, cached from the index. Changed here."""
+    def __init__(self, index: Index | None, known: dict[bytes, list[int]]) -> None:
+        """known: {row of counts: counts}, cached from the index. Changed here. index: None to count from zero."""
         self._index, self._known = index, known
-        #: {key: sizes of its files}, as of this batch
-        self._sizes: dict[bytes, Sequence[int]] = {}
+        #: {key: its listing row}, as of this batch
+        self._rows: dict[bytes, bytes] = {}
         self._changed: set[bytes] = set()
 
     def set_listing_row(self, key: bytes, place: bytes, row: bytes, *, had_record: bool) -> None:
         """Count a file whose row in `live` changes; empty if it is removed. place: hash of the key. had_record: there
         may be a row."""
-        before = self._sizes.get(key)
-        if before is None:
-            before = file_sizes(self._index.get("live", key) or b"") if had_record else []
-        after = self._sizes[key] = file_sizes(row)
-        if before != after:
-            number, position = _slice_of(place)
-            row_key = _row_key(key, number)
-            counts = self._known.get(row_key)
-            if counts is None:
-                counts = self._known[row_key] = _decoded(self._index.get("node", row_key))
-            self._changed.add(row_key)
-            counts[position] += (1 if after else 0) - (1 if before else 0)
-            counts[ROW_SLICES + position] += sum(after) - sum(before)
+        before = self._rows.get(key)
+        if before is None and had_record and self._index is not None:
+            before = self._index.get("live", key)
+        self._rows[key] = row
+        removed, added = _counted(key, before) if before else (), _counted(key, row) if row else ()
+        if removed != added:
+            number, position = divmod(leaf_of(place) // BRANCH_LEAVES, ROW_SLICES)
+            for sign, counted in ((-1, removed), (1, added)):
+                for counter, sizes in counted:
+                    self._add(b"%s%s\0%c" % (_PREFIX, counter, number), position, sizes, sign)
+
+    def _add(self, row_key: bytes, position: int, sizes: Sequence[int], sign: int) -> None:
+        counts = self._known.get(row_key)
+        if counts is None:
+            counts = self._known[row_key] = _decoded(None if self._index is None else self._index.get("node", row_key))
+        self._changed.add(row_key)
+        counts[position] += sign
+        counts[_SEAL_AT] += sign
+        for size_bytes in sizes:
+            counts[ROW_SLICES + position] += sign * size_bytes
+            counts[_SEAL_AT] += sign * size_bytes
+            if size_bytes <= _SMALL_BYTES_MAX:
+                counts[_CLASSES_AT + (size_bytes - 1).bit_length()] += sign * size_bytes
 
     def write_to(self, batch: Batch) -> None:
         """Add the changed counts to the batch that writes the records."""
@@ -85,7 +108,7 @@ def count_files(index: Index, buckets: Sequence[str], slices: bytes) -> list[Usa
 
 
 def _count(index: Index, bucket: str, slices: bytes) -> Usage:
-    heads, rows = (_row_key(name.encode(), 0)[:-1] for name in (bucket, rows_bucket(bucket)))
+    heads, rows = (_start_of(name) for name in (bucket, rows_bucket(bucket)))
     files = size_bytes = 0
     for key, value in chain(_rows_from(index, heads), _rows_from(index, rows)):
         counts, first = _decoded(value), key[-1] * ROW_SLICES
@@ -95,9 +118,30 @@ def _count(index: Index, bucket: str, slices: bytes) -> Usage:
     return Usage(files, size_bytes)
 
 
+def sum_counters(index: Index, prefix: str, slices: bytes) -> dict[str, int]:
+    """Return {counter: bytes} of those whose names begin like this. slices: as in `count_files`."""
+    found = Counter[str]()
+    for key, value in _rows_from(index, _PREFIX + prefix.encode()):
+        first = key[-1] * ROW_SLICES
+        found[_counter_of(key)] += sum(compress(_decoded(value)[ROW_SLICES:], slices[first : first + ROW_SLICES]))
+    return dict(+found)
+
+
+def small_bytes(index: Index, size_bytes_max: int) -> int:
+    """Return the size of clients' files and parts up to a size, which is rounded down to a power of two."""
+    classes, total = slice(_CLASSES_AT, _CLASSES_AT + min(size_bytes_max.bit_length(), SIZE_CLASSES)), 0
+    for key, value in _rows_from(index, _PREFIX):
+        if (counter := _counter_of(key)) not in SYSTEM_BUCKETS and not counter.startswith(PROMOTED_PREFIX):
+            total += sum(_decoded(value)[classes])
+    return max(total, 0)
+
+
 def build_counts(index: Index, *, is_forced: bool = False) -> None:
     """Count all rows of `live`, unless the counts are up to date. is_forced: in any case."""
     if index.get("node", _STATE_KEY) == _STATE and not is_forced:
+        # Only reports need this, so it must not keep a node on a full or damaged disk from starting.
+        with suppress(StoreError):
+            _recount_unsealed(index)
         return
     # Clear the state first, so that an interrupted build starts over at the next start.
     old = chain([_STATE_KEY], (key for key, _ in _rows_from(index, _PREFIX)))
@@ -108,8 +152,7 @@ def build_counts(index: Index, *, is_forced: bool = False) -> None:
         index.apply(batch)
     for _, rows in groupby(index.scan_in_bulk("live", b""), key=lambda row: row[0].partition(b"\0")[0]):
         batch = index.batch()
-        for row_key, counts in _counted(rows).items():
-            _put(batch, row_key, counts)
+        _count_into(batch, rows)
         index.apply(batch)
     batch = index.batch()
     batch.put("node", _STATE_KEY, _STATE)
@@ -117,34 +160,64 @@ def build_counts(index: Index, *, is_forced: bool = False) -> None:
     index.sync()
 
 
-def _counted(rows: Iterator[tuple[bytes, bytes]]) -> dict[bytes, list[int]]:
-    """Return {row of counts: counts} for the rows of one bucket."""
+def _recount_unsealed(index: Index) -> None:
+    unsealed = set()
+    for key, value in _rows_from(index, _PREFIX):
+        counts = _decoded(value)
+        if counts[_SEAL_AT] != sum(counts[:_CLASSES_AT]):
+            unsealed.add(_counter_of(key).removeprefix(ROWS_PREFIX))
+    for bucket in sorted(unsealed):
+        names, batch = (bucket, rows_bucket(bucket)), index.batch()
+        derived = _PREFIX + PARTS_PREFIX.encode() if bucket == UPLOADS_BUCKET else _start_of(PROMOTED_PREFIX + bucket)
+        for start in (*map(_start_of, names), derived):
+            for key, _ in _rows_from(index, start):
+                batch.delete("node", key)
+        for name in names:
+            _count_into(batch, _listing_rows(index, f"{name}\0".encode()))
+        index.apply(batch)
+
+
+def _count_into(batch: Batch, rows: Iterator[tuple[bytes, bytes]]) -> None:
+    """Add the counts of all listing rows of one bucket to a batch."""
     found: dict[bytes, list[int]] = {}
-    for key, row in rows:
-        if sizes := file_sizes(row):
-            number, position = _slice_of(file_hash(key))
-            counts = found.setdefault(_row_key(key, number), _decoded(None))
-            counts[position] += 1
-            counts[ROW_SLICES + position] += sum(sizes)
-    return found
+    while page := list(islice(rows, _BUILD_ROWS)):
+        writes = CountWrites(None, found)
+        for key, row in page:
+            writes.set_listing_row(key, file_hash(key), row, had_record=False)
+    for row_key, counts in found.items():
+        _put(batch, row_key, counts)
+
+
+def _counted(key: bytes, row: bytes) -> tuple[tuple[bytes, list[int]], ...]:
+    """Return the counters that a listing row belongs to, each with the sizes of its files."""
+    bucket, _, path = key.partition(b"\0")
+    if not (sizes := file_sizes(row)):
+        promoted = promoted_sizes(row)
+        return ((PROMOTED_PREFIX.encode() + bucket, promoted),) if promoted else ()
+    if bucket == _UPLOADS and (upload_id := upload_of_part(path.decode(errors="replace"))):
+        return (bucket, sizes), ((PARTS_PREFIX + upload_id).encode(), sizes)
+    return ((bucket, sizes),)
+
+
+def _listing_rows(index: Index, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
+    return takewhile(lambda row: row[0].startswith(prefix), index.scan_in_bulk("live", prefix))
 
 
 def _rows_from(index: Index, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
     return takewhile(lambda row: row[0].startswith(prefix), index.scan("node", prefix))
 
 
-def _slice_of(place: bytes) -> tuple[int, int]:
-    """Return the number of a file's row of counts in its bucket, and the position of its slice there."""
-    return divmod(leaf_of(place) // BRANCH_LEAVES, ROW_SLICES)
+def _start_of(counter: str) -> bytes:
+    return _PREFIX + counter.encode() + b"\0"
 
 
-def _row_key(key: bytes, number: int) -> bytes:
-    """Return the key of a row of counts. key: a bucket, or the key of one of its files."""
-    return b"%s%s\0%c" % (_PREFIX, key.partition(b"\0")[0], number)
+def _counter_of(row_key: bytes) -> str:
+    return row_key[len(_PREFIX) : -2].decode(errors="replace")
 
 
 def _decoded(value: bytes | None) -> list[int]:
-    return [0] * (2 * ROW_SLICES) if value is None else decode_stored("count of files", _decoder.decode, value)
+    counts = [] if value is None else decode_stored("count of files", _decoder.decode, value)
+    return counts + [0] * (_SEAL_AT + 1 - len(counts))
 
 
 def _put(batch: Batch, row_key: bytes, counts: Sequence[int]) -> None:

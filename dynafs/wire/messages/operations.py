@@ -94,6 +94,20 @@ class ReadHealth(Question[Report], frozen=True):
     lists_lacking: bool = False
 
 
+class ReadSpace(Question[Report], frozen=True):
+    """Return what the node's directories take, as `space.meter.NodeSpace`."""
+
+    since: ClassVar[int] = 9
+
+
+class SumCounters(Question[Report], frozen=True):
+    """Return {counter: bytes} of those whose names begin like this (`files.counters`). Body: as in CountFiles."""
+
+    since: ClassVar[int] = 9
+
+    prefix: str
+
+
 class ShareLedger(Question[Report], frozen=True):
     """Merge the `notices.ledger` in the body, if any; return the node's own, unless it has this digest."""
 
@@ -162,4 +176,6 @@ class DropBuckets(Question[Stored], frozen=True):
 
 #: Commands from operators, and what they read.
 OperatorRequest = SetDraining | RestartNode | LimitJob | CheckRestart | AcceptKey | ConfirmDate
-ReportRequest = ReadActivity | ReadAudit | ReadKeyUses | ReadJobs | ControlJob | ReadHealth | ShareLedger
+ReportRequest = (
+    ReadActivity | ReadAudit | ReadKeyUses | ReadJobs | ControlJob | ReadHealth | ShareLedger | ReadSpace | SumCounters
+)

@@ -36,6 +36,7 @@ class NodeRoutes:
 
     async def metrics(self, _: PlainCall) -> web.StreamResponse:
         """Return the metrics in the text format of Prometheus."""
+        await self._services.space_meter.update_metrics()
         is_ready, is_refilling = self._services.readiness() == "ready", self._services.fragment_refill.is_refilling
         self._services.health_metrics.update(
             is_ready=is_ready, is_refilling_fragments=is_refilling, is_healing=self._services.absences.is_on

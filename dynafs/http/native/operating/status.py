@@ -22,7 +22,11 @@ class StatusRoutes:
 
     async def verdict(self, _: PlainCall) -> web.StreamResponse:
         """Return whether the data is safe, and what to do next."""
-        return json_response(await self._services.verdict())
+        return json_response(await self._services.verdict(with_space=True))
+
+    async def space(self, _: PlainCall) -> web.StreamResponse:
+        """Return what takes the space of the data directories."""
+        return json_response(await self._services.space.report())
 
     async def members(self, _: PlainCall) -> web.StreamResponse:
         """Return the status of every member as it reports it, and the ring's problems."""
@@ -35,7 +39,7 @@ class StatusRoutes:
             problems = [refusal_problem(refusal)]
         else:
             problems = ring_problems(survey, has_quorum=can_serve, clock_skew_ms_max=self._skew_ms_max)
-            problems += room_problems([node for node, one in reports.items() if one.status.is_full])
+            problems += room_problems([node for node, one in reports.items() if one.status.is_full], {})
         problems += services.own_problems()
         problems += await services.access_problems() if can_serve else []
         members = member_statuses(survey, services.cluster.round_trips_s())
