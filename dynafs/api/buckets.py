@@ -51,6 +51,7 @@ class Bucket(Result, frozen=True):
     statement in effect that needs no key. has_deny: that policy has a Deny, which may restrict public access.
     has_public_files: everyone may read those of its files that have the ACL public-read, if there are any.
     website_urls: present if it is a website; empty if this node does not serve it.
+    quota_counts_uploads: incomplete multipart uploads count towards the size of its quota.
     """
 
     bucket: str
@@ -69,6 +70,7 @@ class Bucket(Result, frozen=True):
     lifecycle_with_filters: Lifecycle | UnsetType = UNSET
     has_public_files: bool = False
     website_urls: tuple[str, ...] | UnsetType = UNSET
+    quota_counts_uploads: bool = False
 
 
 class Buckets(Result, frozen=True):

@@ -34,7 +34,8 @@ class BucketSpec(NewBucket, frozen=True, kw_only=True):
     if it had created it. public: the rights of everyone. ownership: S3's object ownership, empty for none.
     object_lock: also enables versioning; it cannot be turned off. default_retention: null for none.
     policy: JSON text, empty for none. encryption: the default for new files, empty for none. blocked_encryption: what
-    new files must not have, empty for none. Pruning removes neither these nor the website.
+    new files must not have, empty for none. quota_counts_uploads: as in `Bucket`. Pruning removes neither these nor
+    the website.
     """
 
     for_copies: Copies | UnsetType = UNSET
@@ -55,6 +56,7 @@ class BucketSpec(NewBucket, frozen=True, kw_only=True):
     encryption: Literal["AES256", ""] | UnsetType = UNSET
     website: Website | UnsetType = UNSET
     blocked_encryption: Literal["SSE-C", ""] | UnsetType = UNSET
+    quota_counts_uploads: bool | UnsetType = UNSET
 
 
 class KeySpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

@@ -7,6 +7,7 @@ that is up to `USAGE_LIFETIME_S` old, and counts its own writes since then as if
 Close to the quota it reads the usage again for each write. Only a write that makes the bucket larger than its quota is
 rejected, so deletes and smaller versions are always possible. In a versioned bucket every version counts as a file, so
 an overwrite or a rename frees nothing, except for the null version that it replaces while versioning is suspended.
+On request, the parts of incomplete uploads count towards the size. Completing an upload then adds nothing.
 
 So a quota is a soft limit. A bucket can exceed it by
 - one file for each request that is committed at the same moment,
@@ -20,10 +21,14 @@ at other nodes.
 """
 
 from collections import OrderedDict
+from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 
+from dynafs.catalog.all_members import check_all_upgraded
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.buckets import Buckets
+from dynafs.catalog.upload_usage import UploadUsage
 from dynafs.catalog.usage import UsageReader
 from dynafs.causality import Context
 from dynafs.causality.version_set import covers
@@ -31,13 +36,15 @@ from dynafs.coordinator.history.rows import read_version
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import NotFound, QuorumError, QuotaExceeded
 from dynafs.files import FileName
+from dynafs.files.counters import upload_of_part
 from dynafs.files.history.ids import NULL_ID
-from dynafs.files.name import SYSTEM_BUCKETS
-from dynafs.files.quota import SETTING, UNLIMITED, Quota
+from dynafs.files.name import SYSTEM_BUCKETS, UPLOADS_BUCKET
+from dynafs.files.quota import COUNTS_UPLOADS, SETTING, UNLIMITED, Quota
 from dynafs.jobs.tasks import SharedTasks
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Usage
 from dynafs.quorum import QuorumPolicy
+from dynafs.wire import features
 
 #: Seconds for which a node uses a quota without reading it again.
 QUOTA_LIFETIME_S = 5.0
@@ -56,6 +63,7 @@ class _Known:
 
     quota: Quota
     until_s: float
+    counts_uploads: bool = False
     usage: Usage | None = None
     usage_until_s: float = 0.0
     files: int = 0
@@ -72,21 +80,36 @@ class Quotas:
         settings: BucketSettings,
         usage: UsageReader,
         buckets: Buckets,
+        uploads: UploadUsage,
     ) -> None:
         self._cluster, self._records, self._settings, self._buckets = cluster, records, settings, buckets
         self._usage, self._now_s = usage, cluster.loop.time
         self._known: OrderedDict[str, _Known] = OrderedDict()
         self._reads = SharedTasks[_Known]()
+        self._uploads = uploads
+        #: until a quota has been seen to count uploads, nobody looks up the bucket of a part
+        self._checks_parts = False
 
     async def find(self, bucket: str) -> Quota:
         """Return a bucket's quota, up to `QUOTA_LIFETIME_S` old."""
         return (await self._find(bucket)).quota
 
-    async def set(self, bucket: str, quota: Quota) -> None:
-        """Replace a bucket's quota. Other nodes use it after at most `QUOTA_LIFETIME_S`. Raises what
-        `BucketSettings.change` raises."""
-        await self._settings.change(bucket, SETTING, quota.stored)
+    async def set(self, bucket: str, quota: Quota, *, counts_uploads: bool | None = None) -> None:
+        """Replace a bucket's quota. Other nodes use it after at most `QUOTA_LIFETIME_S`. counts_uploads: None leaves
+        that as it is. Raises NotSafe, and what `BucketSettings.change` raises."""
+
+        def changes(settings: Mapping[str, str]) -> dict[str, str]:
+            is_on = COUNTS_UPLOADS in settings if counts_uploads is None else counts_uploads
+            if is_on and COUNTS_UPLOADS not in settings:
+                self.check_can_count_uploads()
+            return {SETTING: quota.stored, COUNTS_UPLOADS: "true" if is_on else ""}
+
+        await self._settings.update(bucket, changes)
         self.drop(bucket)
+
+    def check_can_count_uploads(self) -> None:
+        """Raise NotSafe if a member is down, or would ignore that a quota counts uploads."""
+        check_all_upgraded(self._cluster, "counting incomplete uploads in a quota", features.UPLOAD_QUOTAS)
 
     def drop(self, bucket: str) -> None:
         """Read a bucket's quota again for the next request."""
@@ -101,13 +124,18 @@ class Quotas:
         *,
         is_renamed: bool = False,
         is_restored: bool = False,
+        with_uploads: bool = False,
     ) -> None:
         """Raise QuotaExceeded if a new version of a file makes its bucket larger than its quota.
 
         seen: context of the versions that it replaces, None if it replaces all of them. is_renamed: another name in
         the bucket is deleted for it. is_restored: it is a copy of one of the file's own versions.
+        with_uploads: incomplete uploads count if the quota says so; not for a file that is made of their parts.
         """
         if name.bucket in SYSTEM_BUCKETS:
+            if self._checks_parts and name.bucket == UPLOADS_BUCKET and (upload_id := upload_of_part(name.path)):
+                with suppress(QuorumError):
+                    await self._check_part(await self._uploads.bucket_of(upload_id), name, size_bytes, policy)
             return
         known = await self._find(name.bucket)
         if known.quota.is_unlimited or self._is_far_below(known, size_bytes):
@@ -125,6 +153,30 @@ class Quotas:
         exceeds_size = more_bytes > 0 and not quota.allows(0, usage.size_bytes + more_bytes)
         if exceeds_files or exceeds_size:
             raise QuotaExceeded(name.bucket, known.quota.files_max, known.quota.size_bytes_max, *usage)
+        if known.counts_uploads:
+            if not with_uploads:
+                return
+            usage = await self._with_uploads(name.bucket, quota, usage, more_bytes)
+        self._keep(known, usage, size_bytes)
+
+    async def _check_part(self, bucket: str, part: FileName, size_bytes: int, policy: QuorumPolicy) -> None:
+        known = await self._find(bucket) if bucket else None
+        if known is None or not known.counts_uploads or self._is_far_below(known, size_bytes):
+            return
+        usage = (await self._usage.read([bucket]))[0]
+        before_bytes = sum(one.size_bytes for one in (await self._records.read(part.key, policy)).files)
+        self._keep(known, await self._with_uploads(bucket, known.quota, usage, size_bytes - before_bytes), size_bytes)
+
+    async def _with_uploads(self, bucket: str, quota: Quota, usage: Usage, more_bytes: int) -> Usage:
+        """Return a usage with the bucket's incomplete uploads. Raises QuotaExceeded if it cannot grow by so much."""
+        # The parts of a completed upload stay for a moment, so the cache is no reason to refuse.
+        for rereading in ("", bucket):
+            uploads_bytes = (await self._uploads.read(rereading=rereading))[bucket]
+            if more_bytes <= 0 or quota.allows(0, usage.size_bytes + uploads_bytes + more_bytes):
+                return Usage(usage.files, usage.size_bytes + uploads_bytes)
+        raise QuotaExceeded(bucket, quota.files_max, quota.size_bytes_max, *usage, uploads_bytes)
+
+    def _keep(self, known: _Known, usage: Usage, size_bytes: int) -> None:
         known.usage, known.usage_until_s = usage, self._now_s() + USAGE_LIFETIME_S
         known.files, known.size_bytes = 1, size_bytes
 
@@ -162,12 +214,15 @@ class Quotas:
     async def _read(self, bucket: str) -> _Known:
         began_s, before = self._now_s(), self._known.pop(bucket, None)
         try:
-            quota = Quota.of(await self._settings.read(bucket))
+            settings = await self._settings.read(bucket)
+            quota = Quota.of(settings)
+            counts_uploads = COUNTS_UPLOADS in settings and quota.size_bytes_max is not None
         except NotFound:
-            quota = UNLIMITED
+            quota, counts_uploads = UNLIMITED, False
         except QuorumError:
-            quota = UNLIMITED if before is None else before.quota
-        known = self._known[bucket] = _Known(quota, began_s + QUOTA_LIFETIME_S)
+            quota, counts_uploads = (UNLIMITED, False) if before is None else (before.quota, before.counts_uploads)
+        self._checks_parts |= counts_uploads
+        known = self._known[bucket] = _Known(quota, began_s + QUOTA_LIFETIME_S, counts_uploads)
         if len(self._known) > CACHED_MAX:
             self._known.popitem(last=False)
         return known

@@ -302,9 +302,12 @@ class DynafsClient(
         async with self.request("DELETE", f"/v1/buckets/{quoted(bucket, 'bucket')}", statuses=(204,)):
             return
 
-    async def set_quota(self, bucket: str, quota: Quota) -> Bucket:
-        """Replace the limits on what a bucket may hold."""
+    async def set_quota(self, bucket: str, quota: Quota, *, count_uploads: bool | None = None) -> Bucket:
+        """Replace the limits on what a bucket may hold. count_uploads: whether incomplete multipart uploads count
+        towards the size; None leaves that as it is."""
         target = f"/v1/buckets/{quoted(bucket, 'bucket')}/quota"
+        if count_uploads is not None:
+            target += f"?count_uploads={str(count_uploads).lower()}"
         return await self.json("PUT", target, Bucket, data=encoded(quota))
 
     async def set_lifecycle(self, bucket: str, rules: Lifecycle) -> Bucket:

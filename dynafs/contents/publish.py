@@ -48,7 +48,7 @@ class WriteTarget(NamedTuple):
     replaces nothing and a delete everything. is_renamed: another name of this bucket is deleted for it, which may free
     quota. lock: of the new version. marks_missing: the bucket is versioned, and a delete adds a marker even if
     there is no file. is_restored: see `Quotas.check`. event: the name of a stored file's event, empty if neither that
-    nor a delete has one.
+    nor a delete has one. is_joined: it is made of the parts of an upload.
     """
 
     name: FileName
@@ -64,6 +64,7 @@ class WriteTarget(NamedTuple):
     recheck: Recheck | None = None
     event: str = ""
     actor: FindActor = Actor
+    is_joined: bool = False
 
 
 class Held(NamedTuple):
@@ -184,6 +185,7 @@ class Publisher:
             replaced,
             is_renamed=target.is_renamed,
             is_restored=target.is_restored,
+            with_uploads=not target.is_joined,
         )
 
 

@@ -258,13 +258,20 @@ class QuotaExceeded(DynafsError):
     code = "quota_exceeded"
 
     def __init__(
-        self, bucket: str, files_max: int | None, size_bytes_max: int | None, files: int, size_bytes: int
+        self,
+        bucket: str,
+        files_max: int | None,
+        size_bytes_max: int | None,
+        files: int,
+        size_bytes: int,
+        uploads_bytes: int = 0,
     ) -> None:
         limits = [] if files_max is None else [counted(files_max, "file")]
         limits += [] if size_bytes_max is None else [counted(size_bytes_max, "byte")]
+        uploads = f", and {counted(uploads_bytes, 'byte')} in incomplete uploads" if uploads_bytes else ""
         super().__init__(
             f"bucket {bucket} may hold {' and '.join(limits)}, and has {counted(files, 'file')} with "
-            f"{counted(size_bytes, 'byte')}; delete some (old versions count, too), "
+            f"{counted(size_bytes, 'byte')}{uploads}; delete some (old versions count, too), "
             "or ask an operator for a larger quota",
             bucket=bucket,
             files_max=files_max,

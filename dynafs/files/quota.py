@@ -8,6 +8,8 @@ from msgspec import Meta
 
 #: The bucket's setting that has it.
 SETTING = "quota"
+#: Set if incomplete uploads count towards the size. Not a field of `Quota`: earlier releases refuse unknown ones.
+COUNTS_UPLOADS = "quota_counts_uploads"
 Limit = Annotated[int, Meta(ge=0, le=1 << 62)]
 
 

@@ -175,7 +175,7 @@ class UploadSessions:
             body = body._replace(
                 metadata={name: one for name, one in body.metadata.items() if name not in CHECKSUM_FIELDS}
             )
-        # The bucket's quota counts the file once it is complete. A part that alone is too large is rejected now.
+        # Even a quota that does not count uploads rejects a part that alone is too large.
         await self._services.quotas.check(session.name, body.size_bytes or 0, self._policy)
         if session.has_md5_etags:
             body = body._replace(has_md5_etag=True)
@@ -254,7 +254,7 @@ class UploadSessions:
         try:
             stored = await self.parts(upload_id)
             chosen = choose_parts(stored, wanted)
-            async with Assembly(self._services, self._once(upload_id, target)) as assembly:
+            async with Assembly(self._services, self._once(upload_id, target)._replace(is_joined=True)) as assembly:
                 draft = await self._draft(assembly, upload_id, session, chosen)
                 described = wanted.describe([part if key is None else key.revealed(part) for _, part in chosen])
                 draft = msgspec.structs.replace(draft, metadata={**draft.metadata, **described})

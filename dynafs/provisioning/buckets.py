@@ -17,7 +17,7 @@ from dynafs.catalog.buckets import MAKER
 from dynafs.catalog.keyring import SETTING as ENCRYPTION
 from dynafs.catalog.version_clauses import check_rules_readable
 from dynafs.errors import RequestInvalid
-from dynafs.files import BucketPolicy, website
+from dynafs.files import BucketPolicy, quota, website
 from dynafs.files.acl_controls import SWITCHES
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.files.name import NOT_FOR_S3, S3_BUCKET_PATTERN, check_bucket
@@ -120,6 +120,8 @@ def _plan_setting(
         plan.catalog.upgrade.check(features.BLOCKED_SSE_C)
     elif field == website.SETTING:
         plan.catalog.upgrade.check(features.WEBSITES)
+    elif field == quota.COUNTS_UPLOADS and stored:
+        plan.catalog.quotas.check_can_count_uploads()
     action = Action.DELETE_WEBSITE if field == website.SETTING and not stored else setting.action
     plan.steps.append(Step([change], partial(_store, plan.catalog, name, field, stored), action, name))
     return {field: stored}

@@ -12,7 +12,8 @@ _ADVICE = "needs format = 2 in a table [spec], and a client of 0.3.0 or later"
 
 def in_fourth_format(spec: Spec) -> Spec:
     """Return the part of an export that 0.5.0 can decode."""
-    return replace(spec, cluster=UNSET)
+    buckets = {name: replace(one, quota_counts_uploads=UNSET) for name, one in spec.buckets.items()}
+    return replace(spec, buckets=buckets, cluster=UNSET)
 
 
 def in_third_format(spec: Spec) -> Spec:

@@ -58,6 +58,10 @@ SETTINGS = {
         off="{}",
     ),
     quota.SETTING: Setting(Action.OPERATE, quota.Quota.of, lambda value, _: value.stored),
+    # An omission may come from a client that cannot name it.
+    quota.COUNTS_UPLOADS: Setting(
+        Action.OPERATE, lambda stored: quota.COUNTS_UPLOADS in stored, lambda value, _: _json(value), off="false"
+    ),
     tags.SETTING: Setting(
         Action.PUT_BUCKET_TAGS,
         lambda stored: tags.decoded_tags(stored.get(tags.SETTING, "")),

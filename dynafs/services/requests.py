@@ -132,7 +132,9 @@ class RequestServices(GroundServices):
         self.usage = UsageReader(self.cluster)
         self.upload_usage = UploadUsage(self.usage, self.records, self.own_quorum)
         self.bucket_settings = BucketSettings(self.buckets, self.records, self.committer, clock, self.own_quorum)
-        self.quotas = Quotas(self.cluster, self.records, self.bucket_settings, self.usage, self.buckets)
+        self.quotas = Quotas(
+            self.cluster, self.records, self.bucket_settings, self.usage, self.buckets, self.upload_usage
+        )
         self.versions = VersionLister(self.lister)
         self._compose_notifications()
         self._compose_events()

@@ -93,6 +93,10 @@ def quota(
     files: Annotated[
         str, typer.Option("--files", metavar="COUNT", help="Most files that it may hold; none: no limit.")
     ] = "",
+    count_uploads: Annotated[
+        bool | None,
+        typer.Option("--count-uploads/--ignore-uploads", help="Count incomplete multipart uploads towards the size."),
+    ] = None,
 ) -> None:
     """Show what a bucket holds and may hold, or change the limits.
 
@@ -107,7 +111,10 @@ def quota(
 
     async def work(client: DynafsClient) -> Bucket:
         found = await client.bucket(bucket)
-        return await client.set_quota(bucket, msgspec.structs.replace(found.quota, **changes)) if changes else found
+        if not changes and count_uploads is None:
+            return found
+        limits = msgspec.structs.replace(found.quota, **changes)
+        return await client.set_quota(bucket, limits, count_uploads=count_uploads)
 
     connection.report(work, _print_quota)
 
@@ -124,3 +131,5 @@ def _print_quota(found: Bucket) -> None:
     most_bytes = "no limit" if limits.size_bytes_max is None else f"at most {human_size(limits.size_bytes_max)}"
     out.say(f"files  {'unknown' if found.files is None else f'{found.files:,}'}  ({most_files})")
     out.say(f"size   {'unknown' if size_bytes is None else human_size(size_bytes)}  ({most_bytes})")
+    if found.quota_counts_uploads:
+        out.say("incomplete uploads count towards the limit, too; `dynafs uploads` lists them")

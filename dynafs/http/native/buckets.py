@@ -24,7 +24,7 @@ from dynafs.files.cors import Cors
 from dynafs.files.lifecycle import NO_RULES, Lifecycle
 from dynafs.files.lifecycle import SETTING as LIFECYCLE
 from dynafs.files.name import check_bucket, common_prefix
-from dynafs.files.quota import Quota
+from dynafs.files.quota import COUNTS_UPLOADS, Quota
 from dynafs.files.versioning import Versioning, versioning_of
 from dynafs.files.website import SETTING as WEBSITE
 from dynafs.gateway import QuorumOverride
@@ -91,7 +91,9 @@ class BucketRoutes:
                 raise RequestInvalid("size", "give either this or size_bytes_max")
             quota = msgspec.structs.replace(quota, size_bytes_max=parse_size_bytes(call.query.size))
             call.request[DETAILS] = quota
-        await self._services.quotas.set(call.target, quota)
+        if (counts_uploads := call.query.count_uploads) is not None:
+            call.request[DETAILS] = {**msgspec.structs.asdict(quota), COUNTS_UPLOADS: counts_uploads}
+        await self._services.quotas.set(call.target, quota, counts_uploads=counts_uploads)
         return json_response(await self._describe_one(call.target))
 
     async def set_lifecycle(self, call: Call[str, NoQuery, Lifecycle]) -> web.StreamResponse:
@@ -170,6 +172,7 @@ class BucketRoutes:
                         has_deny=access_rules.has_deny,
                         has_public_files=access_rules.has_public_files,
                         website_urls=self._sites.urls(name) if WEBSITE in settings else UNSET,
+                        quota_counts_uploads=COUNTS_UPLOADS in settings,
                     )
                 )
             elif not isinstance(policy, NotFound):

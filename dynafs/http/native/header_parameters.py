@@ -31,7 +31,8 @@ SPEC_FORMATS = (
     *FORMATS,
     HeaderField(
         SPEC_FORMAT,
-        "`3` also includes websites and default encryption, `4` also blocked encryption, `5` also `cluster`",
+        "`3` also includes websites and default encryption, `4` also blocked encryption, `5` also `cluster` "
+        "and `quota_counts_uploads`",
         _TEXT,
     ),
 )

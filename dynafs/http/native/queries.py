@@ -133,6 +133,9 @@ class QuotaQuery(msgspec.Struct, frozen=True):
     """A limit as people type it."""
 
     size: Annotated[str, Meta(description="such as `1.5 TiB`, in place of the body's `size_bytes_max`")] | None = None
+    count_uploads: Annotated[bool, Meta(description="whether incomplete uploads count; default: as before")] | None = (
+        None
+    )
 
 
 class ListingQuery(PageQuery, frozen=True):

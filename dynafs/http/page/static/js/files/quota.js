@@ -2,7 +2,7 @@
 
 import { ApiError, call } from "../api.js";
 import { h } from "../element.js";
-import { field, textInput } from "../fields.js";
+import { choice, field, textInput } from "../fields.js";
 import { count, size } from "../format.js";
 import { ask, note, noteFailure } from "../notes.js";
 import { contentsInWords } from "./buckets.js";
@@ -17,19 +17,22 @@ export async function editQuota(bucket) {
   const rounded = bytesMax === null ? "" : size(bytesMax);
   const bytes = textInput({ value: rounded, placeholder: "No limit", autofocus: true });
   const files = textInput({ value: filesMax === null ? "" : count(filesMax), placeholder: "No limit", inputmode: "numeric" });
+  const uploads = h("input", { type: "checkbox", checked: Boolean(found.quota_counts_uploads) });
   const read = async () => {
     // The field has the size rounded, which must not change a limit that nobody has edited.
     const typed = bytes.value === rounded ? bytesMax : bytes.value.trim() || null;
-    const { quota } = await call("PUT", `${address}/quota`, { query: { size: typed }, json: { files_max: countIn(files.value) } });
+    const { quota } = await call("PUT", `${address}/quota`, { query: { size: typed, count_uploads: String(uploads.checked) }, json: { files_max: countIn(files.value) } });
     return quota.size_bytes_max === null && quota.files_max === null ? "Quota removed" : "Quota saved";
   };
   const clear = () => {
     bytes.value = files.value = "";
+    uploads.checked = false;
     bytes.form?.requestSubmit();
   };
   const content = [
     h("p", { class: "soft" }, `${found.files === null ? "" : `It holds ${contentsInWords(found)}. `}Writes beyond the quota are refused; no file is deleted.`),
     field("Size, such as 500 GiB", bytes),
+    choice(uploads, "Count incomplete uploads", "Their parts count towards the size as they arrive."),
     field(found.versioning === "off" ? "Files" : "Files, with all their versions", files),
     ...(filesMax === null && bytesMax === null ? [] : [h("div", {}, h("button", { type: "button", onclick: clear }, "Remove quota"))]),
   ];
