@@ -13,6 +13,7 @@ import { censusReader, health } from "./health.js";
 import { progressInWords } from "./jobs.js";
 import { firstTitle, machineRows, pathOf, waitingNames } from "./machines.js";
 import { ringPicture } from "./ring.js";
+import { spaceKey, spaceSection } from "./space.js";
 
 /** @typedef {import("./ring.js").NodeStatus} NodeStatus @typedef {import("./ring.js").Incoming} Incoming */
 
@@ -23,17 +24,19 @@ export function showCluster({ view, signal }) {
   const body = h("div", { class: "view-body cluster" });
   fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Cluster"), change), body);
   const history = onceFor();
+  const measured = onceFor();
   const lastCensus = censusReader(signal);
   const draw = async () => {
     const [status, verdict] = await Promise.all([call("GET", "/v1/ring/status", { signal }), call("GET", "/v1/status", { signal })]);
     // What a calm cluster has nothing of is not asked for.
-    const [census, transfers, hints, rings] = await Promise.all([
+    const [census, transfers, hints, rings, space] = await Promise.all([
       lastCensus(verdict),
       status.step === "stable" ? [] : call("GET", "/v1/ring/transfers", { signal }).then(({ nodes }) => nodes),
       status.hints ? call("GET", "/v1/hints", { signal }).then((found) => found.hints) : [],
       history(status.version, () => call("GET", "/v1/ring/history", { signal })),
+      measured(spaceKey(verdict), () => call("GET", "/v1/space", { signal })),
     ]);
-    redraw(body, health(verdict), nodesSection(status, transfers), disksSection(verdict), moving(status, transfers), status.coding && codeSection(status.coding), copying(status), upkeep(status, verdict), capacitySection(status), hintsSection(hints), censusSection(census), historySection(rings));
+    redraw(body, health(verdict), nodesSection(status, transfers), disksSection(verdict), moving(status, transfers), status.coding && codeSection(status.coding), copying(status), upkeep(status, verdict), capacitySection(status), spaceSection(space), hintsSection(hints), censusSection(census), historySection(rings));
     return verdict.background.length > 0;
   };
   follow(draw, { watch: "cluster" }, signal);
