@@ -121,8 +121,11 @@ def du(
 async def _note_unlisted(bucket: str, client: DynafsClient) -> None:
     """Say what else takes space in a bucket, or with an empty name, in all."""
     try:
+        # A refusal would be in the audit log.
+        if not {"inspect", "operate"}.intersection((await client.session()).rights):
+            return
         space = await asyncio.wait_for(client.space(), NOTE_WAIT_S)
-    except (DynafsError, TimeoutError):  # the key is not an operator's, or the node is older
+    except (DynafsError, TimeoutError):  # the node is older, or another one hangs
         return
     held = [one for one in space.buckets if bucket in ("", one.bucket)]
     sizes_bytes = {

@@ -116,10 +116,10 @@ function oneAtATime(action, signal) {
 /**
  * Return a function that loads something again only when what it belongs to has changed.
  *
- * @returns {(version: number, load: () => Promise<any>) => Promise<any>}
+ * @returns {(version: number | string, load: () => Promise<any>) => Promise<any>}
  */
 export function onceFor() {
-  /** @type {{version: number, value: any} | null} */
+  /** @type {{version: number | string, value: any} | null} */
   let known = null;
   return async (version, load) => {
     if (known?.version !== version) known = { version, value: await load() };

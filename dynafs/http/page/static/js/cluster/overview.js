@@ -34,9 +34,10 @@ export function showCluster({ view, signal }) {
       status.step === "stable" ? [] : call("GET", "/v1/ring/transfers", { signal }).then(({ nodes }) => nodes),
       status.hints ? call("GET", "/v1/hints", { signal }).then((found) => found.hints) : [],
       history(status.version, () => call("GET", "/v1/ring/history", { signal })),
-      measured(spaceKey(verdict), () => call("GET", "/v1/space", { signal })),
+      // During an upgrade, an older node may get this request.
+      measured(spaceKey(verdict), () => call("GET", "/v1/space", { signal }).catch(() => null)),
     ]);
-    redraw(body, health(verdict), nodesSection(status, transfers), disksSection(verdict), moving(status, transfers), status.coding && codeSection(status.coding), copying(status), upkeep(status, verdict), capacitySection(status), spaceSection(space), hintsSection(hints), censusSection(census), historySection(rings));
+    redraw(body, health(verdict), nodesSection(status, transfers), disksSection(verdict), moving(status, transfers), status.coding && codeSection(status.coding), copying(status), upkeep(status, verdict), capacitySection(status), space && spaceSection(space), hintsSection(hints), censusSection(census), historySection(rings));
     return verdict.background.length > 0;
   };
   follow(draw, { watch: "cluster" }, signal);

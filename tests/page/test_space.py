@@ -1,0 +1,30 @@
+"""Space on the cluster page, and the quota that counts uploads."""
+
+import os
+
+import pytest
+
+pytestmark = pytest.mark.asyncio(loop_scope="session")
+CONSOLE = {"X-Dynafs-Console": "1"}
+
+
+async def test_incomplete_upload_is_in_the_bar_and_can_be_limited(open_page, expect, store):
+    page = await open_page("/healthz")
+    await store(page, "spacious/file", os.urandom(1 << 20))
+    begun = await page.request.post("/v1/uploads", data={"bucket": "spacious", "path": "big"}, headers=CONSOLE)
+    upload = f"/v1/uploads/{(await begun.json())['id']}"
+    await page.request.put(f"{upload}/parts/1", data=os.urandom(2 << 20), headers=CONSOLE)
+    await page.goto("/ui/cluster")
+    await expect(page.locator(".space").get_by_role("row", name="--abort")).to_contain_text("incomplete uploads")
+    await expect(page.locator(".space-bar rect", has_text="incomplete uploads")).to_be_visible()
+    widths = await page.locator(".space-bar rect").evaluate_all("all => all.map((one) => one.getBBox().width)")
+    assert sum(widths) == pytest.approx((await page.locator(".space-bar").bounding_box())["width"], abs=1)
+
+    await page.goto("/ui/buckets/spacious")
+    await page.get_by_role("button", name="Edit Quota").click()
+    await page.get_by_label("Size, such as").fill("3 MiB")
+    await page.get_by_label("Count incomplete uploads").check()
+    await page.get_by_role("button", name="Save").click()
+    await expect(page.get_by_role("dialog")).to_have_count(0)
+    assert (await page.request.put(f"{upload}/parts/2", data=b"x", headers=CONSOLE)).status == 403
+    await page.request.delete(upload, headers=CONSOLE)

@@ -1,0 +1,98 @@
+"""`status` and `du` say what fills a disk. One node with default settings, on a small tmpfs."""
+
+import os
+import re
+import subprocess
+
+import pytest
+
+from dynafs.client import DynafsClient
+from dynafs.errors import ServerRefused
+from tests.cli.in_process import dynafs
+from tests.space.stock import MIB, leave_upload
+from tests.support.local_cluster import LocalCluster
+from tests.support.waiting import until
+
+
+@pytest.fixture
+async def node(tmp_path):
+    try:
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64m", "tmpfs", tmp_path], check=True, capture_output=True)
+    except (OSError, subprocess.CalledProcessError):
+        pytest.skip("needs the right to mount a tmpfs")
+    cluster = LocalCluster(tmp_path, 1, 1, 1, 1, storage={"soft_mark": 0.9, "hard_mark": 0.95, "reserve_mark": 0.98})
+    try:
+        await cluster.start()
+        yield cluster
+    finally:
+        await cluster.stop()
+        subprocess.run(["umount", "--lazy", tmp_path], check=True)
+
+
+@pytest.fixture
+async def client(node):
+    async with DynafsClient(node.url(), is_ring_aware=False) as opened:
+        await opened.make_bucket("data")
+        yield opened
+
+
+async def fill(write):
+    for number in range(64):
+        try:
+            await write(str(number))
+        except ServerRefused:
+            return
+    pytest.fail("the disk never filled")
+
+
+async def said(node, *words):
+    return " ".join(" ".join((await dynafs(*words, url=node.url()))[1:]).split())
+
+
+async def test_abandoned_uploads_are_named_with_their_bucket(node, client):
+    await said(node, "quota", "data", "--size", "20MiB")
+    await fill(lambda _: leave_upload(client, "data", MIB))
+    status = await said(node, "status")
+    assert re.search(r"Space: .*incomplete uploads take \d\d.0 MiB in data", status)
+    assert re.search(r"Next: free [\d.]+ MiB of incomplete uploads .*`dynafs uploads data --abort`", status)
+    assert re.search(r"0 B .* not counted: \d\d.0 MiB of incomplete uploads", await said(node, "du"))
+
+
+async def test_old_versions_are_named_with_their_bucket(node, client):
+    await client.set_versioning("data", "enabled")
+    await fill(lambda _: client.put("data", "file", os.urandom(MIB)))
+    assert re.search(r"Next: free [\d.]+ MiB of old versions .*`dynafs lifecycle data ", await said(node, "status"))
+    assert "MiB of old versions" in await said(node, "du", "data")
+
+
+async def test_deleted_data_on_a_full_disk_is_on_its_way(node, client):
+    await fill(lambda path: client.put("data", path, os.urandom(MIB)))
+    # Or the space might be back before the status is read.
+    await client.act_on_job("compaction", "pause")
+    await said(node, "rm", "-r", "data", "--yes")
+
+    async def is_announced():
+        return re.search(r"Next: \d\d.\d MiB of deleted data is on its way .*space reclaim", await said(node, "status"))
+
+    await until(is_announced)
+
+
+async def test_overwritten_data_waits_for_a_stated_time(node, client):
+    for _ in range(3):
+        await client.put("data", "file", os.urandom(MIB))
+
+    async def is_announced():
+        return re.search(r"Space: 2.0 MiB of deleted data: freed in about \d+ min", await said(node, "status"))
+
+    await until(is_announced)
+    assert "2.0 MiB of deleted data that waits" in await said(node, "du")
+
+
+async def test_other_programs_or_else_current_objects_are_named(node, client):
+    (node.path / "other").write_bytes(bytes(20 * MIB))
+    await fill(lambda path: client.put("data", path, os.urandom(MIB)))
+    assert "Next: other programs take 20.0 MiB of the disk of n1" in await said(node, "status")
+    (node.path / "other").unlink()
+    await client.status()
+    await fill(lambda path: client.put("data", f"more/{path}", os.urandom(MIB)))
+    assert "Next: current objects take" in await said(node, "status")
