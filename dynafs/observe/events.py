@@ -124,7 +124,7 @@ CATALOGUE = {
     "ring.remembered": "a node that lost its disk has recovered the state of the ring",
     "secret.replaced": "all members have the new cluster secret; the former one can be removed from the settings",
     "segment.removed": "live data was copied out of a mostly unused or compressible segment, which was removed",
-    "space.reclaimed": "deleted data was freed early, at an operator's request or because the disk is full",
+    "reclaim.confirmed": "all members have confirmed their transfers, so deleted data is freed without the grace",
     "directory.tightened": "other users of the machine could read the data directory; its permissions were tightened",
     "directory.foreign": "the data directory belongs to another user, who could not start the node afterwards",
     "directory.exposed": "other users can read the data directory, and the node may not change its permissions",

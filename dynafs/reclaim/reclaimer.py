@@ -38,32 +38,36 @@ class Reclaimer:
         #: see `NodeReclaim`
         self._state, self._progress, self._freed_bytes = "none", 0.0, 0
         self._unconfirmed, self._error = dict[str, str](), ""
-        self._step_began_s = 0.0
+        self._step_began_s, self._is_automatic = 0.0, False
 
     @property
     def is_running(self) -> bool:
         """Whether a reclaim runs, or was asked for."""
         return self._state in STEPS or self.job.is_requested
 
-    def start(self) -> None:
-        """Start a reclaim. One that runs may have missed recent deletes, so it is repeated, and both count as one."""
+    def start(self, *, is_automatic: bool = False) -> None:
+        """Start a reclaim. One that runs may have missed recent deletes, so it is repeated, and both count as one.
+
+        is_automatic: leave the dead bytes to compaction, which spares mostly live segments once the disk has room.
+        """
+        self._is_automatic = is_automatic
         if not self.is_running:
             self._freed_bytes = 0
         self.job.run_now()
 
     async def _reclaim(self, _: Job) -> None:
         self._progress, self._unconfirmed, self._error = 0.0, {}, ""
+        is_automatic, self._is_automatic = self._is_automatic, False
         try:
             with self._noting():
                 await self._collect()
-            # Dead bytes need nobody's confirmation.
-            self._begin("compacting")
-            with self._noting():
-                self._freed_bytes += await self._compactor.free_now()
+            if not is_automatic:
+                # Dead bytes need nobody's confirmation.
+                self._begin("compacting")
+                with self._noting():
+                    self._freed_bytes += await self._compactor.free_now()
         finally:
             self._state = "done"
-        if self._freed_bytes:
-            log.info("space.reclaimed", freed_bytes=self._freed_bytes)
 
     async def _collect(self) -> None:
         self._begin("checking")
@@ -74,6 +78,7 @@ class Reclaimer:
             return
         self._begin("confirming")
         clearance = await self._confirmation.clear(self._collector.grace.now_s())
+        log.info("reclaim.confirmed", deleted_bytes=self._collector.backlog.size_bytes)
         self._begin("collecting")
         await self._collector.run_at_once(clearance)
 

@@ -106,7 +106,7 @@ class BacklogWatch:
             self._tried_bytes = 0
         elif size_bytes != self._tried_bytes or now_s >= self._retry_s:
             self._tried_bytes, self._retry_s = size_bytes, now_s + RETRY_FACTOR * LOOK_S
-            self._reclaimer.start()
+            self._reclaimer.start(is_automatic=True)
 
     def _is_needed(self) -> bool:
         """Return whether the disk is full, and a reclaim has a chance to help."""

@@ -8,7 +8,8 @@ class NodeReclaim(Result, frozen=True):
     """The latest reclaim of one node.
 
     state: "none" if there was none since the node started, else "checking", "confirming", "collecting", "compacting"
-    and in the end "done". progress: of all steps, 0 to 1. freed_bytes: given back to the file system.
+    and in the end "done". progress: of all steps, 0 to 1. freed_bytes: given back to the file system; 0 if the node
+    has started it by itself, and left that to its job `compaction`.
     waiting_bytes: deleted data that the node still has. left_s: until that is collected without a reclaim, null if
     unknown. unconfirmed: {member that could not confirm its transfers: why}. error: what else was in the way.
     """

@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+from collections.abc import Awaitable, Callable
 from functools import partial
 from itertools import count
 
@@ -33,14 +34,12 @@ class _Load:
         while self._world.loop.time() < self.until_s:
             await self._upload(target)
             wait = partial(asyncio.sleep, rng.uniform(0, SLOW_S_MAX))
-            transfer = rng.choice(
-                [
-                    partial(download_slowly, client, self._history, rng.choice(self._members), target, wait),
-                    partial(copy, client, self._node(), Target("demo", "copy"), path, self._value()),
-                    wait,
-                ]
-            )
-            await asyncio.gather(transfer(), self._delete(target))
+            transfers: list[Callable[[], Awaitable[object]]] = [
+                partial(download_slowly, client, self._history, rng.choice(self._members), target, wait),
+                partial(copy, client, self._node(), Target("demo", "copy"), path, self._value()),
+                wait,
+            ]
+            await asyncio.gather(rng.choice(transfers)(), self._delete(target))
             await self._wait_for_removal()
 
     def _node(self) -> str:
@@ -77,7 +76,7 @@ class _Load:
         world, rng = self._world, self._rng
         assert isinstance(world.loop, SimLoop)
         while world.loop.time() < self.until_s - SLOW_S_MAX:
-            await rng.choice([self._wait_for_removal, partial(asyncio.sleep, rng.uniform(5.0, SLOW_S_MAX))])()
+            await (self._wait_for_removal() if rng.random() < 0.5 else asyncio.sleep(rng.uniform(5.0, SLOW_S_MAX)))
             node, seconds = world.nodes[self._node()], rng.choice([0.5, 2.0, 8.0, 20.0])
             assert node.life is not None
             if rng.random() < 0.2:
