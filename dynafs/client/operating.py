@@ -119,7 +119,7 @@ class OperatorCalls(Connection):
     async def reclaim_space(self, on_progress: Callable[[Reclaim], None] | None = None) -> Reclaim:
         """Free deleted data on all nodes now, and return when they have finished. `is_complete` of the result is false
         if something was in the way, such as a member that is down. on_progress: called while nodes are at work."""
-        found = await self.json("POST", "/v1/space/reclaim", Reclaim)
+        found = await self.json("POST", "/v1/space/reclaim", Reclaim, statuses=(202,))
         while found.is_running:
             if on_progress is not None:
                 on_progress(found)
