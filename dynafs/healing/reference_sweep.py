@@ -1,8 +1,8 @@
 """The sweep: reads all references of a node, and queues for collection those that no release has queued.
 
 It finds the references of abandoned uploads and lost releases, which have grown old; references to chunks that belong
-to other nodes; and releases without an entry in the queue, which an older version of dynafs leaves. It keeps nothing on
-disk that a downgrade could make wrong: every start is a reason to sweep.
+to other nodes; and releases without an entry in the queue, which an older version of dynafs leaves. So every start is a
+reason to sweep. One that a restart has cut short resumes, or it might never leave collection any time.
 """
 
 from dynafs.jobs.job import Job
@@ -35,7 +35,10 @@ class ReferenceSweep:
 
     async def run(self) -> None:
         """Queue the references that are released, old or misplaced. Raises StoreError."""
-        began, after, me = (self._cluster.view.version, self._clock.monotonic_s()), b"", self._cluster.me
+        began, me = (self._cluster.view.version, self._clock.monotonic_s()), self._cluster.me
+        # By another ring, other references are misplaced.
+        ring, position = began[0].to_bytes(8), self._job.position
+        after = position.removeprefix(ring) if self._swept is None and position.startswith(ring) else b""
         self._job.progress.begin("references", self._store.estimated_rows("references"))
         while page := await self._store.scan_references(after, PAGE_REFERENCES):
             await self._job.step()
@@ -48,5 +51,6 @@ class ReferenceSweep:
             self._job.status.items += len(page)
             self._job.progress.advance(len(page))
             after = page[-1].chunk_id + page[-1].upload_id
+            await self._job.save_position(ring + after)
         self._job.progress.end()
         self._swept = began
