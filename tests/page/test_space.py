@@ -1,6 +1,7 @@
 """Space on the cluster page, and the quota that counts uploads."""
 
 import os
+import re
 
 import pytest
 
@@ -8,7 +9,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="session")
 CONSOLE = {"X-Dynafs-Console": "1"}
 
 
-async def test_incomplete_upload_is_in_the_bar_and_can_be_limited(open_page, expect, store):
+async def test_incomplete_upload_is_in_the_bar_and_can_be_limited_and_freed(open_page, expect, store):
     page = await open_page("/healthz")
     await store(page, "spacious/file", os.urandom(1 << 20))
     begun = await page.request.post("/v1/uploads", data={"bucket": "spacious", "path": "big"}, headers=CONSOLE)
@@ -27,4 +28,8 @@ async def test_incomplete_upload_is_in_the_bar_and_can_be_limited(open_page, exp
     await page.get_by_role("button", name="Save").click()
     await expect(page.get_by_role("dialog")).to_have_count(0)
     assert (await page.request.put(f"{upload}/parts/2", data=b"x", headers=CONSOLE)).status == 403
+
     await page.request.delete(upload, headers=CONSOLE)
+    await page.goto("/ui/cluster")
+    await page.get_by_role("button", name="Reclaim now").click()
+    await expect(page.locator(".notes")).to_contain_text(re.compile(r"Freed [\d.]+ .iB"))

@@ -12,6 +12,7 @@ import { disksSection } from "./disks.js";
 import { censusReader, health } from "./health.js";
 import { progressInWords } from "./jobs.js";
 import { firstTitle, machineRows, pathOf, waitingNames } from "./machines.js";
+import { reclaimButton } from "./reclaim.js";
 import { ringPicture } from "./ring.js";
 import { spaceKey, spaceSection } from "./space.js";
 
@@ -26,6 +27,7 @@ export function showCluster({ view, signal }) {
   const history = onceFor();
   const measured = onceFor();
   const lastCensus = censusReader(signal);
+  /** @returns {Promise<boolean>} */
   const draw = async () => {
     const [status, verdict] = await Promise.all([call("GET", "/v1/ring/status", { signal }), call("GET", "/v1/status", { signal })]);
     // What a calm cluster has nothing of is not asked for.
@@ -37,7 +39,7 @@ export function showCluster({ view, signal }) {
       // During an upgrade, an older node may get this request.
       measured(spaceKey(verdict), () => call("GET", "/v1/space", { signal }).catch(() => null)),
     ]);
-    redraw(body, health(verdict), nodesSection(status, transfers), disksSection(verdict), moving(status, transfers), status.coding && codeSection(status.coding), copying(status), upkeep(status, verdict), capacitySection(status), space && spaceSection(space), hintsSection(hints), censusSection(census), historySection(rings));
+    redraw(body, health(verdict), nodesSection(status, transfers), disksSection(verdict), moving(status, transfers), status.coding && codeSection(status.coding), copying(status), upkeep(status, verdict), capacitySection(status), space && spaceSection(space, reclaimButton(signal, draw)), hintsSection(hints), censusSection(census), historySection(rings));
     return verdict.background.length > 0;
   };
   follow(draw, { watch: "cluster" }, signal);

@@ -21,8 +21,8 @@ export function spaceKey({ disks, space = [] }) {
   return JSON.stringify([disks.map((one) => [one.state, size(one.bytes)]), space]);
 }
 
-/** @param {Space} space */
-export function spaceSection(space) {
+/** @param {Space} space @param {HTMLElement} reclaim the button */
+export function spaceSection(space, reclaim) {
   const unexplained = { name: "unexplained", title: "unexplained", size_bytes: space.unexplained_bytes, remedy: "" };
   const parts = [...space.parts, unexplained].filter((one) => one.size_bytes);
   const buckets = space.buckets.slice(0, BUCKETS_MAX).map((one) => sizesRow(one.bucket, [one.current_bytes, one.versions_bytes, one.uploads_bytes]));
@@ -36,6 +36,7 @@ export function spaceSection(space) {
     space.notes.map((text) => h("p", { class: "attention" }, text)),
     bar(parts),
     table("Part", ["Size"], parts.map(partRow), "What frees it"),
+    h("p", {}, reclaim),
     buckets.length > 0 && table("Bucket", ["Current", "Old versions", "Incomplete uploads"], buckets),
     more > 0 && h("p", { class: "soft" }, withCode(`And ${count(more)} more, which \`dynafs space --json\` lists.`)),
     table("File system of", ["dynafs", "Other programs", "Free"], disks),
