@@ -28,7 +28,7 @@ def commands_page() -> str:
 def _leaves(command: Any, name: str) -> Iterator[tuple[str, Any]]:
     """Yield (name, command) for every command that does something, groups walked in their order."""
     below = getattr(command, "commands", None)
-    if below is None:
+    if below is None or command.invoke_without_command:
         yield name, command
     for word, one in (below or {}).items():
         yield from _leaves(one, f"{name} {word}")
