@@ -15,6 +15,8 @@ WORTHWHILE_SHARE = 0.01
 #: Garbage of this share gives a full disk room again, so nobody should delete more before it has gone.
 ENOUGH_SHARE = 0.05
 NAMED_MAX = 3
+#: {part: the files that hold it}, which matters with a separate index device.
+_HELD_IN = {"deleted": "segments", "dead": "segments", "dead_index": "index", "aside": "aside", "logs": "logs"}
 
 
 def remedies(
@@ -29,7 +31,7 @@ def remedies(
     folders = [f"{path} on {node}" for node, one in nodes.items() for path in one.files.aside]
     return {
         "current": "`dynafs rm -r BUCKET/FOLDER`",
-        "versions": f"`dynafs lifecycle {largest('versions_bytes')} --noncurrent-days 1`",
+        "versions": f"`dynafs lifecycle {largest('versions_bytes')} --keep-noncurrent 1`, or with --noncurrent-days",
         "uploads": f"`dynafs uploads {largest('uploads_bytes')} --abort`",
         "redundancy": "goes with the objects",
         "deleted": wait_in_words(deleted, now_ms),
@@ -45,7 +47,7 @@ def remedies(
 def wait_in_words(deleted: DeletedData, now_ms: int) -> str:
     """Return when deleted data is freed, and how to have that sooner."""
     if deleted.awaited:
-        return f"held up by {_some(deleted.awaited)}; when all members are up to date and running, run {RECLAIM}"
+        return f"held up by {_some(deleted.awaited)}; start what is down, then run {RECLAIM}"
     if deleted.is_reclaiming:
         return f"being freed now; {RECLAIM} shows how far"
     if deleted.until_unix_ms is None:
@@ -70,15 +72,18 @@ def cure_of(node: str, space: Space, nodes: Mapping[str, NodeSpace], now_ms: int
     if not disks:
         return ""
     disk = min(disks, key=lambda one: one.free_bytes / one.size_bytes)
+    number = next(one.number for one in nodes[disk.nodes[0]].files.devices if one.path == disk.path)
     sharing, where = {name: nodes[name] for name in disk.nodes}, f"the disk of {_some(disk.nodes)}"
     deleted = deleted_data((one.waiting for one in sharing.values()), now_ms)
+    uses = {use for one in sharing.values() for on in one.files.devices if on.number == number for use in on.uses}
     how = remedies(space.buckets, deleted, sharing, now_ms)
 
     def held(*parts: str) -> int:
-        return min(sum(one.parts[part] for one in sharing.values() for part in parts), disk.own_bytes)
+        here = [part for part in parts if part not in _HELD_IN or _HELD_IN[part] in uses]
+        return min(sum(one.parts[part] for one in sharing.values() for part in here), disk.own_bytes)
 
     garbage_bytes = held("deleted", "dead", "dead_index")
-    when = how["deleted"] if deleted.size_bytes else f"freed by compaction, or now with {RECLAIM}"
+    when = how["deleted"] if held("deleted") else f"freed by compaction, or now with {RECLAIM}"
     coming = f"{human_size(garbage_bytes)} of deleted data is on its way off {where}: {when}"
     if garbage_bytes >= ENOUGH_SHARE * disk.size_bytes:
         return coming

@@ -28,7 +28,8 @@ _USES = {
 
 
 class Device(msgspec.Struct):
-    """A file system. number: unique on its machine. own_bytes: what the node takes of `used_bytes`."""
+    """A file system. number: unique on its machine. own_bytes: what the node takes of `used_bytes`.
+    uses: of its files there."""
 
     number: int
     path: str
@@ -36,6 +37,7 @@ class Device(msgspec.Struct):
     used_bytes: int
     free_bytes: int
     own_bytes: int = 0
+    uses: set[str] = set()
 
 
 class Measured(msgspec.Struct, frozen=True):
@@ -66,6 +68,7 @@ class Directories:
                     devices[status.st_dev] = _device_of(path, status.st_dev)
                 size_bytes = status.st_blocks * BLOCK_SIZE_BYTES
                 devices[status.st_dev].own_bytes += size_bytes
+                devices[status.st_dev].uses.add(use)
                 # Files that grow are allocated ahead of their end.
                 ahead_bytes = max(size_bytes - status.st_size, 0) if use in ("segments", "index") else 0
                 uses[use] += size_bytes - ahead_bytes
