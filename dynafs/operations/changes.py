@@ -129,7 +129,6 @@ class Changes:
 
     async def _summarize_cluster(self) -> object:
         survey = await self._health.take()
-        view, reports, healths, hints = survey
         nodes = [
             (
                 node,
@@ -147,13 +146,21 @@ class Changes:
                 _rounded(one.status.disk.saved_bytes or 0),
                 one.status.disk.space and _rounded(one.status.disk.space.free_bytes),
             )
-            for node, one in reports.items()
+            for node, one in survey.reports.items()
         ]
         own = [
-            (one.directories, one.watermark, one.problems, one.census, one.behind, one.failing)
-            for one in healths.values()
+            (
+                one.directories,
+                one.watermark,
+                one.problems,
+                one.census,
+                one.behind,
+                one.failing,
+                _rounded(one.deleted.size_bytes),
+            )
+            for one in survey.healths.values()
         ]
-        return view.version, survey.uncompared, nodes, hints, self._newcomers.waiting, own
+        return survey.view.version, survey.uncompared, nodes, survey.hints, self._newcomers.waiting, own
 
     async def _summarize_jobs(self, node: str) -> object:
         # Rates and counts of runs change all the time.
