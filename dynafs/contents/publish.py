@@ -22,6 +22,7 @@ from dynafs.errors import (
     PreconditionFailed,
     QuotaExceeded,
     RequestUnderWay,
+    StoreFull,
     VersionLocked,
     WriteQuorumLost,
 )
@@ -68,7 +69,7 @@ class WriteTarget(NamedTuple):
 
 
 class Held(NamedTuple):
-    """The chunks of a draft. release: frees them; called only if it is certain that no node has the draft."""
+    """The chunks of a draft. release: has their owners check them; called once the draft is refused."""
 
     lease: Lease
     release: Callable[[], None]
@@ -120,7 +121,7 @@ class Publisher:
             commit = partial(self._commit, target, draft, lease, context)
             receipt = await self.once(target, draft, commit)
         except DynafsError as error:
-            if held is not None and (not is_begun or _is_not_written(error)):
+            if held is not None and (not is_begun or _is_not_written(error) or _found_no_room(error)):
                 held.release()
             raise
         if held is not None and target.request is not None and receipt.version.upload_id != draft.upload_id:
@@ -187,6 +188,12 @@ class Publisher:
             is_restored=target.is_restored,
             with_uploads=not target.is_joined,
         )
+
+
+def _found_no_room(error: DynafsError) -> bool:
+    """Return whether full disks have refused a record, which its own chunks may have filled. A slower owner may still
+    store it; the checks of collection then find it there."""
+    return isinstance(error, WriteQuorumLost) and not error.answered and {*error.failures.values()} == {StoreFull.code}
 
 
 def _is_not_written(error: DynafsError) -> bool:

@@ -77,7 +77,7 @@ class ReferenceNotifier:
                 self._enqueue(_Release(key, version.upload_id, ids, version))
 
     def on_abandoned(self, key: bytes, upload_id: bytes, chunk_ids: Sequence[bytes]) -> None:
-        """Release the chunks of an upload whose record was not offered to any node."""
+        """Release the chunks of an upload whose record was refused, or never offered."""
         if chunk_ids:
             self._enqueue(_Release(key, upload_id, tuple(chunk_ids)))
 

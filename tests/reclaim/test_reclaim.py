@@ -40,6 +40,17 @@ async def test_upload_that_is_larger_than_the_disk_does_not_keep_it_full(disk, s
         await until_writable(cluster, session, files)
 
 
+async def test_upload_whose_last_chunk_fills_the_disk_does_not_keep_it_full(disk, session):  # noqa: F811
+    """Its chunk is stored, and its record refused."""
+    async with running(disk) as cluster:
+        files, usage = await store(cluster, {"kept": b"small"}), shutil.disk_usage(disk)
+        (disk / "other").write_bytes(bytes(usage.free - int(0.05 * usage.total) - 2 * MIB))
+        await run(cluster, "space")  # the node measures its disk
+        assert await put(session, f"{cluster.url('n1')}/v1/files/demo/last", os.urandom(3 * MIB)) == 507
+        await until(lambda: not any((cluster.data("n1") / "segments").iterdir()))
+        await read_back(cluster, files)
+
+
 async def test_command_names_a_member_that_is_down_and_frees_its_space_after_its_return(tmp_path, session):
     async with running(tmp_path, 3) as cluster:
         files = await store(cluster, {str(number): os.urandom(MIB) for number in range(6)})
@@ -51,7 +62,6 @@ async def test_command_names_a_member_that_is_down_and_frees_its_space_after_its
         assert segment_bytes(cluster, "n1") > 6 * MIB
 
         await cluster.start("n3")
-        await run(cluster, "hints wait")
         async with DynafsClient(cluster.url("n3"), is_ring_aware=False) as client:
             await until(lambda: _has_freed_all(client))
         assert all(5 * MIB < segment_bytes(cluster, name) < 5.1 * MIB for name in cluster.names)
