@@ -5,7 +5,7 @@ lack the newest version of a file, and their clocks are apart.
 
 Rule: each node looks through its own records, a page at a time, and deletes exactly the version that it has judged:
 files by the rules of their bucket (`lifecycle`), unfinished uploads and results of old requests by their age
-(`leftovers`).
+(`leftovers`). Both delete in bulk (`coordinator.bulk`), at a pace that keeps up with writers (`pace`, `backlog`).
 
 Tested in the simulator, with clocks that are apart, and through HTTP.
 """

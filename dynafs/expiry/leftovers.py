@@ -14,8 +14,8 @@ from dynafs.expiry.own_files import PAGE_FILES, OwnFiles
 from dynafs.expiry.pace import Pace
 from dynafs.files import FileName, Version
 from dynafs.files.name import OUTCOMES_BUCKET, UPLOADS_BUCKET
+from dynafs.jobs.cluster_throttle import ClusterThrottle
 from dynafs.jobs.job import Job, JobRegistry
-from dynafs.jobs.throttle import Throttle
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.peer_clocks import PeerClocks
 from dynafs.multipart.upload_sessions import LIFETIME_S, began_ms_of
@@ -39,7 +39,7 @@ class LeftoverKeeper:
         files: FileReader,
         committer: Committer,
         jobs: JobRegistry,
-        throttle: Throttle,
+        throttle: ClusterThrottle,
         policy: QuorumPolicy,
         clocks: PeerClocks,
     ) -> None:

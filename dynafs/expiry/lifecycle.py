@@ -34,8 +34,8 @@ from dynafs.expiry.pace import Pace
 from dynafs.expiry.rule_changes import RuleChanges
 from dynafs.files.lifecycle import SETTING, Lifecycle
 from dynafs.files.write_condition import WriteCondition
+from dynafs.jobs.cluster_throttle import ClusterThrottle
 from dynafs.jobs.job import Job, JobRegistry
-from dynafs.jobs.throttle import Throttle
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.peer_clocks import PeerClocks
 from dynafs.ports import Store
@@ -57,7 +57,7 @@ class LifecycleKeeper:
         lister: ListingReader,
         services: PassServices,
         jobs: JobRegistry,
-        throttle: Throttle,
+        throttle: ClusterThrottle,
         upgrade: UpgradeGate,
         clocks: PeerClocks,
     ) -> None:

@@ -1,7 +1,7 @@
 """The pace of a job that deletes.
 
 Looking for what is due is routine work, with its small budget. Deleting is not: its amount follows what clients write,
-so it has to keep up with them. It gives way to them only as far as a requested run does.
+so it has to keep up with them. It gives way to the clients of any node, but only as far as a requested run does.
 """
 
 import asyncio
@@ -11,8 +11,8 @@ from functools import partial
 
 from dynafs.errors import DynafsError, NotFound, PreconditionFailed, VersionLocked
 from dynafs.expiry.backlog import Backlog
+from dynafs.jobs.cluster_throttle import ClusterThrottle
 from dynafs.jobs.job import REQUESTED_SHARE_MIN, STEP_PAUSE_S_MAX, Job
-from dynafs.jobs.throttle import Throttle
 
 #: Shortest pause after a wave of deletes.
 PAUSE_S = 0.005
@@ -21,7 +21,7 @@ PAUSE_S = 0.005
 class Pace:
     """Paces and counts the deletes of one job."""
 
-    def __init__(self, job: Job, throttle: Throttle, node: str) -> None:
+    def __init__(self, job: Job, throttle: ClusterThrottle, node: str) -> None:
         self.job, self._throttle = job, throttle
         self.backlog = Backlog(job.status.name, node, partial(job.run_soon, 0.0))
 

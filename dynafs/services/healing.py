@@ -154,7 +154,7 @@ class HealingServices(GatewayServices):
     def _compose_expiry(self) -> None:
         cluster, store, jobs, policy = self.cluster, self._store, self.jobs, self.own_quorum
         self.expiry = LeftoverKeeper(
-            cluster, store, self.files, self.committer, jobs, self.throttle, policy, self.clocks
+            cluster, store, self.files, self.committer, jobs, self._cluster_throttle, policy, self.clocks
         )
         passes = PassServices(
             self.buckets,
@@ -168,7 +168,7 @@ class HealingServices(GatewayServices):
             self.last_run.counted_ms,
         )
         self.lifecycle = LifecycleKeeper(
-            cluster, store, self.lister, passes, jobs, self.throttle, self.upgrade, self.clocks
+            cluster, store, self.lister, passes, jobs, self._cluster_throttle, self.upgrade, self.clocks
         )
         self._serve(self.lifecycle.changes)
 

@@ -6,6 +6,7 @@ from functools import partial
 from itertools import count
 
 import pytest
+from msgspec.structs import replace
 
 from dynafs.errors import Overloaded
 from dynafs.files import FileName
@@ -15,6 +16,8 @@ from dynafs.files.name import UPLOADS_BUCKET
 from dynafs.gateway.deletion import Removal
 from dynafs.sim.assembling import begin_upload
 from dynafs.sim.client import Target
+from dynafs.sim.environment.links import LinkConditions
+from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.stage import until
 from tests.support.versioned_world import Bucket
 from tools.bench.counted_cluster import with_cluster
@@ -152,6 +155,22 @@ async def test_objects_expire_in_batches_while_a_node_is_dead(cluster):
     await asyncio.sleep(1)
     round_trips, _ = await cost(cluster, scheduled(cluster, 300))
     assert round_trips < 30
+
+
+def test_versions_with_inline_contents_expire_on_a_thin_link_without_timeouts(monkeypatch):
+    async def test(cluster):
+        small = cluster.version
+        cluster.version = lambda **fields: replace(small(**fields), inline=bytes(60_000), size_bytes=60_000)
+        await cluster.fill_versioned("demo", paths(50))
+        await set_rule(cluster, noncurrent_days=1)
+        cluster.world.sleep(days=3)
+        await asyncio.sleep(15)
+        await cluster.run("lifecycle")
+        assert deleted(cluster) == 50
+
+    links = dict.fromkeys(("n1", "n2", "n3"), LinkConditions(mbit_per_s=5, delay_s=0.075, queue_s=2))
+    monkeypatch.setattr("tools.bench.counted_cluster.WorldOptions", partial(WorldOptions, links=links))
+    on_cluster(test)()
 
 
 @pytest.mark.parametrize("way", ["request", "spec"])

@@ -5,6 +5,7 @@ than their round trips, so that no request times out behind the others on a slow
 """
 
 import asyncio
+import math
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -135,8 +136,8 @@ class Waves:
         began_s = cluster.loop.time()
         with self._node.sharing(weight):
             await _together(wave)
-        queued_s = cluster.loop.time() - began_s - ROUND_TRIPS * cluster.longest_round_trip_s()
-        self._adapt(weight, queued_s / (QUEUED_SHARE * cluster.timeout_s))
+        wanted_s = ROUND_TRIPS * cluster.longest_round_trip_s() + QUEUED_SHARE * cluster.timeout_s
+        self._adapt(weight, (cluster.loop.time() - began_s) / min(wanted_s, cluster.timeout_s))
 
     def _take(self, keys: Sequence[bytes]) -> tuple[list[Deletion], int]:
         wave, weight, width = list[Deletion](), 0, min(self._width, self.room)
@@ -154,7 +155,7 @@ class Waves:
 
     def _adapt(self, weight: int, load: float) -> None:
         """load: the time that a wave of this weight has taken, as a multiple of what it should take."""
-        fitting = int(weight / max(load, 1 / GROWTH_MAX))
+        fitting = math.ceil(weight / max(load, 1 / GROWTH_MAX))
         # Not below NARROW: a node that does not reply delays a wave of any width.
         self._width = max(fitting, min(self._width, NARROW)) if load > 1 else min(max(fitting, self._width), WIDTH_MAX)
 
