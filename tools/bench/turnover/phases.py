@@ -137,7 +137,9 @@ class Turnover:
 
     def _free(self, objects: int, before_bytes: int) -> Iterator[Phase]:
         async def reclaim(client: DynafsClient) -> int:
-            await asyncio.wait_for(client.reclaim_space(), RECLAIM_WAIT_S + self._options.limit_s)
+            found = await asyncio.wait_for(client.reclaim_space(), RECLAIM_WAIT_S + self._options.limit_s)
+            if not found.is_complete:
+                raise CaseFailed(f"the reclaim is incomplete: {found}")
             return objects
 
         try:
