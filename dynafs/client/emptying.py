@@ -34,16 +34,16 @@ async def delete_prefix(
         raise RequestInvalid("prefix", 'give a str; "" means the whole bucket')
     if bypass_governance and not all_versions:
         raise RequestInvalid("bypass_governance", "it applies to the removal of versions; add all_versions")
-    count, first_error = 0, None
+    count, first_error = 0, list[ServerRefused]()
 
     def end(_: str, error: DynafsError | None) -> None:
-        nonlocal count, first_error
+        nonlocal count
         if error is None:
             count += 1
         elif not isinstance(error, ServerRefused):
             raise error
-        elif error.remote_code != NotFound.code:
-            first_error = first_error or error
+        elif error.remote_code != NotFound.code and not first_error:
+            first_error.append(error)
 
     if all_versions:
         async for files in in_batches(histories(client.list_versions(bucket, prefix)), len):
@@ -53,8 +53,8 @@ async def delete_prefix(
     else:
         async for listed in in_batches(client.list(bucket, prefix)):
             await delete_all(client, bucket, [one.path for one in listed if isinstance(one, ListedFile)], end)
-    if first_error is not None:
-        raise first_error
+    if first_error:
+        raise first_error[0]
     return count
 
 

@@ -190,3 +190,28 @@ async def test_going_back_closes_a_dialog(open_page: OpenPage, expect: Any, stor
     await page.go_back()
     await expect(page.get_by_role("row", name="below")).to_be_visible()
     await expect(page.get_by_role("dialog")).to_have_count(0)
+
+
+async def test_large_folder_is_deleted_from_its_first_page_on(open_page: OpenPage, store: Store) -> None:
+    page = await open_page("/")
+    await page.clock.install()
+    for name in "ab":
+        await store(page, f"paged/large/{name}", name)
+    await page.goto("/ui/files/paged/")
+    await page.get_by_role("row", name="large").click()
+    steps = []
+
+    async def as_full_page(route: Any) -> None:
+        """One real file, and many that another client has deleted since."""
+        steps.append("list")
+        found = await (await route.fetch(url=f"{route.request.url}&limit=1")).json()
+        found["files"] += [{"path": f"large/{number}"} for number in range(999)]
+        await route.fulfill(json=found)
+
+    await page.route("**/v1/files/paged?prefix=large*", as_full_page)
+    page.on("request", lambda request: "/v1/deletes/" in request.url and steps.append("delete"))
+    await page.keyboard.press("Delete")
+    async with page.expect_response(lambda response: "large/b" in (response.request.post_data or "")):
+        await page.clock.run_for(10_000)
+    assert steps[:4] == ["list", "delete", "list", "delete"]
+    assert (await (await page.request.get("/v1/files/paged")).json())["files"] == []

@@ -86,7 +86,8 @@ async def test_writer_undeletes_and_only_purge_removes(open_page, expect, store)
     await writer.get_by_role("searchbox").fill("j")
     await expect(writer.get_by_role("row")).to_have_count(1)
     await press(writer, "Purge deleted…")
-    await confirm(writer, "bin")
+    async with writer.expect_request("**/v1/deletes/bin"):
+        await confirm(writer, "bin")
     await expect(writer.get_by_text("1 file removed for good")).to_be_visible()
     left = {one["path"] for one in (await api(page, "GET", "versions/bin"))["versions"]}
     assert left == {"a.txt", "gone/b.txt", "other.txt"}
