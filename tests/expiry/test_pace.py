@@ -161,12 +161,13 @@ def test_versions_with_inline_contents_expire_on_a_thin_link_without_timeouts(mo
     async def test(cluster):
         small = cluster.version
         cluster.version = lambda **fields: replace(small(**fields), inline=bytes(60_000), size_bytes=60_000)
-        await cluster.fill_versioned("demo", paths(50))
+        await cluster.fill_versioned("demo", paths(80))
         await set_rule(cluster, noncurrent_days=1)
-        cluster.world.sleep(days=3)
         await asyncio.sleep(15)
-        await cluster.run("lifecycle")
-        assert deleted(cluster) == 50
+        cluster.world.sleep(days=3)
+        start(cluster)
+        await until(lambda: all(job.status.runs for job in jobs(cluster)), 0.5)
+        assert deleted(cluster) == 80
 
     links = dict.fromkeys(("n1", "n2", "n3"), LinkConditions(mbit_per_s=5, delay_s=0.075, queue_s=2))
     monkeypatch.setattr("tools.bench.counted_cluster.WorldOptions", partial(WorldOptions, links=links))

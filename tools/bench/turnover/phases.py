@@ -30,8 +30,8 @@ LIGHT_SIZE_BYTES, LIGHT_PAUSE_S = KIB, 0.05
 USUAL_S = 2.0
 #: Part of the bytes of all replicas by which the directories must shrink, and what they may grow by for other reasons.
 FREED_SHARE_MIN, NOISE_BYTES = 0.8, 3 * MIB
-#: What a reclaim waits for requests in flight, with default settings, however little it frees.
-RECLAIM_WAIT_S = 12.0
+#: With default settings: what a reclaim of any chunks waits for requests in flight, and the largest object without.
+RECLAIM_WAIT_S, INLINE_SIZE_BYTES_MAX = 12.0, 64 * KIB
 
 
 class Options(NamedTuple):
@@ -152,7 +152,7 @@ class Turnover:
         written_bytes = objects * self._options.size_bytes * len(self._nodes.folders)
         remark = f"the directories shrank by {freed_bytes / MIB:.0f} MiB, of {written_bytes / MIB:.0f} MiB written"
         yield freed._replace(remark=remark)
-        if freed.took_s > RECLAIM_WAIT_S:
+        if self._options.size_bytes > INLINE_SIZE_BYTES_MAX and freed.took_s > RECLAIM_WAIT_S:
             yield freed._replace(name="freed, less the wait", took_s=freed.took_s - RECLAIM_WAIT_S)
         if freed_bytes + NOISE_BYTES < FREED_SHARE_MIN * written_bytes:
             raise CaseFailed(remark)
