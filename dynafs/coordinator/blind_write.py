@@ -23,8 +23,9 @@ import msgspec
 
 from dynafs.causality import Context, Stamp
 from dynafs.causality.stamp import hybrid_time
-from dynafs.coordinator.decision import Decider, Goal
+from dynafs.coordinator.decision import Decider
 from dynafs.coordinator.forwarding import CommitRequest, Receipt
+from dynafs.coordinator.goal import Goal
 from dynafs.coordinator.only_owner import OwnWrite
 from dynafs.coordinator.quorum_write import store_record_at
 from dynafs.coordinator.ring_retry import with_current_ring

@@ -15,8 +15,9 @@ from contextlib import asynccontextmanager
 from typing import Self
 from weakref import WeakValueDictionary
 
-from dynafs.coordinator.decision import Decider, Goal
+from dynafs.coordinator.decision import Decider
 from dynafs.coordinator.forwarding import Receipt
+from dynafs.coordinator.goal import Goal
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import NotFound, Overloaded, ReadQuorumLost, WriteQuorumLost
 from dynafs.files import FileName

@@ -11,7 +11,8 @@ import asyncio
 from collections.abc import Awaitable, Callable
 
 from dynafs.coordinator.commit import UNSTAMPED
-from dynafs.coordinator.decision import Decider, Goal, keep
+from dynafs.coordinator.decision import Decider
+from dynafs.coordinator.goal import Goal, keep
 from dynafs.errors import DynafsError
 from dynafs.files import FileName, Version, VersionKind
 from dynafs.files.name import file_key

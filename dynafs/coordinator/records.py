@@ -7,8 +7,9 @@ from functools import partial
 from dynafs.causality import Context
 from dynafs.causality.version_set import join
 from dynafs.coordinator.bulk.shared_rounds import WAVE
-from dynafs.coordinator.decision import Decider, Goal, keep
+from dynafs.coordinator.decision import Decider
 from dynafs.coordinator.fast_read import FastRead, has_one_owner_set, may_read_fast
+from dynafs.coordinator.goal import Goal, keep
 from dynafs.coordinator.only_owner import read_alone
 from dynafs.coordinator.quorum_read import QuorumReader, ReadGoal
 from dynafs.coordinator.quorum_write import store_record_at

@@ -13,7 +13,8 @@ Found by the model in `tests/model`, rule 12; the simulator replays it (`promise
 import asyncio
 from collections.abc import Awaitable, Callable
 
-from dynafs.coordinator.decision import Decider, Goal, keep
+from dynafs.coordinator.decision import Decider
+from dynafs.coordinator.goal import Goal, keep
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import NotFound
 from dynafs.files import FileName

@@ -4,7 +4,7 @@ import asyncio
 from typing import NamedTuple
 
 from dynafs.causality import Stamp
-from dynafs.coordinator.decision import Goal, PromisedState, keep
+from dynafs.coordinator.goal import Goal, PromisedState, keep
 from dynafs.coordinator.history.clocks import OwnerClocks
 from dynafs.coordinator.history.rows import Rows
 from dynafs.errors import (

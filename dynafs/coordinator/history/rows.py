@@ -5,7 +5,8 @@ from collections.abc import Awaitable, Callable
 from msgspec.structs import replace
 
 from dynafs.causality import Stamp
-from dynafs.coordinator.decision import Decider, Goal
+from dynafs.coordinator.decision import Decider
+from dynafs.coordinator.goal import Goal
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.files import FileName, Version
 from dynafs.files.history.fields import History

@@ -9,8 +9,9 @@ from msgspec.structs import replace
 
 from dynafs.coordinator.commit_gate import CommitGate
 from dynafs.coordinator.conditional_write import Turns
-from dynafs.coordinator.decision import CommitDecision, Decider
+from dynafs.coordinator.decision import Decider
 from dynafs.coordinator.forwarding import Receipt
+from dynafs.coordinator.goal import CommitDecision
 from dynafs.coordinator.history.head_goal import HeadGoal, HeadServices
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import (

@@ -6,7 +6,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from dynafs.coordinator.commit import Committer
-from dynafs.coordinator.decision import Decider, Goal
+from dynafs.coordinator.decision import Decider
+from dynafs.coordinator.goal import Goal
 from dynafs.expiry.bucket_pass import BucketPass
 from dynafs.files import FileName, Version
 from dynafs.files.write_condition import WriteCondition

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any
 
 from dynafs.coordinator.blind_write import BlindWriter
-from dynafs.coordinator.decision import Goal
+from dynafs.coordinator.goal import Goal
 from dynafs.errors import NewerStored, PeerTimeout, PeerUnreachable, Promised
 from dynafs.files import Version
 from dynafs.quorum import QuorumPolicy, WriteFold

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from dynafs.coordinator.decision import Goal, keep
+from dynafs.coordinator.goal import Goal, keep
 from dynafs.files import FileName
 from dynafs.healing import return_review
 from dynafs.healing.return_review import ReturnReview

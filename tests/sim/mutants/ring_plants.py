@@ -5,7 +5,8 @@ from types import SimpleNamespace
 from typing import Any
 
 from dynafs.causality import Stamp
-from dynafs.coordinator.decision import Decider, Goal
+from dynafs.coordinator.decision import Decider
+from dynafs.coordinator.goal import Goal
 from dynafs.files import Record
 from dynafs.healing.former_records import FormerRecords
 from dynafs.healing.tree_pull import TreePull
