@@ -18,7 +18,7 @@ from dynafs.ports import Answer
 from dynafs.wire.messages.lifecycle import ApplyRules
 from dynafs.wire.messages.message import Stored
 
-#: Changes within this time start one run, and a rule that is corrected at once deletes nothing.
+#: Changes within this time start one run.
 DELAY_S = 10.0
 #: Buckets whose changes wait. Further ones are left to the schedule.
 BUCKETS_MAX = 1000
