@@ -22,8 +22,8 @@ from dynafs.errors import DynafsError, NotFound, RequestInvalid, ServerRefused
 from dynafs.errors.counts import counted
 from dynafs.ring.fragments import SLOTS
 
-#: Pause between two looks at the job.
-POLL_S = 0.3
+#: Pause between two looks at the job. It starts short and doubles, because a small store is counted at once.
+FIRST_POLL_S, POLL_S = 0.02, 0.3
 #: Things with missing copies that one sentence names.
 NAMED_MAX = 3
 #: Lines for such things in a report.
@@ -80,12 +80,13 @@ async def _count(client: DynafsClient, on_progress: Callable[[JobStatus], None],
     last = await client.act_on_job("census", "start", deep=deep, node=None if deep else node or None)
     # A census that was already running ends first. Nodes of the first release report only `runs`.
     runs_before = max(last.begun, last.runs)
+    pause_s = FIRST_POLL_S
     while (status := await client.job("census", node)).runs + status.failures <= runs_before:
         if status.state in ("idle", "failed"):
             raise CensusFailed(status.last_error or "the node restarted during the census")
         on_progress(status)
-        await asyncio.sleep(POLL_S)
-        last = status
+        await asyncio.sleep(pause_s)
+        last, pause_s = status, min(2 * pause_s, POLL_S)
     if status.failures > last.failures:
         raise CensusFailed(status.last_error)
     with _suppress_refusal(NotFound):  # nodes before wire version 7 show only their own census
