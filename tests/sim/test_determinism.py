@@ -20,17 +20,18 @@ import sys
 from dynafs.sim.sweep import run_seed
 for seed in map(int, sys.argv[1:]):
     outcome = run_seed(seed)
-    print(seed, outcome.digest, outcome.events, outcome.failure)
+    print(seed, outcome.digest, outcome.events)
+    assert not outcome.failure, f"tools/dev sim --seed {seed} --trace: {outcome.failure}"
 """
 
 
 def test_same_seed_gives_the_same_trace_in_two_processes_with_different_hash_seeds() -> None:
-    """The order of sets, addresses and string hashes have no effect."""
+    """The order of sets, addresses and string hashes have no effect, and the plans hold."""
     outputs = []
     for hash_seed in ("0", "4242"):
         command = [sys.executable, "-c", PROGRAM, *map(str, SEEDS)]
         environment = {**os.environ, "PYTHONHASHSEED": hash_seed}
-        outputs.append(subprocess.run(command, env=environment, capture_output=True, text=True, check=True).stdout)
+        outputs.append(subprocess.check_output(command, env=environment, text=True))
     assert outputs[0] == outputs[1]
     assert len({line.split()[1] for line in outputs[0].splitlines()}) == len(SEEDS)
 

@@ -10,11 +10,13 @@ from dynafs.sim.sweep import Workload
 from tests.sim.mutants import PLANTS, planted
 from tests.sim.mutants.finds import recorded
 
+FINDS = recorded()
+
 
 @pytest.mark.parametrize("name", PLANTS)
 def test_planted_bug_is_found(name: str) -> None:
     """By the checker that `mutants/finds.toml` names, so a plant that merely crashes does not pass for found."""
-    known = recorded()[name]
+    known = FINDS[name]
     outcome = known.run(known.seed, name)
     advice = f"a change to the order of messages can outdate a seed; renew it: tools/dev sim --record --plant {name}"
     assert (outcome.checker, bool(outcome.failure)) == (known.checker, True), advice
@@ -46,4 +48,4 @@ def test_shrunk_plan_of_any_workload_can_run(workload):
 
 def test_every_planted_bug_is_recorded() -> None:
     """tools/dev sim --record --plant NAME --scenario NAME writes the line."""
-    assert {name for name, one in recorded().items() if one.seed is not None and one.checker} == set(PLANTS)
+    assert {name for name, one in FINDS.items() if one.seed is not None and one.checker} == set(PLANTS)

@@ -14,10 +14,11 @@ from dynafs.sim.versions.plan import draw_versioned_plan
 
 @pytest.mark.timeout(900)
 def test_random_plans_hold(effort: int) -> None:
-    """A few seeds pass; `tools/dev sim --seeds 50` runs more."""
-    found = sweep(range(10 * effort))
+    """A few seeds pass, beside the four of `test_determinism.py`; `tools/dev sim --seeds 50` runs more."""
+    seeds = range(4, 10 * effort)
+    found = sweep(seeds)
     assert found.failed is None, f"tools/dev sim --seed {found.failed[0]} --trace: {found.failed[1].failure}"
-    assert found.seeds == 10 * effort
+    assert found.seeds == len(seeds)
     print(f"{found.speed:.0f} virtual seconds a second on each core")
 
 
