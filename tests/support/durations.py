@@ -62,18 +62,21 @@ def _processor_s(pid):
 
 
 class _Stopwatch:
+    """Leaves out its own walks through /proc, which take longer than a quick test."""
+
     def __init__(self):
-        self._began = self._now()
+        self._began = self._children_s() + time.process_time(), time.monotonic()
 
     @staticmethod
-    def _now():
+    def _children_s():
         own = os.times()
-        used_s = time.process_time() + own.children_user + own.children_system + _processor_s(os.getpid())
-        return used_s, time.monotonic()
+        return own.children_user + own.children_system + _processor_s(os.getpid())
 
     def read(self):
         """Return the processor time and the elapsed time since the start."""
-        return [max(now - began, 0.0) for now, began in zip(self._now(), self._began, strict=True)]
+        own_s, now_s = time.process_time(), time.monotonic()
+        ended = own_s + self._children_s(), now_s
+        return [max(now - began, 0.0) for now, began in zip(ended, self._began, strict=True)]
 
 
 class Recorder:
