@@ -17,9 +17,9 @@ import structlog
 from aiohttp import ClientSession
 from hypothesis import settings as hypothesis_settings
 
-from dynafs.system import tame_garbage_collector
+from dynafs.system import keep_freed_memory, tame_garbage_collector
 from dynafs.wire.handshake import WIRE_VERSION
-from tests.support import changes, durations, stalls, tiers
+from tests.support import changes, durations, shared_work, stalls, tiers
 from tests.support.commands import FORK_SERVER
 from tests.support.disks import box, posix_box
 from tests.support.local_cluster import SECRET, LocalCluster
@@ -64,6 +64,8 @@ def is_everyday_run(config: pytest.Config) -> bool:
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    keep_freed_memory()
+    shared_work.install()
     if config.getoption("stalls"):
         os.environ[stalls.VARIABLE] = "1"
         stalls.install()

@@ -1,6 +1,7 @@
 """The documentation fits the code, and its links lead somewhere."""
 
 import re
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -41,6 +42,7 @@ def test_index_lists_every_page() -> None:
     assert {*folder.rglob("*.md")} - {folder / "README.md", folder / "operating/upgrade-notes.md"} <= listed
 
 
+@cache
 def _anchors(path: Path) -> set[str]:
     headings = re.findall(r"^#+ (.+)$", path.read_text(), re.MULTILINE)
     return {re.sub(r"[^\w\- ]", "", one.lower()).replace(" ", "-") for one in headings}

@@ -5,6 +5,10 @@ import inspect
 import time
 
 WAIT_S_MAX = 60
+PAUSE_S_MIN, PAUSE_S_MAX = 0.02, 0.5
+#: A look may cost a whole command, or requests to all nodes. So a pause lasts as long as this many looks, but no longer
+#: than this share of the wait so far.
+PAUSE_LOOKS, PAUSE_SHARE = 20, 0.25
 
 
 async def until(read, within_s=WAIT_S_MAX):
@@ -18,12 +22,15 @@ async def until_equal(expected, read, within_s=WAIT_S_MAX):
 
 
 async def _poll(read, accepts, wanted, within_s):
-    end_s = time.monotonic() + within_s
+    began_s = time.monotonic()
     while True:
+        asked_s = time.monotonic()
         found = read()
         if inspect.isawaitable(found):
             found = await found
         if accepts(found):
             return found
-        assert time.monotonic() < end_s, f"waited {within_s} s for {wanted}; the last result was {found!r}"
-        await asyncio.sleep(0.02)
+        waited_s = time.monotonic() - began_s
+        assert waited_s < within_s, f"waited {within_s} s for {wanted}; the last result was {found!r}"
+        pause_s = min(PAUSE_LOOKS * (time.monotonic() - asked_s), PAUSE_SHARE * waited_s, PAUSE_S_MAX)
+        await asyncio.sleep(max(pause_s, PAUSE_S_MIN))

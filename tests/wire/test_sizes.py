@@ -101,9 +101,10 @@ def test_every_error_can_be_sent(error: DynafsError) -> None:
         assert reply.evidence["outcome"] == "unknown"
 
 
+#: Wider containers mostly exceed the limit of leaves, and are drawn only to be discarded.
 VALUES = st.recursive(
     st.none() | st.integers() | st.text(st.characters()) | st.binary() | st.builds(object),
-    lambda inner: st.lists(inner) | st.dictionaries(st.text(), inner),
+    lambda inner: st.lists(inner, max_size=4) | st.dictionaries(st.text(), inner, max_size=4),
 )
 
 

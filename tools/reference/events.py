@@ -59,7 +59,10 @@ def _in_status(event: str) -> str:
 def _logged() -> Iterator[tuple[str, str, set[str]]]:
     """Yield (event, level, names of its fields) for each call that logs one."""
     for path in sorted(Path(dynafs.__file__).parent.rglob("*.py")):
-        for call in ast.walk(ast.parse(path.read_text())):
+        text = path.read_text()
+        if CATALOGUE.keys().isdisjoint(text.split('"')):
+            continue
+        for call in ast.walk(ast.parse(text)):
             if not isinstance(call, ast.Call) or not call.args or not isinstance(call.args[0], ast.Constant):
                 continue
             name = getattr(call.func, "attr", getattr(call.func, "id", ""))
