@@ -14,6 +14,7 @@ from dynafs.client import DynafsClient
 from dynafs.files.lifecycle import Lifecycle, LifecycleRule
 from tests.cli.in_process import dynafs
 from tests.cli.test_terminal import read_all
+from tests.support.commands import FORK_SERVER
 from tests.support.history import current, moment
 
 FILES = {"a/1": b"one", "a/2": b"two"}
@@ -41,11 +42,13 @@ async def typed(client, line, answer=""):
     """Run a line in a shell with a terminal for each stream; return exit code, standard output and error."""
     parents, children = zip(*(pty.openpty() for _ in range(3)), strict=True)
     os.write(parents[0], f"{answer}\n".encode())
+    function, descriptor = FORK_SERVER.shell_function()
     path = f"{Path(sys.executable).parent}:{os.defpath}"
     process = await asyncio.create_subprocess_exec(
         "bash",
         "-c",
-        line,
+        function + line,
+        pass_fds=[descriptor],
         env={**os.environ, "DYNAFS_URL": client.url, "PATH": path, "TERM": "dumb"},
         stdin=children[0],
         stdout=children[1],

@@ -15,6 +15,7 @@ from tests.cli.in_process import dynafs
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.managed_node import port_variables, serving
 from tests.support.ports import free_port
+from tests.support.returning_nodes import shorten_wait_after_loss
 from tests.support.waiting import until, until_equal
 
 
@@ -135,7 +136,8 @@ async def test_a_join_whose_reply_is_lost_can_be_retried(one, tmp_path):
     assert (await prepare(data, token)).cluster.secret == SECRET
 
 
-async def test_a_member_with_a_pinned_key_is_replaced_at_another_address(tmp_path):
+async def test_a_member_with_a_pinned_key_is_replaced_at_another_address(tmp_path, monkeypatch):
+    shorten_wait_after_loss(monkeypatch)
     cluster = LocalCluster(tmp_path)
     await cluster.start()
     try:
@@ -152,7 +154,8 @@ async def test_a_member_with_a_pinned_key_is_replaced_at_another_address(tmp_pat
         await cluster.stop()
 
 
-async def test_a_survivor_without_a_majority_replaces_both_other_members(tmp_path):
+async def test_a_survivor_without_a_majority_replaces_both_other_members(tmp_path, monkeypatch):
+    shorten_wait_after_loss(monkeypatch)
     cluster, lost = LocalCluster(tmp_path), ("n2", "n3")
     await cluster.start()
     try:

@@ -22,6 +22,7 @@ from dynafs.client import DynafsClient
 from dynafs.observe.events import configure_logs
 from tests.cli.test_commands import dynafs
 from tests.client.serving import answering, json_answer
+from tests.support.commands import start_command
 
 EVIL = "\x1b]0;owned\x07\x1b[2J\n      5 GiB  forged\r\x9b1m\u202egnp\u2066[red]x[/red][/x]\\[/y]"
 CLI = Path(__file__).parents[2] / "dynafs" / "cli"
@@ -116,7 +117,7 @@ async def test_bars_and_spinners_escape_names() -> None:
     assert "owned" in output
     assert_harmless(output)
     script = f"from dynafs.cli.terminal import err\nwith err.waiting({EVIL!r}) as update: update({EVIL!r})"
-    output = await on_terminal(url="", module=("-c", script))
+    output = await on_terminal(url="", script=script)
     assert "owned" in output
     assert_harmless(output)
 
@@ -129,19 +130,17 @@ def assert_harmless(output: str) -> None:
     assert "\n      5 GiB  forged" not in output
 
 
-async def on_terminal(*arguments: object, url: str, module: tuple[str, ...] = ("-m", "dynafs")) -> str:
-    """Run the command on a new terminal; return its output."""
+async def on_terminal(*arguments: object, url: str, script: str = "") -> str:
+    """Run the command, or a Python script, on a new terminal; return its output."""
     parent, child = pty.openpty()
-    process = await asyncio.create_subprocess_exec(
-        sys.executable,
-        *module,
-        *map(str, arguments),
-        env={**os.environ, "DYNAFS_URL": url, "TERM": "xterm"},
-        stdin=child,
-        stdout=child,
-        stderr=child,
-    )
-    os.close(child)
+    variables = {"DYNAFS_URL": url, "TERM": "xterm"}
+    with open(child, "r+b", 0) as terminal:
+        streams = dict.fromkeys(("stdin", "stdout", "stderr"), terminal)
+        if script:
+            environment = os.environ | variables
+            process = await asyncio.create_subprocess_exec(sys.executable, "-c", script, env=environment, **streams)
+        else:
+            process = await start_command(*arguments, variables=variables, **streams)
     output = await asyncio.to_thread(read_all, parent)
     await process.wait()
     os.close(parent)

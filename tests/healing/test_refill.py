@@ -11,6 +11,7 @@ from aiohttp import ClientSession
 
 from dynafs.errors import PeerRefused
 from dynafs.wire.messages.records import PullRecords
+from tests.support import patience
 from tests.support.file_requests import get, put
 from tests.support.lost_nodes import FILES, QUICK, replace_disks, request, run, wait_for
 from tests.support.processes import ProcessCluster
@@ -93,8 +94,7 @@ async def test_node_is_refilled_by_peers_of_the_last_release(tmp_path) -> None:
         await until(partial(are_connected, cluster))
         for path, body in FILES.items():
             assert (await request(cluster, "n1", f"/v1/files/demo/{path}?w=3", "PUT", data=body))[0] == 201
-        # It waits for three times as long before it answers reads.
-        cluster.environment["n3"] = {"DYNAFS_TIMEOUTS_REQUEST_S": "3"}
+        cluster.environment["n3"] = {patience.VARIABLE: "1"}
         await replace_disks(cluster, "n3")
         await cluster.wait_ready("n3")
         await wait_for(cluster, "jobs", "refill idle 1 ", at="n3")

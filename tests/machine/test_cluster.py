@@ -37,6 +37,7 @@ async def arrive(box, others, disks, *options):
 
 
 async def test_a_machine_is_one_thing_from_its_join_until_it_leaves(box, others, tmp_path):
+    box.shorten_wait_after_loss()
     await others.start()
     await arrive(box, others, [tmp_path / "a"], "--nodes-per-disk=2")
     await write_files(box)

@@ -95,6 +95,7 @@ async def test_a_new_machine_loses_no_acknowledged_file_with_one_disk(box, mount
 
 
 async def test_two_disks_keep_two_copies_and_lose_no_file_with_one(box, mounts):
+    box.shorten_wait_after_loss()
     a, b = mounts.disk("a"), mounts.disk("b")
     await box.start([a, b / "one", b / "two"], "--set=cluster.max_clock_skew_ms=2000")
     (said,) = box.events("machine.founded")

@@ -12,6 +12,7 @@ from tests.support.waiting import until
 
 
 async def test_a_missing_disk_stops_only_its_node_and_is_replaced_only_when_confirmed(box, mounts):
+    box.shorten_wait_after_loss()
     a, b, c = disks = [mounts.disk(name) for name in "abc"]
     await box.start(disks)
     assert (await box.settled(3)).machines[0].disk_bytes == 3 * (512 << 20)
@@ -84,6 +85,7 @@ async def test_a_new_disk_waits_for_an_operators_changes_and_gets_the_second_cop
 
 
 async def test_with_one_copy_the_other_disk_keeps_its_files_through_a_replacement(box, mounts):
+    box.shorten_wait_after_loss()
     a, b = mounts.disk("a"), mounts.disk("b")
     await box.start([a, b], "--copies=1")
     await box.settled(2)
@@ -202,6 +204,7 @@ async def test_the_only_machine_restarts_without_a_disk_whose_data_is_rebuilt(bo
 
 async def test_a_replaced_disk_is_refilled_while_an_earlier_one_is_dead(box, mounts):
     """Two of four cannot pin the new key, so each of them has to accept it."""
+    box.shorten_wait_after_loss()
     disks = [mounts.disk(name) for name in "abcd"]
     await box.start(disks, "--set=healing.rebuild_after_s=0.5", "--set=timeouts.request_s=2")
     await box.settled(4)

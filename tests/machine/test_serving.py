@@ -25,6 +25,7 @@ async def health_check_of_the_image(data):
 
 
 async def test_two_directories_serve_behind_the_same_ports_and_restart_together(box, tmp_path):
+    box.forks_children = False
     del box.variables["DYNAFS_HTTP_TOKEN"]
     disks, site_port = [tmp_path / "a", tmp_path / "b"], free_port()
     box.variables["DYNAFS_WEBSITE_LISTEN"] = f"127.0.0.1:{site_port}"
@@ -102,6 +103,7 @@ async def test_a_single_node_grows_into_a_machine_whose_directories_may_then_mov
 
 
 async def test_crashed_nodes_restart_with_growing_pauses_and_end_with_their_supervisor(box, tmp_path):
+    box.forks_children = False
     data = tmp_path / "data"
     await box.start([data], "--nodes-per-disk=2")
     await box.settled(2)

@@ -12,7 +12,7 @@ import pytest
 
 from tests.cli.in_process import dynafs
 from tests.s3.conftest import S3Client, refusal
-from tests.support.commands import ROOT
+from tests.support.commands import FORK_SERVER, ROOT
 from tests.support.managed_node import port_variables, serving
 from tests.support.missing import skip_unless_ci
 
@@ -33,6 +33,7 @@ async def login(tmp_path):
 def bash(login, tmp_path):
     (tmp_path / "photos").mkdir()
     (tmp_path / "photos/cat.jpg").write_bytes(os.urandom(100_000))
+    function, descriptor = FORK_SERVER.shell_function()
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     environment = {"PATH": path, "HOME": str(tmp_path), "PYTHONPATH": str(ROOT), "LANG": "C.UTF-8", **login}
 
@@ -40,9 +41,10 @@ def bash(login, tmp_path):
         process = await asyncio.create_subprocess_exec(
             "bash",
             "-euc",
-            "\n".join(commands),
+            function + "\n".join(commands),
             cwd=tmp_path,
             env=environment,
+            pass_fds=[descriptor],
             stdin=asyncio.subprocess.DEVNULL,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.STDOUT,

@@ -1,18 +1,20 @@
 """The `dynafs` command as a real process, for nodes and client commands alike.
 
 Most of a start goes into imports, so tests fork it from a process that has done them (`fork_server.py`). Tests of the
-start and the end themselves, of terminals and of process limits run the interpreter instead.
+start and the end themselves and of process limits run the interpreter instead.
 """
 
 import asyncio
-import json
 import os
+import shlex
 import signal
 import socket
 import subprocess
 import sys
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+
+from tests.support import fork_client
 
 #: The checkout that these tests belong to.
 ROOT = Path(__file__).parents[2]
@@ -48,11 +50,25 @@ class ForkServer:
         may_change = source != ROOT and source.is_symlink()
         return not may_change and _read_at_start(environment) == self._environment_of(source)
 
-    def fork(self, source, arguments, environment, descriptors):
+    def fork(self, source, arguments, environment, descriptors, *, forks_children):
+        requests = self._socket_of(source)
+        for_children = [requests.fileno()] if forks_children and source == ROOT else []
+        fork_client.request_fork(requests, arguments, environment, descriptors + for_children)
+
+    def adopt(self, requests):
+        """In a forked process, use the server that it came from."""
+        self._stack, self._at_start, self._requests[ROOT] = ExitStack(), _read_at_start(os.environ), requests
+
+    def shell_function(self):
+        """Return a line that defines `dynafs` in a shell script, and the descriptor that the shell must inherit."""
+        descriptor = self._socket_of(ROOT).fileno()
+        client = shlex.join([sys.executable, "-IS", fork_client.__file__, str(descriptor)])
+        return f'dynafs() {{ {client} "$@"; }}\n', descriptor
+
+    def _socket_of(self, source):
         if source not in self._requests:
             self._requests[source] = self._start(source)
-        request = json.dumps([arguments, environment, os.getcwd()]).encode()
-        socket.send_fds(self._requests[source], [request], descriptors)
+        return self._requests[source]
 
     def _environment_of(self, source):
         return self._at_start | {"PYTHONPATH": str(source)}
@@ -64,7 +80,10 @@ class ForkServer:
         with theirs:
             server = subprocess.Popen(command, stdin=theirs, stdout=subprocess.DEVNULL, env=environment, cwd="/")
         self._stack.enter_context(server)
-        return self._stack.enter_context(ours)
+        self._stack.enter_context(ours)
+        # A process that a failed test has left behind still has this socket.
+        self._stack.callback(ours.shutdown, socket.SHUT_WR)
+        return ours
 
 
 FORK_SERVER = ForkServer()
@@ -106,9 +125,18 @@ class ForkedProcess:
 
 
 async def start_command(
-    *arguments, stdin=None, stdout, stderr, variables=(), source=ROOT, is_forked=True, python=sys.executable
+    *arguments,
+    stdin=None,
+    stdout,
+    stderr,
+    variables=(),
+    source=ROOT,
+    is_forked=True,
+    forks_children=False,
+    python=sys.executable,
 ):
-    """Start `dynafs`. Streams: a file, PIPE (see `communicate`) or STDOUT. source: the checkout whose code runs."""
+    """Start `dynafs`. Streams: a file, PIPE (see `communicate`) or STDOUT. source: the checkout whose code runs.
+    forks_children: see `forked_children.py`."""
     arguments, environment = [*map(str, arguments)], _environment(source) | dict(variables)
     if not (is_forked and python == sys.executable and FORK_SERVER.can_fork(source, environment)):
         return await asyncio.create_subprocess_exec(
@@ -128,7 +156,7 @@ async def start_command(
                 other = (stream or stack.enter_context(open(os.devnull, "r+b"))).fileno()
             ours.append(own)
             theirs.append(other)
-        FORK_SERVER.fork(source, arguments, environment, theirs)
+        FORK_SERVER.fork(source, arguments, environment, theirs, forks_children=forks_children)
     reports = await _reader(ours.pop())
     return ForkedProcess(int(await reports.readline()), reports, ours)
 

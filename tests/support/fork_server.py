@@ -1,7 +1,8 @@
 """A process that has imported dynafs, and forks the `dynafs` command on request. `commands.py` is its client.
 
 A request is one packet on standard input: arguments, environment and working directory as JSON, with four descriptors:
-the command's standard streams, and a pipe that gets its process id and later its exit code, a line each.
+the command's standard streams, and a pipe that gets its process id and later its exit code, a line each. A
+command may get a fifth, on which it sends requests of its own.
 
 The dynafs is that of PYTHONPATH, which may be an earlier release.
 """
@@ -32,7 +33,7 @@ SOURCE = Path(os.environ["PYTHONPATH"])
 IS_THIS_CHECKOUT = Path(__file__).parents[2] == SOURCE
 
 if IS_THIS_CHECKOUT:
-    from tests.support import patience, stalls, warm_start
+    from tests.support import forked_children, patience, stalls, warm_start
 
 
 def has_module(name):
@@ -79,13 +80,13 @@ def serve():
     requests = socket.socket(fileno=os.dup(0))
     signal.signal(signal.SIGCHLD, reap)
     while True:
-        request, descriptors, _, _ = socket.recv_fds(requests, REQUEST_BYTES_MAX, 4)
+        request, descriptors, _, _ = socket.recv_fds(requests, REQUEST_BYTES_MAX, 5)
         if not request:
             sys.exit()
         if not os.fork():
             requests.close()
-            fork_and_watch(*descriptors)
-            return json.loads(request)
+            fork_and_watch(*descriptors[:4])
+            return *json.loads(request), descriptors[4:]
         for one in descriptors:
             os.close(one)
 
@@ -128,7 +129,7 @@ def main():
     gc.disable()
     preload()
     gc.enable()
-    arguments, environment, directory = serve()
+    arguments, environment, directory, for_children = serve()
     signal.signal(signal.SIGINT, signal.default_int_handler)
     if holder := environment.get(NAMESPACES_VARIABLE):
         enter_namespaces(holder)
@@ -147,6 +148,9 @@ def main():
         stream = open(number, "w" if number else "r", buffering=1, closefd=False)  # noqa: SIM115
         setattr(sys, name, stream)
         setattr(sys, f"__{name}__", stream)
+    for descriptor in for_children:
+        os.set_inheritable(descriptor, False)
+        forked_children.install(socket.socket(fileno=descriptor))
     try:
         runpy.run_module("dynafs", run_name="__main__")
     except SystemExit as ending:

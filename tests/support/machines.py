@@ -10,6 +10,7 @@ import aiohttp
 
 from dynafs.client import DynafsClient
 from dynafs.errors import DynafsError
+from tests.support import patience
 from tests.support.commands import PIPE, ROOT, start_command
 from tests.support.managed_node import port_variables
 from tests.support.ports import free_port
@@ -30,6 +31,8 @@ class Machine:
         self.port, self.s3_port = free_port(NODES_MAX + 1), free_port()
         self.peer_port = free_port(NODES_MAX, also=range(100, 100 + NODES_MAX))
         self.url, self.token = f"http://127.0.0.1:{self.port}", TOKEN
+        #: False in tests of how the supervisor starts, signals and loses its processes
+        self.forks_children = True
         self.variables = port_variables() | {
             "DYNAFS_HTTP_LISTEN": f"127.0.0.1:{self.port}",
             "DYNAFS_S3_LISTEN": f"127.0.0.1:{self.s3_port}",
@@ -45,9 +48,19 @@ class Machine:
         """Start with an empty log, and wait for an event."""
         with self.log.open("w") as file:
             self.process = await start_command(
-                "serve", *data_options(disks), *options, stdout=file, stderr=file, variables=self.variables
+                "serve",
+                *data_options(disks),
+                *options,
+                stdout=file,
+                stderr=file,
+                variables=self.variables,
+                forks_children=self.forks_children,
             )
         await self.logged(event)
+
+    def shorten_wait_after_loss(self):
+        """For tests that lose no disk during a request, and do not look at the wait. Only forked nodes heed it."""
+        self.variables[patience.VARIABLE] = "1"
 
     async def stop(self):
         if self.process is not None and self.process.returncode is None:

@@ -99,6 +99,7 @@ class ProcessCluster:
                     variables=self._variables | self.environment.get(name, {}),
                     source=source,
                     is_forked=self.is_forked,
+                    forks_children=True,
                     python=self.python,
                 )
 
