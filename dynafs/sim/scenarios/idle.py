@@ -27,6 +27,9 @@ async def _fill(stage: Stage, healing: HealingSettings | None = None) -> Healing
     quick = stage.world.healing
     await stage.put("n1", "small", "small")
     await stage.put("n1", "large", "large", LARGE)
+    # The restart kills the nodes. One that is still writing its replica would recover the chunk, and have work left:
+    # the collector confirms such a reference minutes later.
+    await asyncio.sleep(1.0)
     await restart_with(stage, healing or HealingSettings())
     return quick
 
