@@ -41,7 +41,7 @@ def _by_rule(check: Callable[[T], T], *, may_be_empty: bool = False) -> Callable
     """Return a callback for typer that turns a broken rule into a usage error."""
 
     def callback(value: T) -> T:
-        return value if may_be_empty and not value else _obeying(lambda: check(value))
+        return value if value is None or (may_be_empty and not value) else _obeying(lambda: check(value))
 
     return callback
 

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from dynafs.api.operating.ring import Capacity
 from dynafs.operations.data_sizes import by_file_system, partition_size
 from dynafs.operations.node_status import NodeReport
+from dynafs.operations.weights.estimate import room_by_size
 from dynafs.ring.fragments import DATA_SLOTS
 from dynafs.ring.transition import Step
 from dynafs.ring.view import RingView
@@ -34,7 +35,9 @@ def capacity_of(view: RingView, reports: Mapping[str, NodeReport]) -> Capacity:
     fits_bytes, limited_by = limit(ring.loads, 1)
     unknown, shared = sorted(loaded.keys() - writable), [nodes for nodes in groups if len(nodes) > 1]
     coded = limit(ring.slot_loads, DATA_SLOTS) if ring.code else (None, [])
-    return Capacity(fits_bytes, ring.n, limited_by, unknown, shared, *coded)
+    room_bytes = coded[0] if ring.code else fits_bytes
+    reweighted_bytes = room_by_size(ring, reports, room_bytes) if view.is_stable and room_bytes is not None else None
+    return Capacity(fits_bytes, ring.n, limited_by, unknown, shared, *coded, reweighted_bytes)
 
 
 def _coded_growth_bytes(view: RingView, reports: Mapping[str, NodeReport]) -> dict[str, int]:

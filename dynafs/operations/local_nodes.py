@@ -9,6 +9,7 @@ request that could store something or change the ring, and no other machine can 
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 
 import msgspec
 
@@ -20,9 +21,11 @@ from dynafs.observe.events import get_logger
 from dynafs.operations.node_health import Directory
 from dynafs.operations.node_trust import NodeTrust
 from dynafs.operations.ring_changes import RingChanges
+from dynafs.operations.weights.replaced_disks import ReplacedDisks
+from dynafs.ports import Store
 from dynafs.ring.change import Change
 from dynafs.ring.machines import machine_in
-from dynafs.ring.transition import Step
+from dynafs.ring.transition import RingState, Step
 
 log = get_logger()
 
@@ -58,9 +61,16 @@ class LocalNodes:
     """Admits the nodes of this node's machine."""
 
     def __init__(
-        self, cluster: Cluster, consensus: RingConsensus, changes: RingChanges, trust: NodeTrust, status: SelfStatus
+        self,
+        cluster: Cluster,
+        consensus: RingConsensus,
+        changes: RingChanges,
+        trust: NodeTrust,
+        status: SelfStatus,
+        store: Store,
     ) -> None:
         self._status = status
+        self._replaced = ReplacedDisks(cluster, consensus, changes, store)
         self._cluster, self._consensus, self._changes, self._trust = cluster, consensus, changes, trust
         #: as the supervisor last told
         self._told: Sequence[LocalNode] = ()
@@ -126,7 +136,7 @@ class LocalNodes:
                     await asyncio.sleep(WAIT_PAUSE_S)
 
     async def admit(self, local_nodes: Sequence[LocalNode]) -> None:
-        """Accept the keys of replaced disks; the machine's first running member also adds new ones. Raises
+        """Accept and weigh replaced disks; the machine's first running member also adds new ones. Raises
         DynafsError."""
         self._told = local_nodes
         local_nodes = [one for one in local_nodes if one.key]
@@ -139,10 +149,11 @@ class LocalNodes:
             is_replaced = one.is_blank and one.node in cluster.view.machines[me.machine] and not cluster.is_up(one.node)
             if is_replaced and state.keys.is_approved(one.node) and state.keys.pinned[one.node] != one.key:
                 await self._trust_replacement(one, is_leader=leader == cluster.me)
+        await self._replaced.follow({one.node: one.key for one in local_nodes if one.node in members})
         if leader != cluster.me:
             return
         joins = [
-            Change("join", one.node, "", me.weight, me.zone, one.address, one.key, machine=me.machine, disk=one.disk)
+            Change("join", one.node, "", None, me.zone, one.address, one.key, machine=me.machine, disk=one.disk)
             for one in local_nodes
             if one.can_join and self._is_new(one.node)
         ]
@@ -168,7 +179,7 @@ class LocalNodes:
                 f"work, or the machine is started with --copies {disks}"
             )
         changes = [*joins, Change("copies", "", copies=count)]
-        if state.staged and list(state.staged) != changes:
+        if state.staged and _staged(state) != changes:
             # They are of an interrupted start, which had other disks or options.
             await self._consensus.propose(state.cleared())
         await self._join(changes)
@@ -177,10 +188,17 @@ class LocalNodes:
         state = self._consensus.state
         if not joins or state.step is not Step.STABLE:
             return
-        if any(change not in joins for change in state.staged):
+        staged = _staged(state)
+        if any(change not in joins for change in staged):
             raise RingError("other changes are staged; run `dynafs ring commit` or `dynafs ring clear`")
-        if missing := [join for join in joins if join not in state.staged]:
+        if missing := [join for join in joins if join not in staged]:
+            missing = await self._changes.weigher.weighed(state, missing, must_answer=True)
             state, _ = await self._changes.staging(state, missing)
             await self._consensus.propose(state)
         await self._changes.commit(state, None)
         log.info("machine.growing", nodes=[join.node for join in joins if join.newcomer])
+
+
+def _staged(state: RingState) -> list[Change]:
+    """Return the staged changes as they were before they were weighed."""
+    return [replace(one, weight=None) for one in state.staged]

@@ -13,6 +13,7 @@ from dynafs.operations.newcomers import Newcomers
 from dynafs.operations.node_status import NodeReport, StatusSurvey
 from dynafs.operations.node_trust import NodeTrust
 from dynafs.operations.room import check_room, is_negligible
+from dynafs.operations.weights.weighing import Weigher
 from dynafs.ring.change import Change
 from dynafs.ring.holders import DOMAINS_MIN, has_few_zones
 from dynafs.ring.machines import relocated
@@ -34,10 +35,12 @@ class RingChanges:
         newcomers: Newcomers,
         trust: NodeTrust,
         addresses: Callable[[], Mapping[str, str]],
+        weigher: Weigher,
     ) -> None:
         """addresses: returns {member: HOST:PORT}."""
         self._cluster, self._consensus, self._surveyor, self._maintenance = cluster, consensus, surveyor, maintenance
         self._newcomers, self._trust, self._addresses = newcomers, trust, addresses
+        self.weigher = weigher
 
     def completed(self, change: Change) -> list[Change]:
         """Return a change with what its newcomer reports about itself; for the join of a machine, one for each node."""

@@ -26,6 +26,7 @@ from dynafs.operations.past_losses import aside_advice
 from dynafs.operations.remedies import REVIEW_STAGED
 from dynafs.operations.ring_problems import ring_blockers, ring_problems, room_problems
 from dynafs.operations.ring_report import unreadable_partitions
+from dynafs.operations.weights.advice import shrinking_cures, weight_advice, weight_problems
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring.ring import disk_count
 
@@ -206,11 +207,13 @@ def _space_problems(survey: Survey, quorum: QuorumPolicy, *, is_serving: bool) -
     full = [node for node, one in survey.reports.items() if one.status.is_full]
     if is_serving and not has_quorum(survey, quorum, without=full):
         yield Problem("unavailable", "uploads fail: too many disks are full")
-    yield from room_problems(full, survey.cures)
+    yield from weight_problems(survey)
+    cures = {**survey.cures, **shrinking_cures(survey)}
+    yield from room_problems(full, cures)
     for disk in _disks(survey):
         if disk.state == "filling":
             text = f"the disk {disk.path} of {disk.machine} is above storage.soft_mark, and will soon be full"
-            cure = survey.cures.get(disk.nodes[0]) or f"free space on {disk.path} of {disk.machine}, or add a disk"
+            cure = cures.get(disk.nodes[0]) or f"free space on {disk.path} of {disk.machine}, or add a disk"
             yield Problem("warning", text, cure)
 
 
@@ -271,7 +274,7 @@ def _advice(survey: Survey, standards: Standards, waiting: Collection[str]) -> s
     if not standards.is_healing and standards.quorum.needed_at(survey.view.n) < survey.view.n:
         first = f"upgrade {', '.join(standards.too_old)}, then " if standards.too_old else ""
         return f"to let the cluster go on without a dead disk, and rebuild its data by itself, {first}{TURN_ON}"
-    return ""
+    return weight_advice(survey)
 
 
 def _disks(survey: Survey) -> list[Disk]:

@@ -15,6 +15,7 @@ from dynafs.ring.change import Change, changed, code_after, copies_after
 from dynafs.ring.fragments import PARITY_SLOTS, SLOTS
 from dynafs.ring.placement import place
 from dynafs.ring.ring import Member, Ring, Table, disk_count, placeable
+from dynafs.ring.shares import loads_max
 
 #: With fewer disks, machines or zones, the loss of one takes more fragments than the parity replaces.
 DOMAINS_MIN = SLOTS // PARITY_SLOTS
@@ -55,12 +56,24 @@ def check_code(ring: Ring, changes: Sequence[Change]) -> None:
         )
 
 
-def place_holders(members: tuple[Member, ...], partition_count: int, previous: Table = ()) -> Table:
-    """Return the holders of all partitions, as close to the previous ones as balance allows."""
+def place_holders(
+    members: tuple[Member, ...], partition_count: int, previous: Table = (), *, is_reweighed: bool = False
+) -> Table:
+    """Return the holders of all partitions, as close to the previous ones as balance allows. See `place`."""
     units = _units(in_domains(placeable(members, DOMAINS_MIN)))
-    ring = place(units, partition_count, SLOTS, _as_owners(previous, units) if previous else None)
+    ring = place(
+        units, partition_count, SLOTS, _as_owners(previous, units) if previous else None, is_reweighed=is_reweighed
+    )
     rows = tuple(tuple(name.removesuffix(_HALF) for name in names) for names in ring.owners)
     return tuple(map(_in_former_slots, rows, previous)) if previous else rows
+
+
+def slot_loads_max(members: tuple[Member, ...], partition_count: int) -> Counter[str]:
+    """Return {node: the most slots that `place_holders` leaves it}."""
+    found = Counter[str]()
+    for name, load in loads_max(_units(in_domains(placeable(members, DOMAINS_MIN))), partition_count, SLOTS).items():
+        found[name.removesuffix(_HALF)] += load
+    return found
 
 
 def in_domains(members: tuple[Member, ...]) -> tuple[Member, ...]:

@@ -3,6 +3,8 @@
 Rule 1: the owners of a partition are on distinct disks, and in distinct zones if there are at least n zones.
 Rule 2: a node's load differs from its fair share by at most one partition (see shares.py).
 Rule 3: an owner is replaced only if it has left, violates rule 1, or must give up load for rule 2.
+Rule 4: when weights change, a node that gives up load gets no other partitions, as far as rule 2 allows. Its disk may
+be full.
 
 uhashring orders the nodes for each partition, and full nodes are skipped ("consistent hashing with bounded loads",
 Mirrokni et al. 2016). Where this greedy choice gets stuck, a shortest path of exchanges (a gives a partition to b, b
@@ -26,11 +28,17 @@ WALK_NODES_MAX = 24
 
 
 def place(
-    members: tuple[Member, ...], partition_count: int, n: int, previous: Ring | None = None, epoch: int = 1
+    members: tuple[Member, ...],
+    partition_count: int,
+    n: int,
+    previous: Ring | None = None,
+    epoch: int = 1,
+    *,
+    is_reweighed: bool = False,
 ) -> Ring:
     """Return a ring of `members`. With `previous`, it differs from that ring as little as balance allows.
 
-    partition_count: Q, a power of two; must equal that of the previous ring.
+    partition_count: Q, a power of two; must equal that of the previous ring. is_reweighed: rule 4 applies.
     Raises RingTooSmall for fewer than n members, RingError for duplicates, weights of 0 or a changed Q.
     """
     _check(members, partition_count, n, previous)
@@ -38,6 +46,8 @@ def place(
     if previous is not None:
         layout.keep(previous)
     layout.fill()
+    if is_reweighed:
+        layout.relieve()
     layout.balance()
     return Ring(epoch, n, members, layout.ordered())
 
@@ -71,6 +81,8 @@ class _Layout:
         self.held: dict[str, dict[int, None]] = {m.node: {} for m in members}
         #: nodes of the previous ring, which already hold data
         self.settled: frozenset[str] = frozenset()
+        #: {node that rule 4 protects: the only partitions that it may have}
+        self.confined: dict[str, frozenset[int]] = {}
 
     def load(self, node: str) -> int:
         return len(self.held[node])
@@ -103,7 +115,7 @@ class _Layout:
 
     def fits(self, partition: int, node: str, leaving: str | None = None) -> bool:
         """Return whether rule 1 allows `node` in the partition after `leaving` has left it."""
-        if partition in self.held[node]:
+        if partition in self.held[node] or (node in self.confined and partition not in self.confined[node]):
             return False
         zone, disk, inside = self.zone_of[node], self.disk_of[node], 0
         for other in self.owners[partition]:
@@ -147,6 +159,15 @@ class _Layout:
         self.add(node, partition)
         if is_full:
             self._shed(node)
+
+    def relieve(self) -> None:
+        """Balance under rule 4. Where that gets stuck, the nodes that shrink least lose its protection first."""
+        shrinking = [node for node in self.held if self.load(node) > self.floor(node) + 1]
+        shrinking.sort(key=lambda node: self.shares[node] / self.load(node))
+        self.confined = {node: frozenset(self.held[node]) for node in shrinking}
+        while self.confined:
+            self.balance()
+            self.confined.popitem()
 
     def balance(self) -> None:
         """Move copies from the fullest to the emptiest nodes until rule 2 holds."""

@@ -122,9 +122,12 @@ def make_plan(ring: Ring, changes: Sequence[Change], epoch: int) -> Plan:
     if vacated and changes and not has_disks_for(placed, members, n, has_holders=bool(code or ring.holders)):
         reason = f"too few disks would be left without {', '.join(vacated)}; bring back or replace what is out first"
         raise ChangeRefused(str(changes[-1]), reason)
-    after = replace(place(placed, ring.partition_count, n, inherited, epoch), members=members, vacated=vacated)
+    is_reweighed = any(change.kind == "weight" for change in changes)
+    after = place(placed, ring.partition_count, n, inherited, epoch, is_reweighed=is_reweighed)
+    after = replace(after, members=members, vacated=vacated)
     if code or ring.holders:
-        after = replace(after, holders=place_holders(placed, ring.partition_count, inherited.holders), code=code)
+        holders = place_holders(placed, ring.partition_count, inherited.holders, is_reweighed=is_reweighed)
+        after = replace(after, holders=holders, code=code)
     return Plan(ring, after, tuple(changes))
 
 

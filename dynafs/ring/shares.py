@@ -39,6 +39,12 @@ def fair_shares(members: tuple[Member, ...], partition_count: int, n: int) -> di
     return {m.node: shares[disk.node] * m.weight / (disk.weight * len(on)) for disk, on in disks.items() for m in on}
 
 
+def loads_max(members: tuple[Member, ...], partition_count: int, n: int) -> dict[str, int]:
+    """Return {node: the most partition copies that placement leaves it}."""
+    shares = fair_shares(members, partition_count, n)
+    return {node: min(int(share + 1e-9) + 1, partition_count) for node, share in shares.items()}
+
+
 def _by_disk(members: tuple[Member, ...]) -> dict[Member, list[Member]]:
     """Return {a member that stands for a disk: the members on it}."""
     groups: dict[str, list[Member]] = {}

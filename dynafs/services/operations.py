@@ -50,6 +50,7 @@ from dynafs.operations.target_control import TargetControl
 from dynafs.operations.target_sealing import TargetSealing
 from dynafs.operations.unreadable_files import UnreadableCount
 from dynafs.operations.verdict import Standards, has_quorum, verdict_of
+from dynafs.operations.weights.weighing import Weigher
 from dynafs.provisioning.cluster import ClusterSwitches
 from dynafs.provisioning.provisioner import Provisioner
 from dynafs.rebalance.partition_pull import PartitionPull
@@ -186,8 +187,9 @@ class OperationServices(HealingServices):
             self.newcomers,
             self.trust,
             lambda: self.addresses,
+            Weigher(self.cluster, self.surveyor, self.newcomers, self._ground.connect),
         )
-        self.local_nodes = LocalNodes(self.cluster, self.consensus, self.ring_changes, self.trust, self.status)
+        self.local_nodes = LocalNodes(self.cluster, self.consensus, self.ring_changes, self.trust, self.status, store)
         self.recovery = RingRecovery(
             self.cluster,
             self.register,

@@ -14,11 +14,11 @@ class Mounts:
     def __init__(self, folder):
         self._folder, self._mounted = folder, []
 
-    def disk(self, name, at=None):
+    def disk(self, name, at=None, size_mib=512):
         """Mount a disk, which is made on first use; return the mount point."""
         medium, point = self._folder / "media" / name, self._folder / (at or name)
         if not medium.exists():
-            self._mount(medium, "-t", "tmpfs", "-o", "size=512m,mode=700", "tmpfs")
+            self._mount(medium, "-t", "tmpfs", "-o", f"size={size_mib}m,mode=700", "tmpfs")
         self._mount(point, "--bind", medium)
         return point
 

@@ -9,6 +9,8 @@ from dynafs.client import DynafsClient
 from dynafs.operations.capacity import capacity_of
 from dynafs.operations.node_status import NodeReport
 from dynafs.ring import Member, place
+from dynafs.ring.change import Change
+from dynafs.ring.plan import make_plan
 from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
 from dynafs.wire.messages.ring import DiskSpace, DiskStatus, NodeStatus
@@ -81,3 +83,32 @@ async def test_status_of_nodes_on_one_file_system(cluster, tmp_path):
     assert room.startswith("room for at most")
     assert shared == "n1, n2 share a file system"
     assert unknown.startswith("free space is unknown for n3")
+
+
+@pytest.mark.parametrize(
+    ("zones", "sizes", "used_by_others", "code", "has_gain"),
+    [
+        ("aaaa", [1, 10, 10, 10], 0, "", True),
+        ("aaaa", [1, 10, 10, 10], 0, "4+2", True),
+        ("aabc", [1, 10, 10, 10], 0, "", True),
+        ("abcc", [1, 10, 10, 10], 0, "", False),
+        ("aaa", [1, 10, 10], 0, "", False),
+        ("aaaaaa", [1, 10, 10, 10, 10, 10], 0, "4+2", False),
+        ("aaaa", [1, 10, 10, 10], 9, "", False),
+        ("aaaa", [14, 15, 15, 15], 0, "", False),
+    ],
+)
+def test_other_weights_are_offered_only_with_the_room_that_they_give(zones, sizes, used_by_others, code, has_gain):
+    def capacity(ring):
+        return capacity_of(RingView(RingState.first(ring)), reports)
+
+    ring = place(tuple(Member(f"n{i}", zone) for i, zone in enumerate(zones)), 256, 3)
+    ring = make_plan(ring, [Change("code", "", code=code)], 1).after if code else ring
+    reports, weights = {}, []
+    for name, size in zip(ring.zones, sizes, strict=True):
+        free = (size - (used_by_others if name == "n1" else 0)) << 30
+        reports[name] = NodeReport(NodeStatus(0, 0, 0, 0, disk=DiskStatus(space=DiskSpace(size << 30, free, free, ""))))
+        weights.append(Change("weight", name, weight=size))
+    promised, after = capacity(ring).reweighted_fits_bytes, capacity(make_plan(ring, weights, 1).after)
+    assert (promised is not None, after.reweighted_fits_bytes) == (has_gain, None)
+    assert not has_gain or 0.9 < promised / (after.coded_fits_bytes or after.fits_bytes) <= 1

@@ -23,3 +23,9 @@ async def test_node_shows_its_index_device(open_page, expect):
     await expect(page.locator("dl.facts")).to_contain_text("Saved")
     await page.goto("/ui/nodes/n1")
     await expect(page.locator("dl.facts")).not_to_contain_text("index device")
+
+
+async def test_equal_disks_need_no_other_weights(open_page, expect):
+    page = await open_page("/ui/cluster/change", expected=("409",))
+    await page.get_by_role("button", name="Follow disk sizes").click()
+    await expect(page.get_by_text("follow the sizes of the disks already")).to_be_visible()

@@ -120,6 +120,7 @@ class Capacity(Result, frozen=True):
     fits_bytes: of files with `n` copies, until the nodes in `limited_by` reach their hard mark; null if no node reports
     its space. unknown: nodes that do not, so less may fit. shared: groups of nodes on one file system.
     coded_fits_bytes, coded_limited_by: the same for large files under an erasure code; null and empty without one.
+    reweighted_fits_bytes: what would fit with weights by size, of large files under a code; null unless clearly more.
     """
 
     fits_bytes: Count | None
@@ -129,6 +130,7 @@ class Capacity(Result, frozen=True):
     shared: list[list[str]]
     coded_fits_bytes: Count | None = None
     coded_limited_by: list[str] = []
+    reweighted_fits_bytes: Count | None = None
 
 
 class RingStatus(ResultWithKeys, frozen=True):

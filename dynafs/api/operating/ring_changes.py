@@ -13,9 +13,9 @@ class _Change(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
 
 class Join(_Change, frozen=True, tag="join"):
     """A node, or each waiting node of a machine, gets a share of the data. zone: null: what the node itself reports.
-    address: empty: likewise."""
+    address: empty: likewise. weight: null: by the size of its disk."""
 
-    weight: Weight = 1.0
+    weight: Weight | None = None
     zone: Zone | None = None
     address: Address = ""
 
@@ -27,7 +27,8 @@ class Leave(_Change, frozen=True, tag="leave"):
 
 
 class Replace(_Change, frozen=True, tag="replace"):
-    """Node `by` owns exactly what `node` does. weight, zone: null: those of `node`."""
+    """Node `by` takes over what `node` owns. zone: null: that of `node`. weight: null: likewise, or by size if their
+    disks differ."""
 
     by: NodeName
     weight: Weight | None = None
@@ -39,6 +40,10 @@ class SetWeight(_Change, frozen=True, tag="weight"):
     """A node gets a smaller or larger share."""
 
     weight: Weight
+
+
+class SetWeights(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag_field="kind", tag="weights"):
+    """All nodes get weights by the sizes of their disks."""
 
 
 class SetZone(_Change, frozen=True, tag="zone"):
@@ -59,7 +64,7 @@ class SetCode(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag_field
     code: CodeChoice
 
 
-RingChange = Join | Leave | Replace | SetWeight | SetZone | SetCopies | SetCode
+RingChange = Join | Leave | Replace | SetWeight | SetWeights | SetZone | SetCopies | SetCode
 
 
 class RingCommit(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

@@ -8,7 +8,17 @@ import typer
 from rich.table import Table
 
 from dynafs.api.operating.ring import RingPlan
-from dynafs.api.operating.ring_changes import Join, Leave, Replace, RingChange, SetCode, SetCopies, SetWeight, SetZone
+from dynafs.api.operating.ring_changes import (
+    Join,
+    Leave,
+    Replace,
+    RingChange,
+    SetCode,
+    SetCopies,
+    SetWeight,
+    SetWeights,
+    SetZone,
+)
 from dynafs.cli.arguments import (
     node_callback,
     optional_address_callback,
@@ -47,9 +57,12 @@ ZoneOption = Annotated[
     ),
 ]
 WeightOption = Annotated[
-    float,
+    float | None,
     typer.Option(
-        "--weight", metavar="WEIGHT", help="Its share of the data, relative to others.", callback=weight_callback
+        "--weight",
+        metavar="WEIGHT",
+        help="Its share of the data, relative to others; default: by the size of its disk.",
+        callback=weight_callback,
     ),
 ]
 AddressOption = Annotated[
@@ -77,7 +90,7 @@ def join(
     connection: Connection,
     node: NewNodeArgument,
     zone: ZoneOption = "",
-    weight: WeightOption = 1.0,
+    weight: WeightOption = None,
     address: AddressOption = "",
 ) -> None:
     """Add a node, or all waiting nodes of a machine."""
@@ -102,9 +115,13 @@ def replace(
     node: NodeArgument,
     by: Annotated[str, typer.Argument(metavar="BY", help="The node that takes its place.", callback=node_callback)],
     address: AddressOption = "",
+    weight: WeightOption = None,
 ) -> None:
-    """Replace a node by a new one, which takes over exactly its data."""
-    _stage(connection, Replace(node, by, address=address))
+    """Replace a node by a new one, which takes over its data.
+
+    It also takes over the weight, unless its disk has another size.
+    """
+    _stage(connection, Replace(node, by, weight, address=address))
 
 
 @stage_app.command()
@@ -118,6 +135,16 @@ def weight(
 ) -> None:
     """Change a node's share of the data."""
     _stage(connection, SetWeight(node, weight))
+
+
+@stage_app.command()
+@connected
+def weights(connection: Connection) -> None:
+    """Give all nodes weights by the sizes of their disks.
+
+    This replaces weights that were set by hand. `dynafs status` says when it would give more room.
+    """
+    _stage(connection, SetWeights())
 
 
 @stage_app.command()

@@ -129,6 +129,9 @@ def _facts(found: ClusterStatus) -> dict[str, list[str]]:
         coded_bytes = found.capacity.coded_fits_bytes
         large = f", or {human_size(coded_bytes)} of large objects" if coded_bytes else ""
         facts["Room"] = [f"{'at most' if found.capacity.unknown else 'about'} {human_size(fits_bytes)} more{large}"]
+        if room_bytes := found.capacity.reweighted_fits_bytes:
+            kind = "" if coded_bytes is None else " of large objects"
+            facts["Room"].append(f"about {human_size(room_bytes)}{kind} after `dynafs ring stage weights`")
     facts["Space"] = found.space
     if found.census is not None and found.census.is_whole:
         facts["Census"] = [f"found all replicas at {local_time(found.census.finished_unix_ms)}"]

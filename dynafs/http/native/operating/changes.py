@@ -1,10 +1,10 @@
 """The body of a request to stage a change, as a change of the ring."""
 
-from dynafs.api.operating.ring_changes import Join, Leave, Replace, RingChange, SetCode, SetCopies, SetWeight, SetZone
+from dynafs.api.operating.ring_changes import Join, Leave, Replace, SetCode, SetCopies, SetWeight, SetZone
 from dynafs.ring.change import Change
 
 
-def change_of(body: RingChange) -> Change:
+def change_of(body: Join | Leave | Replace | SetWeight | SetZone | SetCopies | SetCode) -> Change:
     """Return the change that a body describes. Its values are not checked yet."""
     match body:
         case Join():

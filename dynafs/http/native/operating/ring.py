@@ -11,7 +11,7 @@ from dynafs.api.operating.ring import (
     RingTransfers,
     TransferProgress,
 )
-from dynafs.api.operating.ring_changes import Leave, RingChange, RingCommit
+from dynafs.api.operating.ring_changes import Leave, RingChange, RingCommit, SetWeights
 from dynafs.errors import DynafsError, RingChanged
 from dynafs.http.native.operating.changes import change_of
 from dynafs.http.responses import json_response
@@ -84,9 +84,12 @@ class RingRoutes:
         services, body, consensus = self._services, call.body, self._services.consensus
         if isinstance(body, Leave) and body.is_machine:
             changes = [Change("leave", node) for node in nodes_of(services.cluster, body.node)]
+        elif isinstance(body, SetWeights):
+            changes = await services.ring_changes.weigher.by_size(await self._state())
         else:
-            change = as_requested(change_of(body), await self._state(), services.status.first_copies)
-            changes = services.ring_changes.completed(change)
+            state = await self._state()
+            change = as_requested(change_of(body), state, services.status.first_copies)
+            changes = await services.ring_changes.weigher.weighed(state, services.ring_changes.completed(change))
         for _ in range(STAGE_ATTEMPTS_MAX):
             staged, plan = await services.ring_changes.staging(await self._state(), changes)
             report = await self._report(staged, plan)

@@ -63,8 +63,15 @@ function stageSection(status, plan, draw) {
     h("ul", { class: "members" }, rows),
     h("p", { class: "row" }, copiesInWords(plan), h("button", { onclick: () => raiseCopies(plan, draw) }, "More copies…")),
     h("p", { class: "row" }, codeInWords(plan), h("button", { onclick: () => stage({ kind: "code", code: code ? "off" : "4+2" }, draw) }, code ? (plan.coding.code_before ? "Turn the code off" : "Leave it off") : "Use code 4+2")),
+    h("p", { class: "row" }, weightsInWords(status), h("button", { onclick: () => stage({ kind: "weights" }, draw) }, "Follow disk sizes")),
     joins.length > 0 ? h("p", { class: "row" }, joins) : h("p", { class: "soft" }, "To add a node, run ", h("code", {}, "dynafs join-token"), " on a member and ", h("code", {}, "dynafs serve --data DIR --join TOKEN"), " on the new machine. It then appears here."),
   );
+}
+
+/** @param {any} status */
+function weightsInWords({ capacity }) {
+  const room = capacity?.reweighted_fits_bytes;
+  return room ? `With weights by size, about ${size(room)} more would fit` : "A node's share of the data follows its weight";
 }
 
 /** @param {any} plan */
@@ -83,7 +90,7 @@ function codeInWords({ coding }) {
 
 /** @param {PlannedNode} one @param {() => Promise<void>} draw */
 async function reweigh({ node, weight }, draw) {
-  const field = h("input", { type: "number", min: 0.01, max: 100, step: 0.01, value: weight, required: true, autofocus: true });
+  const field = h("input", { type: "number", min: 0.001, max: 1e6, step: "any", value: weight, required: true, autofocus: true });
   const hint = h("span", { class: "soft" }, "A node of weight 2 holds twice as much as one of weight 1.");
   const json = await ask({
     title: `Weight of ${node}`, submit: "Set",
