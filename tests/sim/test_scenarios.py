@@ -13,7 +13,7 @@ REGRESSIONS = sorted((Path(__file__).parent / "regressions").glob("*.json"))
 #: Scenarios that simulate the hours in which much data moves, or none.
 LONG = frozenset({
     "nearly-full-cluster-grows", "disks-replaced-one-after-the-other", "idle-cluster-writes-nothing",
-    "idle-cluster-misses-a-member",
+    "idle-cluster-misses-a-member", "month-of-short-days",
 })  # fmt: skip
 
 

@@ -74,6 +74,8 @@ class SimPeers:
         #: {(peer, its life, request id): {unfinished replies}}
         self._serving: dict[tuple[str, int, int], dict[asyncio.Future[Answer[Any]], None]] = {}
         self.handler: RequestHandler | None = None
+        #: False saves the time of long runs in which no peer falls silent
+        self.is_pinging = True
         #: called in place of a handshake
         self.on_met: Callable[[str], None] = lambda _: None
         #: {peer: its wire version}
@@ -199,7 +201,7 @@ class SimPeers:
 
     def _check_links(self) -> None:
         """Ping silent peers, and disconnect those that stay silent."""
-        if not self.life.is_alive:
+        if not (self.life.is_alive and self.is_pinging):
             return
         timeouts, now_s = self._timeouts, self._loop.time()
         for link in self._links.values():

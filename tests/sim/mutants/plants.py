@@ -72,6 +72,7 @@ from tests.sim.mutants.ring_plants import RING_PLANTS
 from tests.sim.mutants.rollback_plants import ROLLBACK_PLANTS
 from tests.sim.mutants.round_plants import ROUND_PLANTS
 from tests.sim.mutants.scan_plants import SCAN_PLANTS
+from tests.sim.mutants.schedule_plants import SCHEDULE_PLANTS
 from tests.sim.mutants.search_plants import SEARCH_PLANTS
 from tests.sim.mutants.time_limit_plants import TIME_LIMIT_PLANTS
 from tests.sim.mutants.transfer_plants import TRANSFER_PLANTS
@@ -332,6 +333,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **ROLLBACK_PLANTS,
     **ROUND_PLANTS,
     **SCAN_PLANTS,
+    **SCHEDULE_PLANTS,
     **TIME_LIMIT_PLANTS,
     **TRANSFER_PLANTS,
     **VERSION_PLANTS,
