@@ -134,6 +134,14 @@ class SegmentUsage(NamedTuple):
     dead_bytes: int
 
 
+class ChunkSizes(NamedTuple):
+    """Of some chunks. saved_bytes: by their compression. fragment_bytes: plain size of the fragments among them."""
+
+    stored_bytes: int = 0
+    saved_bytes: int = 0
+    fragment_bytes: int = 0
+
+
 class CachedRange(NamedTuple):
     """The bytes of a chunk from start to stop (exclusive), which were in the page cache just now.
 

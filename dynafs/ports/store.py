@@ -10,6 +10,7 @@ from dynafs.ports.progress import Progress
 from dynafs.ports.rows import (
     Body,
     CachedRange,
+    ChunkSizes,
     Hint,
     LiveChunks,
     LostFile,
@@ -320,6 +321,10 @@ class References(Protocol):
 
     def update_queue(self, entries: Sequence[QueueEntry]) -> Future[None]:
         """Store the notes of entries, unless their references have changed. A power cut may undo it."""
+        ...
+
+    def deleted_sizes(self) -> ChunkSizes:
+        """Return more about the chunks of `deleted_bytes`."""
         ...
 
     def deleted_bytes(self) -> int:

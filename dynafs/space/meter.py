@@ -16,6 +16,7 @@ from dynafs.jobs.tasks import SharedTasks
 from dynafs.observe import metrics
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
+from dynafs.ports.rows import ChunkSizes
 from dynafs.replica.hints import HINT_SIZE_BYTES, HintBook
 from dynafs.space.directories import Directories, Measured
 from dynafs.storage.index.bucket_counts import ALL_SLICES, small_bytes, sum_counters
@@ -39,7 +40,7 @@ class Waiting(msgspec.Struct, frozen=True):
 
 class NodeSpace(msgspec.Struct, frozen=True):
     """parts: {name: bytes on disk}. "contents" is all that objects, versions and uploads use, with their redundancy.
-    saved_bytes: by the compression of contents, hints and deleted data. fragment_bytes, plain_bytes: the contents
+    saved_bytes: by the compression of these contents. fragment_bytes, plain_bytes: the contents
     before compression, in fragments and in all. machine: equal for nodes that share a kernel. is_counted: false after
     a start, while all bytes of segments count as contents."""
 
@@ -54,7 +55,8 @@ class NodeSpace(msgspec.Struct, frozen=True):
 
 
 class _Segments(NamedTuple):
-    body_bytes: int
+    live: ChunkSizes
+    deleted_bytes: int = 0
     header_bytes: int = 0
     dead_bytes: int = 0
 
@@ -119,7 +121,7 @@ class SpaceMeter:
 
     async def _measure(self, _: str) -> NodeSpace:
         store, counted = self._store, await self._segments()
-        segments = counted or _Segments(sum(store.segment_sizes().values()))
+        segments = counted or _Segments(ChunkSizes(sum(store.segment_sizes().values())))
         files, waiting = await self._files(), self._waiting()
         index_bytes = files.uses.get("index", 0)
         plain_inline_bytes = await store.read_index(small_bytes, self._inline_limit_bytes)
@@ -127,17 +129,14 @@ class SpaceMeter:
         rows_bytes = min(store.index_size_bytes(), index_bytes)
         inline_bytes = min(plain_inline_bytes, rows_bytes)
         dead_index_bytes = min(store.dead_index_bytes(), index_bytes - inline_bytes)
-        deleted_bytes = min(waiting.size_bytes, segments.body_bytes)
-        chunk_saved_bytes, forms = store.saved_bytes() or 0, store.chunk_forms()
-        # Which chunks are deleted or hinted is not counted: they are taken to be like the others.
-        kept = 1 - deleted_bytes / max(segments.body_bytes, 1)
-        plain_bytes = kept * (segments.body_bytes + chunk_saved_bytes) + plain_inline_bytes
-        own = 1 - min(await self._hinted_bytes() / max(plain_bytes, 1), 1)
-        live_bytes = segments.body_bytes - deleted_bytes + inline_bytes
+        live_bytes = segments.live.stored_bytes + inline_bytes
+        saved_bytes = segments.live.saved_bytes + plain_inline_bytes - inline_bytes
+        # A hint has only the plain size of its contents, which are taken to be like the others.
+        own = 1 - min(await self._hinted_bytes() / max(live_bytes + saved_bytes, 1), 1)
         parts = {
             "contents": round(own * live_bytes),
             "hints": round((1 - own) * live_bytes),
-            "deleted": deleted_bytes,
+            "deleted": segments.deleted_bytes,
             "dead": segments.dead_bytes,
             "dead_index": dead_index_bytes,
             "index": index_bytes - inline_bytes - dead_index_bytes + segments.header_bytes,
@@ -146,9 +145,9 @@ class SpaceMeter:
         disk = store.space()
         return NodeSpace(
             parts,
-            saved_bytes=chunk_saved_bytes + plain_inline_bytes - inline_bytes,
-            fragment_bytes=round(own * kept * forms.fragment_bytes) if forms else 0,
-            plain_bytes=round(own * plain_bytes),
+            saved_bytes=round(own * saved_bytes),
+            fragment_bytes=round(own * segments.live.fragment_bytes),
+            plain_bytes=round(own * (live_bytes + saved_bytes)),
             waiting=waiting,
             files=files,
             machine=disk.file_system.rpartition(":")[0] if disk else "",
@@ -158,14 +157,16 @@ class SpaceMeter:
     async def _segments(self) -> _Segments | None:
         """Return None while the chunks are being counted. The next call, or compaction, continues."""
         deadline_s = self._now_s() + COUNT_S
-        while not await self._store.count_chunks(PAGE_CHUNKS):
+        while not (await self._store.count_chunks(PAGE_CHUNKS) and await self._store.count_deleted(PAGE_CHUNKS)):
             if self._now_s() > deadline_s:
                 return None
         usages = await self._store.segment_usage()
         body_bytes, dead_bytes = sum(one.stored_bytes for one in usages), sum(one.dead_bytes for one in usages)
-        return _Segments(
-            body_bytes, max(sum(one.size_bytes for one in usages) - body_bytes - dead_bytes, 0), dead_bytes
-        )
+        header_bytes = max(sum(one.size_bytes for one in usages) - body_bytes - dead_bytes, 0)
+        forms, deleted = self._store.chunk_forms(), self._store.deleted_sizes()
+        held = ChunkSizes(body_bytes, sum(one.saved_bytes for one in usages), forms.fragment_bytes if forms else 0)
+        live = ChunkSizes(*(max(size - gone, 0) for size, gone in zip(held, deleted, strict=True)))
+        return _Segments(live, body_bytes - live.stored_bytes, header_bytes, dead_bytes)
 
     async def _files(self) -> Measured:
         if self._directories is None:

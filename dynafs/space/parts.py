@@ -51,9 +51,6 @@ def part_sizes(ring: Ring, nodes: Mapping[str, NodeSpace], objects: Mapping[str,
         sizes.update(one.parts)
     stored_bytes, object_bytes = sizes.pop("contents", 0), sum(objects.values())
     overhead, saved_bytes = _overhead(ring, nodes, share), sum(one.saved_bytes for one in nodes.values())
-    if sizes["deleted"] or sizes["hints"]:
-        # These are given as they are on disk, so their part of the saving must not count.
-        saved_bytes = min(saved_bytes, max(round(object_bytes * overhead) - stored_bytes, 0))
     # More than the objects account for is no part: it shows as unexplained.
     distinct_bytes = min(round((stored_bytes + saved_bytes) / overhead), object_bytes)
     sizes["deduplication"] = distinct_bytes - object_bytes

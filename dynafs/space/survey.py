@@ -89,7 +89,7 @@ class SpaceSurvey:
         if share < 1:
             yield f"only about {share:.0%} of the objects are counted: no owner of the others could count them"
         if counting := [node for node, one in nodes.items() if not one.is_counted]:
-            yield f"dead bytes and compression are still being counted on {', '.join(counting)}"
+            yield f"deleted data, dead bytes and compression are still being counted on {', '.join(counting)}"
         if not self._cluster.view.is_stable:
             yield "the ring is changing: what the new owners have copied shows as unexplained"
         if stray_bytes:

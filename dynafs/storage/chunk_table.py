@@ -8,6 +8,7 @@ from itertools import islice
 
 from dynafs.errors import DynafsError, StoreError, StoreFailed, StoreFull
 from dynafs.ports import Body, Hint, QueueEntry, Reference, StoredChunk
+from dynafs.ports.rows import ChunkSizes
 from dynafs.storage.chunk_batch import (
     Chore,
     ChunkBatch,
@@ -164,7 +165,11 @@ class ChunkTable:
 
     def deleted_bytes(self) -> int:
         """See the port."""
-        return self._deleted.size_bytes
+        return self._deleted.sizes.stored_bytes
+
+    def deleted_sizes(self) -> ChunkSizes:
+        """See the port."""
+        return self._deleted.sizes
 
     async def count_deleted(self, limit: int) -> bool:
         """See the port."""

@@ -11,6 +11,8 @@ from contextlib import contextmanager
 
 from dynafs.errors import StoreError
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
+from dynafs.ports.rows import ChunkSizes
+from dynafs.ring.fragments import is_fragment
 from dynafs.storage.disk import Index
 from dynafs.storage.index.reference_queue import scan_queue
 from dynafs.storage.index.row_codecs import CHUNK_ID_SIZE_BYTES, decode_reference
@@ -23,7 +25,7 @@ class DeletedChunks:
 
     def __init__(self, index: Index) -> None:
         self._index, self._opening = index, index.opening
-        self.size_bytes = 0
+        self.sizes = ChunkSizes()
         #: the chunks up to this id are counted
         self._counted_to = b"" if scan_queue(index, b"", 1) else _LAST_CHUNK
 
@@ -35,37 +37,43 @@ class DeletedChunks:
     def count(self, limit: int) -> None:
         """Count the chunks of up to `limit` more entries of the queue."""
         if self._opening != self._index.opening:
-            self._opening, self._counted_to, self.size_bytes = self._index.opening, b"", 0
+            self._opening, self._counted_to, self.sizes = self._index.opening, b"", ChunkSizes()
         page = scan_queue(self._index, self._counted_to and self._counted_to + _LAST_UPLOAD, limit)
         chunk_ids = {entry.row[:CHUNK_ID_SIZE_BYTES] for entry in page}
-        self.size_bytes += sum(map(self._deleted_bytes, chunk_ids))
+        self.sizes = _sum(self.sizes, *map(self._if_deleted, chunk_ids))
         self._counted_to = max(chunk_ids) if len(page) == limit else _LAST_CHUNK
 
     @contextmanager
     def following(self, released: Collection[bytes], changed: Collection[bytes]) -> Iterator[None]:
         """Return the context in which a batch is applied. released: the chunks that it may make deleted ones.
         changed: those that it uses again, moves or removes."""
-        touched = {*released, *changed} if self.size_bytes else released
+        touched = {*released, *changed} if self.sizes.stored_bytes else released
         counted = [one for one in touched if one <= self._counted_to]
-        before_bytes = self._total_bytes(counted)
+        before = self._total(counted)
         yield
         # What an older version has released is not in the queue, and was never added.
-        self.size_bytes = max(self.size_bytes - before_bytes, 0) + self._total_bytes(counted)
+        left = ChunkSizes(*(max(size - gone, 0) for size, gone in zip(self.sizes, before, strict=True)))
+        self.sizes = _sum(left, self._total(counted))
 
-    def _total_bytes(self, chunk_ids: Collection[bytes]) -> int:
+    def _total(self, chunk_ids: Collection[bytes]) -> ChunkSizes:
         try:
-            return sum(map(self._deleted_bytes, chunk_ids))
+            return _sum(*map(self._if_deleted, chunk_ids))
         except StoreError:
             # A figure for reports must not fail a commit. It is counted again.
             self._opening = -1
-            return 0
+            return ChunkSizes()
 
-    def _deleted_bytes(self, chunk_id: bytes) -> int:
+    def _if_deleted(self, chunk_id: bytes) -> ChunkSizes:
         if (place := self._index.chunk(chunk_id)) is None:
-            return 0
+            return ChunkSizes()
         for row, value in self._index.scan("references", chunk_id):
             if not row.startswith(chunk_id):
                 break
             if not decode_reference(row, value).has_ended:
-                return 0
-        return place.size_bytes
+                return ChunkSizes()
+        plain_bytes = place.chunk_size_bytes
+        return ChunkSizes(place.size_bytes, plain_bytes - place.size_bytes, plain_bytes if is_fragment(chunk_id) else 0)
+
+
+def _sum(*sizes: ChunkSizes) -> ChunkSizes:
+    return ChunkSizes(*map(sum, zip(*sizes, strict=True)))

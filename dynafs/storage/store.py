@@ -128,6 +128,7 @@ class LocalStore:
         self.queue_references, self.update_queue = chunks.queue_references, chunks.update_queue
         self.scan_queue = chunks.scan_queue
         self.deleted_bytes, self.count_deleted = chunks.deleted_bytes, chunks.count_deleted
+        self.deleted_sizes = chunks.deleted_sizes
         self.scan_quarantine = chunks.scan_quarantine
         self.watch_damage = chunks.watch_damage
         self.lost_files, self.check_files = chunks.files.lost_files, chunks.files.check_files

@@ -10,14 +10,16 @@ import pytest
 
 from dynafs.api.buckets import NewBucket
 from dynafs.client import DynafsClient
+from tests.cli.in_process import dynafs
 from tests.space.stock import MIB, by_bucket, leave_upload
 from tests.support.coding import turn_code_on
 from tests.support.compression import text
 from tests.support.lost_nodes import request, run
+from tests.support.managed_node import port_variables, serving
 from tests.support.processes import ProcessCluster
 from tests.support.releases import release
 from tests.support.stored_files import compact
-from tests.support.waiting import until_equal
+from tests.support.waiting import until, until_equal
 
 SMALL = 32 << 10
 
@@ -76,7 +78,11 @@ async def test_replicas_with_compression_copies_and_a_node_down(processes):
         space = await check(client, paths, **STOCK, redundancy=30, deleted=6, dead=0, hints=0)
         assert await by_bucket(client) == BUCKETS
         assert [one.nodes for one in space.file_systems] == [processes.names]
-        assert space.part("logs").size_bytes == du(*processes.path.glob("*/audit.log"))
+
+        async def has_logs():  # they are written in the background
+            return 0 < (await client.space()).part("logs").size_bytes == du(*processes.path.glob("*/audit.log"))
+
+        await until(has_logs)
         assert json.loads(await run(processes, "space --json"))["buckets"] == space["buckets"]
         assert "3.0 MiB incomplete uploads `dynafs uploads plain --abort`" in await run(processes, "space")
         metrics = (await request(processes, "n2", "/metrics"))[1].decode()
@@ -99,6 +105,13 @@ async def test_replicas_with_compression_copies_and_a_node_down(processes):
         await check(client, paths, current=32, redundancy=78, compression=-saved_mib, deduplication=0, deleted=6)
 
 
+async def test_data_option_logs_in_without_a_subcommand(tmp_path):
+    async with serving(tmp_path / "log", "serve", "--data", tmp_path / "data", **port_variables()):
+        code, output, errors = await dynafs("--data", tmp_path / "data", "space")
+        assert (code, errors) == (0, "")
+        assert "The data directories take" in output
+
+
 async def test_erasure_code(make_cluster):
     cluster = make_cluster(count=6)
     await cluster.start()
@@ -107,6 +120,12 @@ async def test_erasure_code(make_cluster):
         await stock(client)
         await check(client, [cluster.path], **STOCK, redundancy=13 * 0.5 + 2 * 2, deleted=3)
         assert await by_bucket(client) == BUCKETS
+        # Text is kept in compressed replicas. Once deleted, it says nothing about the form of the rest.
+        await client.put("plain", "text", text(8 * MIB))
+        for name in cluster.names:
+            await compact(cluster, name)
+        await client.delete("plain", "text")
+        await check(client, [cluster.path], **STOCK, redundancy=13 * 0.5 + 2 * 2)
 
 
 async def test_hints_are_no_redundancy(make_cluster):
