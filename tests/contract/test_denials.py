@@ -129,7 +129,7 @@ FOR_OPERATORS = {
     "GET /v1/cluster", "POST /v1/nodes/{node}/drain", "POST /v1/nodes/{node}/resume", "POST /v1/nodes/{node}/restart",
     "GET /v1/nodes/{node}/restart-check", "POST /v1/ring/throttle", "GET /v1/jobs", "POST /v1/jobs/{name}/start",
     "POST /v1/jobs/{name}/pause", "POST /v1/jobs/{name}/resume", "POST /v1/jobs/{name}/limit",
-    "POST /v1/jobs/census/start", "GET /v1/census", "GET /v1/hints", "GET /v1/keys", "POST /v1/keys",
+    "POST /v1/jobs/census/start", "GET /v1/census", "GET /v1/hints", "GET /v1/space", "GET /v1/keys", "POST /v1/keys",
     "POST /v1/keys/{key}/reissue", "GET /v1/keys/{key}", "DELETE /v1/keys/{key}", "POST /v1/keys/{key}/allow",
     "POST /v1/keys/{key}/deny", "POST /v1/keys/{key}/expire", "GET /v1/keys/{key}/policy", "PUT /v1/keys/{key}/policy",
     "DELETE /v1/keys/{key}/policy", "POST /v1/keys/{key}/check", "POST /v1/join-tokens", "GET /v1/spec",

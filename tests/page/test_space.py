@@ -4,9 +4,24 @@ import os
 import re
 
 import pytest
+import pytest_asyncio
+
+from tests.support.processes import PatientCluster
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 CONSOLE = {"X-Dynafs-Console": "1"}
+
+
+@pytest_asyncio.fixture(loop_scope="session")
+async def nodes(browser, tmp_path, token):
+    """Return a node of its own: with the long timeouts of the shared ones, a reclaim takes a minute."""
+    cluster = PatientCluster(tmp_path / "data", 1)
+    cluster.environment = {"n1": {"DYNAFS_HTTP_TOKEN": token}}
+    try:
+        await cluster.start()
+        yield cluster
+    finally:
+        await cluster.stop()
 
 
 async def test_incomplete_upload_is_in_the_bar_and_can_be_limited_and_freed(open_page, expect, store):

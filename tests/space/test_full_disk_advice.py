@@ -49,6 +49,13 @@ async def said(node, *words):
     return " ".join(" ".join((await dynafs(*words, url=node.url()))[1:]).split())
 
 
+async def until_status(node, pattern):
+    async def matches():
+        return re.search(pattern, await said(node, "status"))
+
+    await until(matches)
+
+
 async def test_abandoned_uploads_are_named_with_their_bucket(node, client):
     await said(node, "quota", "data", "--size", "20MiB")
     await fill(lambda _: leave_upload(client, "data", MIB))
@@ -70,21 +77,13 @@ async def test_deleted_data_on_a_full_disk_is_on_its_way(node, client):
     # Or the space might be back before the status is read.
     await client.act_on_job("compaction", "pause")
     await said(node, "rm", "-r", "data", "--yes")
-
-    async def is_announced():
-        return re.search(r"Next: \d\d.\d MiB of deleted data is on its way .*space reclaim", await said(node, "status"))
-
-    await until(is_announced)
+    await until_status(node, r"Next: \d\d.\d MiB of deleted data is on its way .*space reclaim")
 
 
 async def test_overwritten_data_waits_for_a_stated_time(node, client):
     for _ in range(3):
         await client.put("data", "file", os.urandom(MIB))
-
-    async def is_announced():
-        return re.search(r"Space: 2.0 MiB of deleted data: freed in about \d+ min", await said(node, "status"))
-
-    await until(is_announced)
+    await until_status(node, r"Space: 2.0 MiB of deleted data: freed in about \d+ min")
     assert "2.0 MiB of deleted data that waits" in await said(node, "du")
 
 
@@ -95,4 +94,5 @@ async def test_other_programs_or_else_current_objects_are_named(node, client):
     (node.path / "other").unlink()
     await client.status()
     await fill(lambda path: client.put("data", f"more/{path}", os.urandom(MIB)))
-    assert "Next: current objects take" in await said(node, "status")
+    # The chunk of the refused upload may be on its way first.
+    await until_status(node, "Next: current objects take")

@@ -35,8 +35,12 @@ async def check(client, paths, **expected_mib):
         space = await client.space()
         return {name: space.part(name).size_bytes / MIB for name in expected_mib}
 
+    async def measure_at_rest():
+        before_bytes, space = du(*paths), await client.space()
+        return du(*paths) == before_bytes and (space, before_bytes)
+
     await until_equal(pytest.approx(expected_mib, abs=0.2), some_mib)
-    space, real_bytes = await client.space(), du(*paths)
+    space, real_bytes = await until(measure_at_rest)
     # Or the ballast would hide any error in so small a store.
     tolerance_bytes = 0.03 * (real_bytes - space.part("reserved").size_bytes)
     assert sum(one.size_bytes for one in space.parts) == pytest.approx(real_bytes, abs=tolerance_bytes)
