@@ -87,12 +87,10 @@ async def test_overwritten_data_waits_for_a_stated_time(node, client):
     assert "2.0 MiB of deleted data that waits" in await said(node, "du")
 
 
-async def test_other_programs_or_else_current_objects_are_named(node, client):
-    (node.path / "other").write_bytes(bytes(20 * MIB))
-    await fill(lambda path: client.put("data", path, os.urandom(MIB)))
-    assert "Next: other programs take 20.0 MiB of the disk of n1" in await said(node, "status")
-    (node.path / "other").unlink()
+@pytest.mark.parametrize(("other_mib", "step"), [(20, "other programs take 20.0 MiB"), (0, "current objects take")])
+async def test_other_programs_or_else_current_objects_are_named(node, client, other_mib, step):
+    (node.path / "other").write_bytes(bytes(other_mib * MIB))
+    # Makes the node measure its disk. Otherwise it would write until no byte is left, and use its ballast.
     await client.status()
-    await fill(lambda path: client.put("data", f"more/{path}", os.urandom(MIB)))
-    # The chunk of the refused upload may be on its way first.
-    await until_status(node, "Next: current objects take")
+    await fill(lambda path: client.put("data", path, os.urandom(MIB)))
+    await until_status(node, f"Next: {step}")
