@@ -10,8 +10,8 @@ from dynafs.space.meter import NodeSpace
 from dynafs.space.parts import OBJECT_PARTS, TITLES, deleted_data
 
 RECLAIM = "`dynafs space reclaim`"
-#: Freeing less than this share of a disk is not worth an operator's while.
-WORTHWHILE_SHARE = 0.01
+#: Freeing less than this share of a disk is not worth an operator's while, and compaction may leave so much.
+WORTHWHILE_SHARE = 0.02
 #: Garbage of this share gives a full disk room again, so nobody should delete more before it has gone.
 ENOUGH_SHARE = 0.05
 NAMED_MAX = 3
