@@ -8,6 +8,7 @@ from dynafs.api.operating.reclaim import NodeReclaim
 from dynafs.errors import DynafsError, NotSafe
 from dynafs.healing.compaction import Compactor
 from dynafs.healing.garbage_collection import GarbageCollector
+from dynafs.healing.grace import Clearance
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
@@ -39,11 +40,18 @@ class Reclaimer:
         self._state, self._progress, self._freed_bytes = "none", 0.0, 0
         self._unconfirmed, self._error = dict[str, str](), ""
         self._step_began_s, self._is_automatic = 0.0, False
+        #: of the latest reclaim: the time of its checks and its scan, and the loop time of its end
+        self.worked_s, self.ended_s = 0.0, -math.inf
 
     @property
     def is_running(self) -> bool:
         """Whether a reclaim runs, or was asked for."""
         return self._state in STEPS or self.job.is_requested
+
+    @property
+    def was_refused(self) -> bool:
+        """Whether a member or an error was in the way of the latest reclaim."""
+        return bool(self._unconfirmed or self._error)
 
     def start(self, *, is_automatic: bool = False) -> None:
         """Start a reclaim. One that runs may have missed recent deletes, so it is repeated, and both count as one.
@@ -56,7 +64,7 @@ class Reclaimer:
         self.job.run_now()
 
     async def _reclaim(self, _: Job) -> None:
-        self._progress, self._unconfirmed, self._error = 0.0, {}, ""
+        self._progress, self._unconfirmed, self._error, self.worked_s = 0.0, {}, "", 0.0
         is_automatic, self._is_automatic = self._is_automatic, False
         try:
             with self._noting():
@@ -67,20 +75,27 @@ class Reclaimer:
                 with self._noting():
                     self._freed_bytes += await self._compactor.free_now()
         finally:
-            self._state = "done"
+            self._state, self.ended_s = "done", self._cluster.loop.time()
 
     async def _collect(self) -> None:
         self._begin("checking")
         await self._confirmation.wait_for_releases()
         with self._noting():
-            await self._collector.run_at_once()
+            await self._run_collector(None)
         if self._collector.job.status.is_paused or not await self._store.scan_queue(b"", 1):
             return
         self._begin("confirming")
         clearance = await self._confirmation.clear(self._collector.grace.now_s())
         log.info("reclaim.confirmed", deleted_bytes=self._collector.backlog.size_bytes)
         self._begin("collecting")
-        await self._collector.run_at_once(clearance)
+        await self._run_collector(clearance)
+
+    async def _run_collector(self, clearance: Clearance | None) -> None:
+        began_s = self._cluster.loop.time()
+        try:
+            await self._collector.run_at_once(clearance)
+        finally:
+            self.worked_s += self._cluster.loop.time() - began_s
 
     @contextmanager
     def _noting(self) -> Iterator[None]:

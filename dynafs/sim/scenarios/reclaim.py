@@ -30,6 +30,7 @@ from dynafs.sim.scenarios.stage import (
 from dynafs.wire.messages.reclaim import ConfirmTransfers
 from dynafs.wire.messages.records import CommitVersion
 from dynafs.wire.messages.references import ConfirmReferences
+from dynafs.wire.messages.scans import ScanUses
 
 #: The defaults. No scenario lasts that long, so only a reclaim removes chunks.
 LONG_GRACE = msgspec.structs.replace(
@@ -102,6 +103,22 @@ async def full_disk_reclaims_by_itself(stage: Stage) -> None:
         nodes["n2"].platter.used_share = 0.96
         await asyncio.sleep(30.0)
         expect(chunk_count(stage) == stored // 3, "a disk that has filled keeps a deleted file")
+
+
+@scenario(faults=("filling_disk",))
+async def disk_stays_full_while_clients_delete(stage: Stage) -> None:
+    """Scans take long, and each delete frees next to nothing. The members do not scan all the time."""
+    async with long_grace(stage):
+        paths, node = [f"f{number}" for number in range(5)], stage.world.nodes["n1"]
+        for path in paths:
+            await _store(stage, path)
+        node.platter.used_share = 0.96
+        slow = Obstacle(stage, "holds", lambda _, request: isinstance(request, ScanUses))
+        stage.world.loop.call_later(30.0, slow.lift)
+        for path in paths:
+            await _delete(stage, path)
+            await asyncio.sleep(15.0)
+        expect(node.services.reclaimer.job.status.begun == 1, "reclaims follow each other without a pause")
 
 
 async def _begin_download(stage: Stage, client: SimClient, goes_on: asyncio.Event) -> Awaitable[bool]:
@@ -255,14 +272,18 @@ async def reclaim_after_a_power_cut(stage: Stage) -> None:
 
 @scenario(WorldOptions(nodes=1, n=1, r=1, w=1, caps={"LATE_S_MIN": 1}))
 async def backlog_of_collection_is_reported(stage: Stage) -> None:
-    """Steady overwrites keep a backlog, and cause no warning. One comes while the job is paused, and ends after it."""
+    """Steady overwrites keep a backlog, and cause no warning. One comes while the job is paused, although the node
+    keeps restarting, and ends after it."""
     problems = stage.world.nodes["n1"].services.backlogs.problems
     for number in range(16):
         expect(await stage.put("n1", "f", f"v{number}", MIDDLE), "a write fails")
         await asyncio.sleep(20.0)
         expect(not problems(), f"a job that keeps pace is reported: {problems()}")
-    stop_jobs(stage, "collection")
-    await asyncio.sleep(300.0)
+    for _ in range(4):
+        await restart_with(stage, HEALING)
+        stop_jobs(stage, "collection")
+        await asyncio.sleep(90.0)
+    problems = stage.world.nodes["n1"].services.backlogs.problems
     expect("collection is falling behind" in str(problems()), "a backlog that stays is not reported")
     resume_jobs(stage)
     await until(lambda: not problems(), poll_s=0.01)

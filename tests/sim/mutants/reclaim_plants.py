@@ -64,5 +64,6 @@ RECLAIM_PLANTS = {
     "reclaim-without-drain": [(Confirmation, "_is_drained", _at_once)],
     "reclaim-trusts-a-guess": [(Clearance, "covers", _covers_guesses)],
     "same-bytes-freed": [(ChunkBatch, "_drop", _drop_as_judged)],
+    "reclaims-without-rest": [(BacklogWatch, "_is_due", lambda _: True)],
     "full-disk-waits-for-the-grace": [(BacklogWatch, "_is_needed", lambda _: False)],
 }

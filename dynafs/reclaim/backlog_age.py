@@ -1,0 +1,47 @@
+"""Whether a job that frees space keeps pace.
+
+Under a steady flow a backlog is never empty, and after a mass delete it is large, so its size does not tell. Its age
+does: the running time that the job has needed so far to free as much as once waited for it.
+"""
+
+import struct
+
+from dynafs.membership.facts import put_fact_soon
+from dynafs.ports import Store
+
+#: A backlog is late when it is this many times as old as the waits of its job explain, and at least this old.
+LATE_FACTOR, LATE_S_MIN = 4, 3600.0
+#: How often the age is stored until then, so that it adds up on a node that is switched off at night.
+STORED_STEPS = 24
+#: The bytes that are owed, and the age.
+_FACT = struct.Struct(">Qd")
+
+
+class BacklogAge:
+    """The backlog of one job."""
+
+    def __init__(self, job: str, usual_s: float, store: Store) -> None:
+        """usual_s: how long data waits if the job keeps pace."""
+        self.job, self._store, self._fact = job, store, f"{job}_backlog"
+        self._late_s = max(LATE_FACTOR * usual_s, LATE_S_MIN)
+        self.size_bytes, self._owed_bytes, self.age_s = 0, 0, 0.0
+        if len(stored := store.fact(self._fact) or b"") == _FACT.size:
+            self._owed_bytes, self.age_s = _FACT.unpack(stored)
+
+    def note(self, size_bytes: int, passed_s: float) -> None:
+        """Take a sample, some time after the last one."""
+        step = self._step()
+        self._owed_bytes = min(self._owed_bytes - max(self.size_bytes - size_bytes, 0), size_bytes)
+        self.size_bytes, self.age_s = size_bytes, self.age_s + passed_s
+        if self._owed_bytes <= 0:
+            self._owed_bytes, self.age_s = size_bytes, 0.0
+        if self._step() != step:
+            put_fact_soon(self._store, self._fact, _FACT.pack(self._owed_bytes, self.age_s))
+
+    def _step(self) -> int:
+        return int(STORED_STEPS * min(self.age_s / self._late_s, 1.0))
+
+    @property
+    def is_late(self) -> bool:
+        """Whether the job has fallen behind."""
+        return bool(self.size_bytes) and self.age_s >= self._late_s
