@@ -29,6 +29,7 @@ from dynafs.replica.forked_heads import ForkedHeads
 from dynafs.replica.hints import HintBook
 from dynafs.replica.promises import PromiseBook
 from dynafs.replica.remade_buckets import merge_records
+from dynafs.replica.settings_room import SettingsRoom
 from dynafs.replica.stamps import StampSource
 from dynafs.storage.index.stored import decode_stored, stored_record
 from dynafs.wire.messages.bulk import ROWS_MAX, checked_rows
@@ -90,6 +91,7 @@ class RecordService:
         self._check_former = check_former
         self._forked = forked_heads
         self._store = store
+        self._room = SettingsRoom(store)
         self._stamps = stamps
         self._fence = fence
         self._hints = hints
@@ -269,7 +271,7 @@ class RecordService:
                 return _done() if hint is None else self._store.put_hint(hint)
             return self._store.put_record(key, held_data, hint)
         if needs_room(incoming.newest, held.newest) and origin is not Origin.REFILL and not is_forced:
-            self._store.check_room(is_for_others=hint is not None)
+            self._room.check(key, data, held_data, is_for_others=hint is not None)
         if not held_data or incoming.absorbs(held):
             stored = self._store.put_record(key, data, hint, is_forced=is_forced)
             return self._releasing(stored, key, held.versions, incoming) if held_data else stored

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from dynafs.errors import RemoteProtocolError, StoreError, StoreFailed, StoreFull
-from dynafs.files.history.upkeep import needs_room
+from dynafs.files.history.upkeep import is_setting, needs_room
 from dynafs.ports import Hint, RecordPage, RecordScan, SiftedRecords, Usage
 from dynafs.ports.progress import PEER_POSITION_FACT
 from dynafs.ring import file_hash
@@ -208,7 +208,7 @@ class RecordTable:
             except StoreFull:
                 # A smaller record frees space, and so does a tombstone of any size: chunks wait for it.
                 held = self.latest_record(key)
-                may_pass = is_forced and self._marks.may_force(len(data))
+                may_pass = is_setting(key) or (is_forced and self._marks.may_force(len(data)))
                 if not may_pass and len(data) >= len(held) and _adds_file(data, held):
                     raise
             self._marks.add(len(data))

@@ -44,6 +44,7 @@ class LocalStore:
         self.is_resting = disk.activity.is_resting
         self.obstacle = disk.obstacle
         self.marks = Watermarks(disk, settings)
+        self.check_room = self.marks.check
         self.progress = DiskProgress(disk)
         self.spool = DiskSpool(disk, self.marks)
         if quarantine_lost_chunks(disk.index, disk.segments, wall_ms()) and settings.index_dir:
@@ -179,10 +180,6 @@ class LocalStore:
     def sorter(self, run_rows: int) -> DiskSorter:
         """Return an empty sorter that uses this disk for more than `run_rows` rows."""
         return DiskSorter(self._disk, self.marks, run_rows)
-
-    def check_room(self, *, is_for_others: bool = False) -> None:
-        """Raise StoreFull if there is no room for new contents, or with is_for_others, for hints."""
-        self.marks.check(is_for_others=is_for_others)
 
     def reached_mark(self) -> str:
         """Return the highest watermark that the disk has reached, empty if none."""

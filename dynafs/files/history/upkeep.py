@@ -1,7 +1,10 @@
 """What a replica can tell about versions from one record alone: what it must keep, free, and accept on a full disk."""
 
 from dynafs.causality.version_set import covers
+from dynafs.files.name import KEYS_BUCKET, TARGETS_BUCKET
 from dynafs.files.version import Record, Version
+
+_SETTINGS_BUCKETS = frozenset({b"", KEYS_BUCKET.encode(), TARGETS_BUCKET.encode()})
 
 
 def is_reapable(version: Version) -> bool:
@@ -25,6 +28,11 @@ def survives(version: Version, successor: Version | None) -> bool:
     if successor.upload_id == version.upload_id:
         return True
     return version.history is not None and successor.history.older > version.history.older
+
+
+def is_setting(key: bytes) -> bool:
+    """Return whether a record has the settings of a bucket, an access key or the targets, which a full disk takes."""
+    return key.partition(b"\0")[0] in _SETTINGS_BUCKETS
 
 
 def needs_room(incoming: Version | None, held: Version | None) -> bool:
