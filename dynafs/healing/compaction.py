@@ -139,9 +139,9 @@ class Compactor:
             self._is_freeing = self._is_hurried = False
             metrics.dead_bytes.set(self.dead_bytes or 0)
         await self._noting(self.index.update_copy())
-        if job.has_error and self._store.is_full():
+        if job.has_error and self._store.reached_mark():
             # What was freed in one place may be the room that another has lacked.
-            job.run_soon(SOON_S / 4)
+            job.run_soon(SOON_S)
         if self._store.is_compressing:
             await self._compress_some(job, usages)
 

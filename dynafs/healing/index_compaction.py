@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Protocol
 
+from dynafs.errors import StoreFull
 from dynafs.jobs.job import Job
 from dynafs.ports import Store
 
@@ -11,6 +12,8 @@ from dynafs.ports import Store
 STEP_SLICES_MAX = 8
 #: Slices that a thorough run compacts however little of them is dead, so that a small index keeps nothing deleted.
 SPARE_SLICES = 4
+#: An index that has run out of space, maybe long before, is reopened by the next attempt, with more of the ballast.
+RETRIES_MAX, RETRY_S = 2, 1.0
 
 
 class IndexCopy(Protocol):
@@ -68,7 +71,7 @@ class IndexCompactor:
         if self.copy is not None and store.is_full() and store.dead_index_bytes(share_min):
             await self.copy.give_way()
         before_bytes = store.index_size_bytes()
-        if (compacted := await store.compact_records(share_min, slices_max)) is None:
+        if (compacted := await self._attempt(share_min, slices_max)) is None:
             return None
         dead_bytes, size_bytes = compacted
         self.freed_bytes += max(before_bytes - store.index_size_bytes(), 0)
@@ -76,6 +79,14 @@ class IndexCompactor:
         self._job.progress.advance(dead_bytes)
         await self._step(max(size_bytes - dead_bytes, 0))
         return dead_bytes
+
+    async def _attempt(self, share_min: float, slices_max: int) -> tuple[int, int] | None:
+        for _ in range(RETRIES_MAX):
+            try:
+                return await self._store.compact_records(share_min, slices_max)
+            except StoreFull:
+                await self._job.step(RETRY_S)
+        return await self._store.compact_records(share_min, slices_max)
 
     async def update_copy(self) -> None:
         """Let the checkpoint follow. Raises StoreError."""

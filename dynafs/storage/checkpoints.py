@@ -161,7 +161,7 @@ class CheckpointWriter:
             make_durably(folder)
         files = (self._links / "index").iterdir()
         new = [one for one in files if not (may_reuse and previous and _reuse(one, previous, target))]
-        is_tight = self._check_room(sum(file.stat().st_size for file in new), previous)
+        is_tight = self._check_room(new, previous)
         for file in new:
             if is_tight and file.suffix == ".sst":
                 _share(file, target / file.name)
@@ -177,15 +177,17 @@ class CheckpointWriter:
         usage = shutil.disk_usage(self._data)
         return 1 - (usage.free - added_bytes) / max(usage.total, 1)
 
-    def _check_room(self, size_bytes: int, previous: Checkpoint | None) -> bool:
+    def _check_room(self, new: list[Path], previous: Checkpoint | None) -> bool:
         """Return whether new files fit only instead of the previous checkpoint's. Raises StoreFull if not even so."""
-        settings = self._settings
-        growth_bytes = size_bytes - sum(map(_own_bytes, _tables(previous)))
+        settings, sizes = self._settings, {file: file.stat().st_size for file in new}
+        growth_bytes = sum(sizes[file] for file in new if file.suffix == ".sst") - sum(
+            map(_own_bytes, _tables(previous))
+        )
         if growth_bytes > 0 and self._usage(growth_bytes) > settings.soft_mark:
             raise StoreFull(_NO_ROOM)
         # Not even for a while may the copy stop writes that the disk takes now.
         next_mark = settings.hard_mark if self._usage(0) < settings.hard_mark else settings.reserve_mark
-        return self._usage(size_bytes) >= next_mark
+        return self._usage(sum(sizes.values())) >= next_mark
 
     def _separate(self) -> Iterator[int]:
         """Replace shared tables by copies, and remove the former checkpoint, now the draft, as they need its space."""
