@@ -44,7 +44,7 @@ RATE_BYTES_PER_S_MAX, HURRIED_BYTES_PER_S_MAX = 64 << 20, 1 << 30
 HURRY_FROM_BYTES = 256 << 20
 #: Dead share from which a segment is rewritten: always, for a conversion, and above the soft mark or on demand.
 DEAD_SHARE, OWED_DEAD_SHARE, URGENT_DEAD_SHARE = 0.5, 0.05, 0.02
-#: The same for a slice of the index: once per interval or above the soft mark, and on request or above the hard mark.
+#: The same for a slice of the index: once per interval, and on request or above the hard mark.
 THOROUGH_INDEX_SHARE, URGENT_INDEX_SHARE = 0.1, 0.005
 #: Bytes that a conversion has dropped and that are not freed yet.
 OWED_FACT = "compaction_owed"
@@ -69,7 +69,8 @@ class Compactor:
         self._owed_bytes = int.from_bytes(store.fact(OWED_FACT) or b"")
         #: callers that wait in `free_now`
         self._demands = 0
-        self._is_freeing = self._is_hurried = False
+        #: of the current run
+        self._is_freeing = self._is_hurried = self._is_thorough = self._began_full = False
         #: when the last thorough run began
         self._thorough_s = -math.inf
         self.job.run_soon(0 if self._owed_bytes else SOON_S)
@@ -128,11 +129,11 @@ class Compactor:
     async def _compact(self, job: Job) -> None:
         now_s = asyncio.get_running_loop().time()
         # Half, because the interval is jittered.
-        is_thorough = job.is_requested or now_s - self._thorough_s >= self._interval_s / 2
-        self._is_freeing = True
+        self._is_thorough = job.is_requested or now_s - self._thorough_s >= self._interval_s / 2
+        self._is_freeing, self._began_full = True, self._store.is_full()
         try:
-            usages = await self._free(is_thorough=is_thorough)
-            if is_thorough:
+            usages = await self._free()
+            if self._is_thorough:
                 self._thorough_s = now_s
                 await self._noting(self.index.compact_spare())
         finally:
@@ -145,21 +146,21 @@ class Compactor:
         if self._store.is_compressing:
             await self._compress_some(job, usages)
 
-    async def _free(self, *, is_thorough: bool) -> list[SegmentUsage]:
+    async def _free(self) -> list[SegmentUsage]:
         """Free dead space in turns, until what was due at first is done. Return the segments that are left."""
         store, owed_bytes = self._store, self._owed_bytes
         usages = await segment_usage(store, self.job)
         owed = self._choose_owed(usages, owed_bytes)
         due = self._choose(usages, owed)
-        index_bytes = store.dead_index_bytes(self._index_share(is_thorough=is_thorough))
+        index_bytes = store.dead_index_bytes(self._index_share())
         due_bytes = index_bytes + sum(one.dead_bytes for one in due)
         self.job.progress.begin("space", due_bytes)
         first_due, is_index_done = {one.number for one in due}, False
         removed: dict[int, bool] = {}
         while True:
-            self._is_hurried = due_bytes >= HURRY_FROM_BYTES or self._is_urgent
+            self._is_hurried = due_bytes >= HURRY_FROM_BYTES or self._needs_room or bool(self._demands)
             await self._reclaim_some(due, owed, removed)
-            turn = self.index.compact(self._index_share(is_thorough=is_thorough), TURN_S)
+            turn = self.index.compact(self._index_share(), TURN_S)
             is_index_done = await self._noting(turn) is not False or is_index_done
             if is_index_done and all(one.number in removed for one in due if one.number in first_due):
                 break
@@ -171,13 +172,19 @@ class Compactor:
         return [one for one in usages if not removed.get(one.number)]
 
     @property
-    def _is_urgent(self) -> bool:
-        return bool(self._demands or self._store.reached_mark())
+    def _needs_room(self) -> bool:
+        """Whether the disk is full, or not yet below the soft mark again: the next upload would fill it anew."""
+        return self._store.is_full() or (self._began_full and bool(self._store.reached_mark()))
 
-    def _index_share(self, *, is_thorough: bool) -> float:
-        if self.job.is_requested or self._store.is_full():
+    @property
+    def _is_urgent(self) -> bool:
+        """Whether mostly live segments are rewritten. After each delete, that would multiply the writes by fifty."""
+        return bool(self._demands or self._needs_room or (self._is_thorough and self._store.reached_mark()))
+
+    def _index_share(self) -> float:
+        if self.job.is_requested or self._needs_room:
             return URGENT_INDEX_SHARE
-        return THOROUGH_INDEX_SHARE if is_thorough or self._is_urgent else DEAD_SHARE
+        return THOROUGH_INDEX_SHARE if self._is_thorough else DEAD_SHARE
 
     def _choose(self, usages: list[SegmentUsage], owed: set[int]) -> list[SegmentUsage]:
         """Return the segments with dead space to free, the emptiest first."""

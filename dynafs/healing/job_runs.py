@@ -27,6 +27,6 @@ def check_not_paused(job: Job) -> None:
     """Raise StoreFailed if waiting for a job would be in vain."""
     name = job.status.name
     if job.status.is_paused:
-        raise StoreFailed(f"the job {name} is paused; run `dynafs jobs --resume {name}` on that node")
+        raise StoreFailed(f"the job {name} is paused; run `dynafs jobs --start {name}` on that node")
     if job.status.state == "paused":
         raise StoreFailed(f"the node holds the job {name} back for now; see `dynafs status`")

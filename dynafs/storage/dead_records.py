@@ -14,6 +14,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from functools import partial
 from typing import NamedTuple
 
 import msgspec
@@ -152,9 +153,9 @@ class DeadRecords:
         size_bytes = sum(self._slices.sizes_bytes[low : high + 1])
         # Records that are replaced from now on begin new ranges.
         taken = self._taken = [self._ranges.pop(number) for number in range(low, high + 1)]
-        first, last, is_last = taken[0].first, taken[-1].last, len(taken) == len(due)
+        compact = partial(self._index.compact, is_last=len(taken) == len(due), is_full=self._marks.was_full)
         try:
-            await self._disk.read(lambda: self._index.compact("records", first, last, is_last=is_last))
+            await self._disk.read(compact, "records", taken[0].first, taken[-1].last)
         except BaseException:
             self._add(taken)
             raise

@@ -272,8 +272,9 @@ class Index(ABC):
         """Return the slices of a family, the same object until its tables change. Raises StoreFailed."""
         return KeySlices([], 0)
 
-    def compact(self, family: str, first: bytes, last: bytes, *, is_last: bool = True) -> None:  # noqa: B027
-        """Free the space of replaced rows between two keys. is_last: no other range follows. Raises StoreError."""
+    def compact(self, family: str, first: bytes, last: bytes, *, is_last: bool = True, is_full: bool = True) -> None:  # noqa: B027
+        """Free the space of replaced rows between two keys. is_last: no other range follows. is_full: the disk
+        takes no uploads anyway, so it may use the ballast, which would stop them. Raises StoreError."""
 
     def checkpoint(self, path: Path) -> None:  # noqa: ARG002
         """Write a consistent copy to a new directory. Raises StoreError."""

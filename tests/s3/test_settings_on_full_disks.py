@@ -24,13 +24,20 @@ SETTINGS = {
     "put_bucket_acl": {"ACL": "public-read"},
 }
 #: These need every member, on any disk.
-COMMANDS_FOR_ALL = ("versioning plain on", "rm -r --all-versions plain --yes", "rb plain")
+COMMANDS_FOR_ALL = (
+    "ring healing off",
+    "notify add own hook",
+    "versioning plain on",
+    "rm -r --all-versions plain --yes",
+    "rb plain",
+)
 
 
 @pytest.fixture
 async def fill(make_cluster, monkeypatch):
     """Return a function that starts a cluster with some objects, and restarts some of its nodes on full disks."""
     monkeypatch.delenv("AWS_PROFILE", raising=False)
+    monkeypatch.setenv("DYNAFS_TOKEN", TOKEN)
     servers = []
 
     async def start(count, alive, marks):
@@ -52,6 +59,8 @@ async def fill(make_cluster, monkeypatch):
             await s3.put_object(Bucket="own", Key="f", Body=bytes(9000), ObjectLockLegalHoldStatus=hold)
         upload = await s3.create_multipart_upload(Bucket="own", Key="left")
         await s3.upload_part(Bucket="own", Key="left", UploadId=upload["UploadId"], PartNumber=1, Body=bytes(99_999))
+        # The first target needs every member.
+        assert (await dynafs("target", "set", "first", f"{cluster.url()}/nowhere", url=cluster.url()))[0] == 0
         await cluster.stop()
         await launch(alive, storage=marks)
         assert (await refusal(s3.put_object(Bucket="own", Key="new", Body=b"new")))[1] in (503, 507)
@@ -64,9 +73,8 @@ async def fill(make_cluster, monkeypatch):
 @pytest.mark.parametrize(
     ("count", "alive", "marks"), [(1, 1, RESERVE), (3, 3, HARD), (3, 2, HARD)], ids=["one", "three", "one dead"]
 )
-async def test_settings_are_stored_and_cures_run(fill, tmp_path, monkeypatch, count, alive, marks):
+async def test_settings_are_stored_and_cures_run(fill, tmp_path, count, alive, marks):
     cluster, s3 = await fill(count, alive, marks)
-    monkeypatch.setenv("DYNAFS_TOKEN", TOKEN)
 
     async def run(*commands):
         for command in commands:
@@ -85,10 +93,7 @@ async def test_settings_are_stored_and_cures_run(fill, tmp_path, monkeypatch, co
         "key create cleaner --id cleaner",
         "key allow cleaner own write",
         f"target set hook {cluster.url()}/nowhere",
-        "notify add own hook",
-        "ring throttle 10",
         "ring stage weight n1 50",
-        f"cluster confirm-date {datetime.now(UTC):%Y-%m-%d}",
         "lifecycle own --keep-noncurrent 1",
     )
     ids = await versions()
@@ -102,7 +107,9 @@ async def test_settings_are_stored_and_cures_run(fill, tmp_path, monkeypatch, co
     await until_equal(ids[:2], after_lifecycle)
     (upload,) = (await s3.list_multipart_uploads(Bucket="own"))["Uploads"]
     await s3.abort_multipart_upload(Bucket="own", Key="left", UploadId=upload["UploadId"])
-    await run("rm own/f", "rm -r --all-versions own --yes", *COMMANDS_FOR_ALL if alive == count else ())
+    await run("rm own/f", "rm -r --all-versions own --yes")
+    if alive == count:
+        await run(*COMMANDS_FOR_ALL, f"cluster confirm-date {datetime.now(UTC):%Y-%m-%d}")
     assert await versions() == []
 
 

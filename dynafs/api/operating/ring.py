@@ -45,7 +45,7 @@ class MemberStatus(Result, frozen=True):
 
     state: U or D for up or down, then N normal, J joining, L leaving, M staying in a ring that changes.
     share: of all copies, 0 to 1. bytes: stored. clock_offset_ms: how far its clock is ahead of that of `seen_by`.
-    dead_bytes: the part of `bytes` that compaction has yet to free, as of its latest run; null before the first.
+    dead_bytes: the part of `bytes` that compaction has yet to free; null until it is counted after a start.
     http: HOST:PORT for clients. problem: code of why it did not answer, else empty.
     disk_bytes, free_bytes: of its file system; null if it is down or runs 0.1.0, whose `bytes` omit the index.
     index_free_bytes: of its separate index device, if it has one.

@@ -18,7 +18,7 @@ import os
 import threading
 import time
 from collections.abc import Callable, Generator, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from contextvars import copy_context
 from functools import partial
 from pathlib import Path
@@ -315,12 +315,13 @@ class RocksIndex(Index):
         """See `Index.slices`."""
         return self._scanners[family].slices(table_size_bytes(self.ballast.disk_bytes) // 2)
 
-    def compact(self, family: str, first: bytes, last: bytes, *, is_last: bool = True) -> None:
+    def compact(self, family: str, first: bytes, last: bytes, *, is_last: bool = True, is_full: bool = True) -> None:
         """See `Index.compact`."""
         self._reopen_if_broken()
         was_refused = self._was_compaction_refused
+        lend = partial(self.ballast.lent_if_needed, was_refused=was_refused)
         try:
-            with self._writing("compact the index"), self.ballast.lent_if_needed(was_refused=was_refused):
+            with self._writing("compact the index"), lend() if is_full or was_refused else nullcontext():
                 # The log contains the old rows too, and is only removed when all families are flushed.
                 self._flush()
                 self._wait_until(partial(self._may_flush, family))
