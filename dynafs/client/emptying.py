@@ -11,9 +11,10 @@ from dynafs.api.deletes import DELETES_MAX, DeleteResult, FileToDelete
 from dynafs.api.files import ListedFile
 from dynafs.api.versions import VersionEntry
 from dynafs.client.client import DynafsClient, Prefix
+from dynafs.client.cutoff import Cutoff
 from dynafs.client.deletes import SINGLES_AT_ONCE, delete_all, refusal_of
 from dynafs.client.requests.retries import asks_for_patience, delete_with_retries, for_each
-from dynafs.errors import DynafsError, NotFound, NotSupported, RequestInvalid, ServerRefused
+from dynafs.errors import DynafsError, NotFound, NotSupported, RequestInvalid, ServerRefused, TargetChanged
 from dynafs.files.history.ids import NULL_ID
 
 T = TypeVar("T")
@@ -28,7 +29,8 @@ async def delete_prefix(
     """Delete the files whose paths begin with a prefix, and return their number. The prefix "" empties the bucket.
 
     all_versions: remove their versions and delete markers for good. A file that cannot be deleted does not stop the
-    others; the first such ServerRefused is raised at the end.
+    others; the first such ServerRefused is raised at the end. What is dated after the start is kept, and raises
+    TargetChanged at the end.
     """
     if not isinstance(prefix, str):
         raise RequestInvalid("prefix", 'give a str; "" means the whole bucket')
@@ -45,16 +47,19 @@ async def delete_prefix(
         elif error.remote_code != NotFound.code and not first_error:
             first_error.append(error)
 
+    cutoff = await Cutoff.now(client)
     if all_versions:
-        async for files in in_batches(histories(client.list_versions(bucket, prefix)), len):
+        async for found in in_batches(histories(client.list_versions(bucket, prefix)), len):
+            files = [older for versions in found if (older := await cutoff.older_versions(versions))]
             errors = await Purger(client, bucket, bypass_governance=bypass_governance).purge(files)
             for newest, *_ in files:
                 end(newest.path, errors.get(newest.path))
     else:
         async for listed in in_batches(client.list(bucket, prefix)):
-            await delete_all(client, bucket, [one.path for one in listed if isinstance(one, ListedFile)], end)
-    if first_error:
-        raise first_error[0]
+            paths = [one.path for one in listed if isinstance(one, ListedFile) and await cutoff.older_file(one)]
+            await delete_all(client, bucket, paths, end)
+    if first_error or cutoff.kept:
+        raise first_error[0] if first_error else TargetChanged()
     return count
 
 

@@ -1,11 +1,12 @@
 """Emptying folders and buckets that have more than a page of objects."""
 
 import asyncio
+import time
 
 import pytest
 
 from dynafs.client import DynafsClient, delete_prefix
-from dynafs.errors import RequestInvalid, ServerRefused
+from dynafs.errors import RequestInvalid, ServerRefused, TargetChanged
 from tests.cli.in_process import dynafs
 from tests.support.history import current
 
@@ -82,6 +83,7 @@ async def test_missing_folder_after_a_large_one_deletes_nothing(client, options)
 
 
 async def test_rm_says_when_its_undo_misses_a_later_write(client, monkeypatch):
+    shift_start(monkeypatch, 30)  # as if all happened within the first second
     await client.set_versioning("work", "enabled")
     await client.put("work", "b/early", b"x")
     before_listing(monkeypatch, "list", PATHS[-1], lambda own: own.put("work", "b/late", b"x"))
@@ -100,3 +102,33 @@ async def test_client_empties_a_bucket_but_for_what_is_locked(client):
     with pytest.raises(ServerRefused, match="legal hold"):
         await delete_prefix(client, "work", "", all_versions=True)
     assert (await versions(client), await current(client, "work")) == ([PATHS[0]] * 2, {})
+
+
+@pytest.mark.parametrize(("method", "options"), [("list", []), ("list_versions", ["--all-versions"])])
+async def test_rm_keeps_and_reports_later_writes(client, monkeypatch, method, options):
+    async def write(own):
+        await asyncio.sleep(1.01 - time.time() % 1)
+        await own.put("work", "b/again", b"new")
+        await own.put("work", "b/late", b"new")
+
+    await client.set_versioning("work", "enabled")
+    await client.put("work", "b/again", b"old")
+    await client.put("work", "b/early", b"old")
+    before_listing(monkeypatch, method, PATHS[-1], write)
+    code, _, err = await dynafs("rm", "-r", "--yes", *options, "work/a", "work/b", url=client.url)
+    left = await versions(client) if options else list(await current(client, "work"))
+    assert (code, left) == (0, ["b/again", "b/late"])
+    assert "kept 2 objects dated after this command began, such as work/b/again" in err
+
+
+def shift_start(monkeypatch, seconds):
+    monkeypatch.setattr("dynafs.client.cutoff.mktime_tz", lambda _: int(time.time()) + seconds)
+
+
+@pytest.mark.parametrize("all_versions", [False, True])
+async def test_objects_from_the_future_are_reported_or_deleted(client, monkeypatch, all_versions):
+    shift_start(monkeypatch, -30)
+    with pytest.raises(TargetChanged):
+        await delete_prefix(client, "work", "", all_versions=all_versions)
+    shift_start(monkeypatch, -3600)
+    assert await delete_prefix(client, "work", "", all_versions=all_versions) == len(PATHS)

@@ -215,3 +215,20 @@ async def test_large_folder_is_deleted_from_its_first_page_on(open_page: OpenPag
         await page.clock.run_for(10_000)
     assert steps[:4] == ["list", "delete", "list", "delete"]
     assert (await (await page.request.get("/v1/files/paged")).json())["files"] == []
+
+
+async def test_folder_delete_keeps_later_writes(open_page: OpenPage, expect: Any, store: Store) -> None:
+    async def write_first(route: Any) -> None:
+        await page.wait_for_timeout(1100)
+        await store(page, "refilled/logs/late", "x")
+        await route.continue_()
+
+    page = await open_page("/")
+    await store(page, "refilled/logs/early", "x")
+    await page.goto("/ui/files/refilled/")
+    await page.get_by_role("row", name="logs").click()
+    await page.route("**/v1/files/refilled?prefix=logs%2F", write_first)
+    await page.keyboard.press("Delete")
+    await expect(page.get_by_text("Kept 1 object")).to_be_visible(timeout=20_000)
+    listed = await (await page.request.get("/v1/files/refilled")).json()
+    assert [one["path"] for one in listed["files"]] == ["logs/late"]

@@ -22,6 +22,7 @@ from dynafs.cli.output import EXIT_USAGE, confirm, counted, fail, human_size, sp
 from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import err, out, print_json
 from dynafs.client import DynafsClient
+from dynafs.client.cutoff import Cutoff
 from dynafs.client.emptying import in_batches
 from dynafs.client.terms import write_terms
 from dynafs.errors import PreconditionFailed
@@ -101,7 +102,7 @@ def _delete_folders(
         finally:  # after an interruption, too
             say_undo(context, times)
 
-    found, is_asked = Selection(targets, _listing), not (yes or dry_run) and sys.stdin.isatty()
+    found, is_asked = Selection(targets, _listing, Cutoff.older_file), not (yes or dry_run) and sys.stdin.isatty()
     connection.talk(partial(found.begin, is_asked=is_asked))
     if dry_run:
         connection.talk(partial(_print_deletions, found, as_json=connection.as_json))

@@ -1,14 +1,17 @@
 """What `rm` deletes in folders. Only the first files are listed in advance, and the others as they are deleted."""
 
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Generic, TypeVar
 
 from dynafs.api.deletes import DELETES_MAX
 from dynafs.cli.files.folders import is_within
+from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
+from dynafs.client.cutoff import Cutoff
 from dynafs.errors import NotFound
+from dynafs.errors.counts import counted
 from dynafs.files import FileName
 
 T = TypeVar("T")
@@ -22,15 +25,17 @@ class Selection(Generic[T]):
     """The files of some targets, each once, with what their listing says of them.
 
     listing: yields those of one target, and raises NotFound if it lacks any. entries_of: returns the rows of a file in
-    the listing. first: what `begin` has listed. is_whole: whether that is all.
+    the listing. older: returns the part of a file that precedes a cutoff. first: what `begin` has listed. cutoff: when
+    it did, None if that is all.
     """
 
     targets: Sequence[str]
     listing: Callable[[DynafsClient, str], AsyncIterator[tuple[FileName, T]]]
+    older: Callable[[Cutoff, T], Awaitable[T | None]]
     entries_of: Callable[[T], int] = lambda _: 1
     is_recursive: bool = True
     first: dict[FileName, T] = field(default_factory=dict)
-    is_whole: bool = False
+    cutoff: Cutoff | None = None
 
     async def begin(self, client: DynafsClient, *, is_asked: bool = False) -> None:
         """List the first files, more of them for a question. Raises NotFound if any target is missing."""
@@ -42,7 +47,12 @@ class Selection(Generic[T]):
                     room -= self.entries_of(one)
                 if room <= 0:
                     break
-        self.is_whole = room > 0
+        self.cutoff = None if room > 0 else await Cutoff.now(client)
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether `begin` has listed all files."""
+        return self.cutoff is None
 
     @property
     def count(self) -> int | None:
@@ -50,11 +60,21 @@ class Selection(Generic[T]):
         return len(self.first) if self.is_whole else None
 
     async def files(self, client: DynafsClient) -> AsyncIterator[tuple[FileName, T]]:
-        """Yield all files: exactly those that were counted, or else those of a new listing."""
-        if self.is_whole:
+        """Yield all files: exactly those that were counted, or else those of a new listing up to the cutoff."""
+        if self.cutoff is None:
             for found in self.first.items():
                 yield found
             return
+        example = None
+        async for name, one in self._listed(client):
+            if older := await self.older(self.cutoff, one):
+                yield name, older
+            if example is None and self.cutoff.kept:
+                example = name
+        if example is not None:
+            err.warn(f"kept {counted(self.cutoff.kept, 'object')} dated after this command began, such as {example}")
+
+    async def _listed(self, client: DynafsClient) -> AsyncIterator[tuple[FileName, T]]:
         earlier: dict[str, list[str]] = {}
         for target in dict.fromkeys(self.targets):
             bucket, _, path = target.partition("/")

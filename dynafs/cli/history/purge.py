@@ -13,6 +13,7 @@ from dynafs.cli.history.locks import locks_of
 from dynafs.cli.output import error_json, human_size, split_target
 from dynafs.cli.terminal import out, print_json
 from dynafs.client import DynafsClient
+from dynafs.client.cutoff import Cutoff
 from dynafs.client.emptying import Purger, histories, in_batches
 from dynafs.client.folders import stream_permitted
 from dynafs.errors import DynafsError, NotFound
@@ -35,7 +36,7 @@ class Purge(NamedTuple):
 
     async def find(self, client: DynafsClient, *, is_asked: bool = False) -> Histories:
         """Return the versions to remove. Raises NotFound for a file or folder without any."""
-        found = Histories(self.targets, self._listing, len, self.is_recursive)
+        found = Histories(self.targets, self._listing, Cutoff.older_versions, len, self.is_recursive)
         await found.begin(client, is_asked=is_asked)
         return found
 

@@ -5,6 +5,7 @@ import { counted } from "../format.js";
 import { askText, note, noteFailure } from "../notes.js";
 import { withRetries } from "../retries.js";
 import { folderAddress, go } from "../router.js";
+import { newerThanNow } from "./cutoff.js";
 import { FILES_MAX, deleteFiles } from "./deletes.js";
 import { fate } from "./history/wording.js";
 
@@ -116,12 +117,20 @@ export function removeEntries(bucket, entries, onchanged, versioning) {
 /** Yield the paths of files, and of all files in folders, whenever they fill a request. @param {string} bucket @param {Entry[]} entries @returns {AsyncGenerator<string[]>} */
 async function* batchesOf(bucket, entries) {
   const paths = entries.filter((entry) => !entry.isFolder).map((entry) => entry.path);
+  let isNewer;
+  let kept = 0;
   for (const folder of entries.filter((entry) => entry.isFolder)) {
+    isNewer ??= await newerThanNow();
     for await (const page of pagesBelow(bucket, folder.path, undefined, withRetries)) {
-      if (paths.push(...page) >= FILES_MAX) yield paths.splice(0);
+      for (const file of page) {
+        if (isNewer(file)) kept += 1;
+        else paths.push(file.path);
+      }
+      if (paths.length >= FILES_MAX) yield paths.splice(0);
     }
   }
   yield paths;
+  if (kept) note(`Kept ${counted(kept, "object")} dated after the deletion began`);
 }
 
 /** Do something for all paths, some at once; throws the first failure when nothing is under way any more. @param {string[]} paths @param {(path: string) => Promise<any>} action */
@@ -141,20 +150,20 @@ export async function atOnce(paths, action) {
 export async function pathsBelow(bucket, prefix, delimiter) {
   /** @type {string[]} */
   const paths = [];
-  for await (const page of pagesBelow(bucket, prefix, delimiter)) paths.push(...page);
+  for await (const page of pagesBelow(bucket, prefix, delimiter)) paths.push(...page.map((file) => file.path));
   return paths;
 }
 
 /**
  * @param {string} bucket @param {string} prefix @param {string} [delimiter] @param {(request: () => Promise<any>) => Promise<any>} [attempt]
- * @returns {AsyncGenerator<string[]>}
+ * @returns {AsyncGenerator<{path: string, modified_unix_ms: number}[]>}
  */
 async function* pagesBelow(bucket, prefix, delimiter, attempt = (request) => request()) {
   /** @type {string | null} */
   let cursor = null;
   do {
     const page = await attempt(() => call("GET", `/v1/files/${encodeURIComponent(bucket)}`, { query: { prefix, delimiter, cursor } }));
-    yield page.files.map((/** @type {Entry} */ file) => file.path);
+    yield page.files;
     cursor = page.cursor;
   } while (cursor);
 }

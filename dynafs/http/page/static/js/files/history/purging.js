@@ -2,6 +2,7 @@
 
 import { call, fileUrl } from "../../api.js";
 import { atOnce } from "../changes.js";
+import { newerThanNow } from "../cutoff.js";
 import { FILES_MAX, deleteAll } from "../deletes.js";
 import { locksInWords } from "./locks.js";
 import { listVersions, routeUrl } from "./requests.js";
@@ -22,10 +23,11 @@ export async function* purgeFiles(bucket, targets, chosen, signal) {
   /** @type {Version[][]} */
   const files = [];
   let entries = 0;
+  const isNewer = await newerThanNow();
   for await (const versions of histories(bucket, targets, signal)) {
     const [{ path, is_delete_marker, is_latest }] = versions;
     if (!(chosen ? chosen.has(path) : is_delete_marker)) continue;
-    if (!is_delete_marker || !is_latest) yield ["skipped", path, WRITTEN_MEANWHILE];
+    if (!is_delete_marker || !is_latest || versions.some(isNewer)) yield ["skipped", path, WRITTEN_MEANWHILE];
     else if (versions.some((one) => locksInWords(one).length)) yield ["skipped", path, "It has a locked version."];
     else {
       files.push(versions);
