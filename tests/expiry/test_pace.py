@@ -289,3 +289,17 @@ async def test_status_warns_when_more_and_more_deletes_fail(cluster):
         start(cluster)
         await asyncio.sleep(1)
         assert len(await backlog_warnings(cluster)) == warnings
+
+
+@on_one_node
+async def test_due_versions_do_not_wait_for_later_pages(cluster):
+    """A user may remove a newer version meanwhile, after which the rule protects them."""
+    await cluster.fill("demo", paths(200, "z"))
+    await cluster.fill_versioned("demo", paths(3))
+    await set_rule(cluster, noncurrent_days=1)
+    await asyncio.sleep(15)
+    cluster.world.sleep(days=3)
+    slow_down(cluster)
+    await scheduled(cluster, 1)
+    await asyncio.sleep(1)
+    assert deleted(cluster) == 3
