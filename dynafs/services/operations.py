@@ -251,7 +251,7 @@ class OperationServices(HealingServices):
         self.space_meter = SpaceMeter(
             self._store, self._ground.directories, self._hints, self._waiting, self.clock, inline_limit_bytes
         )
-        self.space = SpaceSurvey(self.cluster, self.usage, self.upload_usage, self.clock)
+        self.space = SpaceSurvey(self.cluster, self.usage, self.upload_usage, self.bucket_settings, self.clock)
         self._serve(self.space_meter)
 
     def _waiting(self) -> Waiting:

@@ -1,7 +1,7 @@
 """What frees each part, and what to do first about a disk that is full."""
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from operator import attrgetter
 
 from dynafs.api.operating.space import BucketSpace, DeletedData, Space
@@ -20,18 +20,29 @@ _HELD_IN = {"deleted": "segments", "dead": "segments", "dead_index": "index", "a
 
 
 def remedies(
-    buckets: Sequence[BucketSpace], deleted: DeletedData, nodes: Mapping[str, NodeSpace], now_ms: int
+    buckets: Sequence[BucketSpace],
+    deleted: DeletedData,
+    nodes: Mapping[str, NodeSpace],
+    now_ms: int,
+    unruled: Collection[str] = (),
 ) -> dict[str, str]:
-    """Return {part: what frees it}. A command names the bucket that has most of the part."""
+    """Return {part: what frees it}. A command names the bucket that has most of the part.
+
+    unruled: buckets known to have no lifecycle rule for all objects. A change would be merged into it, and enable it.
+    """
 
     def largest(field: str) -> str:
         having = [one for one in buckets if getattr(one, field)]
         return max(having, key=attrgetter(field)).bucket if having else "BUCKET"
 
+    if (bucket := largest("versions_bytes")) in unruled:
+        versions = f"`dynafs lifecycle {bucket} --keep-noncurrent 1`, or with --noncurrent-days"
+    else:
+        versions = f"review the rules that `dynafs lifecycle {bucket}` shows"
     folders = [f"{path} on {node}" for node, one in nodes.items() for path in one.files.aside]
     return {
         "current": "`dynafs rm -r BUCKET/FOLDER`",
-        "versions": f"`dynafs lifecycle {largest('versions_bytes')} --keep-noncurrent 1`, or with --noncurrent-days",
+        "versions": versions,
         "uploads": f"`dynafs uploads {largest('uploads_bytes')} --abort`",
         "redundancy": "goes with the objects",
         "deleted": wait_in_words(deleted, now_ms),
@@ -76,7 +87,7 @@ def cure_of(node: str, space: Space, nodes: Mapping[str, NodeSpace], now_ms: int
     sharing, where = {name: nodes[name] for name in disk.nodes}, f"the disk of {_some(disk.nodes)}"
     deleted = deleted_data((one.waiting for one in sharing.values()), now_ms)
     uses = {use for one in sharing.values() for on in one.files.devices if on.number == number for use in on.uses}
-    how = remedies(space.buckets, deleted, sharing, now_ms)
+    how = remedies(space.buckets, deleted, sharing, now_ms) | {"versions": space.part("versions").remedy}
 
     def held(*parts: str) -> int:
         here = [part for part in parts if part not in _HELD_IN or _HELD_IN[part] in uses]

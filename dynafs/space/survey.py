@@ -6,11 +6,13 @@ from contextlib import suppress
 
 import msgspec
 
-from dynafs.api.operating.space import Space, SpacePart
+from dynafs.api.operating.space import BucketSpace, Space, SpacePart
 from dynafs.api.sizes import human_size
+from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.upload_usage import UploadUsage
 from dynafs.catalog.usage import UsageReader
-from dynafs.errors import PeerOutdated, RemoteProtocolError
+from dynafs.errors import DynafsError, PeerOutdated, RemoteProtocolError
+from dynafs.files.lifecycle import FileFilter, Lifecycle
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.poll import poll
 from dynafs.ports import Clock
@@ -26,8 +28,11 @@ STATUS_WAIT_S = 3.0
 class SpaceSurvey:
     """Explains the space of the cluster. A node that fails is left out, and named."""
 
-    def __init__(self, cluster: Cluster, usage: UsageReader, uploads: UploadUsage, clock: Clock) -> None:
+    def __init__(
+        self, cluster: Cluster, usage: UsageReader, uploads: UploadUsage, settings: BucketSettings, clock: Clock
+    ) -> None:
         self._cluster, self._usage, self._uploads, self._clock = cluster, usage, uploads, clock
+        self._settings = settings
 
     async def report(self) -> Space:
         """Return what the data directories take."""
@@ -64,7 +69,8 @@ class SpaceSurvey:
             "versions": sum(one.versions_bytes for one in buckets),
             "uploads": uploads.total(),
         }
-        sizes, how = part_sizes(view.reading_ring, nodes, objects, share), remedies(buckets, deleted, nodes, now_ms)
+        sizes = part_sizes(view.reading_ring, nodes, objects, share)
+        how = remedies(buckets, deleted, nodes, now_ms, await self._unruled(buckets))
         parts = [
             SpacePart(name, title, sizes[name], how.get(name, "") if sizes[name] else "")
             for name, title in TITLES.items()
@@ -72,6 +78,16 @@ class SpaceSurvey:
         disks, notes = file_systems(nodes), [*self._notes(nodes, missing, share, uploads[""])]
         total_bytes = sum(one.own_bytes for one in disks)
         return Space(total_bytes, parts, total_bytes - sizes.total(), buckets, deleted, disks, missing, notes), nodes
+
+    async def _unruled(self, buckets: Iterable[BucketSpace]) -> list[str]:
+        """Return the bucket with most old versions, if it is known to have no lifecycle rule for all objects."""
+        largest = max(buckets, key=lambda one: one.versions_bytes, default=None)
+        if largest is not None and largest.versions_bytes:
+            with suppress(DynafsError, TimeoutError):
+                settings = await asyncio.wait_for(self._settings.read(largest.bucket), STATUS_WAIT_S / 3)
+                if all(rule.filter != FileFilter("") for rule in Lifecycle.of(settings).rules):
+                    return [largest.bucket]
+        return []
 
     async def _ask(self, node: str) -> NodeSpace:
         answer = await self._cluster.call(node, ReadSpace())

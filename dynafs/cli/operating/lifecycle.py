@@ -3,6 +3,7 @@
 from typing import Annotated
 
 import typer
+from msgspec.structs import replace
 
 from dynafs.api.buckets import Bucket
 from dynafs.api.durations import parse_days
@@ -81,9 +82,18 @@ def lifecycle(
         if not found.lifecycle.rules:
             await _check_visible(client, found)
         _warn_if_nothing_is_removed(found.lifecycle, files, changes)
-        return await client.set_lifecycle(bucket, found.lifecycle.changed(files, **changes)) if changes else found
+        return await _change(client, found, files, changes) if changes else found
 
     connection.report(work, _print_rules)
+
+
+async def _change(client: DynafsClient, found: Bucket, files: FileFilter, changes: dict[str, int | None]) -> Bucket:
+    changed = await client.set_lifecycle(found.bucket, found.lifecycle.changed(files, **changes))
+    disabled = {rule.id for rule in found.lifecycle.rules if not rule.is_enabled}
+    for rule in changed.lifecycle.rules:
+        if rule.is_enabled and rule.id in disabled and (others := _in_words(replace(rule, **dict.fromkeys(changes)))):
+            err.warn(f"the rule for {_files_in_words(rule)} was disabled; its other clauses now apply too: {others}")
+    return changed
 
 
 def _warn_if_nothing_is_removed(current: Lifecycle, files: FileFilter, changes: dict[str, int | None]) -> None:
