@@ -3,6 +3,7 @@
 import asyncio
 import random
 
+import msgspec
 import pytest
 
 from dynafs.causality import Stamp
@@ -131,3 +132,16 @@ def test_power_cut_between_any_two_operations_leaves_exact_counts(seed: int) -> 
     with isolated():
         for operation in range(1, 18):
             run_virtually(main(operation))
+
+
+async def test_recount_after_an_earlier_release_is_logged_once(box, rng, events, monkeypatch) -> None:
+    def put_unsealed(batch, key, counts):
+        batch.put("node", key, msgspec.msgpack.encode([*counts[:-1], 0]))
+
+    with monkeypatch.context() as patch:
+        patch.setattr("dynafs.storage.index.bucket_counts._put", put_unsealed)
+        await write_at_random(box.open(), rng, 0, 30)
+    for _ in range(2):
+        await box.close()
+        await check(box.open(), rng)
+        assert [one["log_level"] for one in events if one["event"] == "store.recounting"] == ["info"]

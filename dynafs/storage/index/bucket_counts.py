@@ -28,12 +28,15 @@ import msgspec
 from dynafs.errors import StoreError
 from dynafs.files.counters import PARTS_PREFIX, PROMOTED_PREFIX, upload_of_part
 from dynafs.files.name import ROWS_PREFIX, SYSTEM_BUCKETS, UPLOADS_BUCKET, rows_bucket
+from dynafs.observe.events import get_logger
 from dynafs.ports import Usage
 from dynafs.ring import BRANCH_LEAVES, LEAF_COUNT, file_hash, leaf_of
 from dynafs.storage.disk import Batch, Index
 from dynafs.storage.index.stored import decode_stored
 from dynafs.wire.messages.listings import COUNTED_SLICES
 from dynafs.wire.records import file_sizes, promoted_sizes
+
+log = get_logger()
 
 assert LEAF_COUNT // BRANCH_LEAVES == COUNTED_SLICES
 ROW_SLICES = 16
@@ -166,6 +169,8 @@ def _recount_unsealed(index: Index) -> None:
         counts = _decoded(value)
         if counts[_SEAL_AT] != sum(counts[:_CLASSES_AT]):
             unsealed.add(_counter_of(key).removeprefix(ROWS_PREFIX))
+    if unsealed:
+        log.info("store.recounting", buckets=len(unsealed))
     for bucket in sorted(unsealed):
         names, batch = (bucket, rows_bucket(bucket)), index.batch()
         derived = _PREFIX + PARTS_PREFIX.encode() if bucket == UPLOADS_BUCKET else _start_of(PROMOTED_PREFIX + bucket)
