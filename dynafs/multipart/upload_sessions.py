@@ -38,7 +38,7 @@ from dynafs.files.history.locks import Lock
 from dynafs.files.layout import RUNS_MAX
 from dynafs.files.name import UPLOADS_BUCKET
 from dynafs.files.version import CHECKSUM_FIELDS, ETAG_DIGEST
-from dynafs.jobs.tasks import BoundedTasks
+from dynafs.jobs.tasks import BoundedTasks, gather_bounded
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.last_run import LastRun
 from dynafs.multipart.joining import Joiner
@@ -49,6 +49,8 @@ from dynafs.quorum import QuorumPolicy
 #: Seconds after which what is left of an upload is deleted.
 LIFETIME_S = 7 * 24 * 3600
 PARTS_MAX = 10_000
+#: Uploads of a deleted bucket whose parts are listed at once.
+LISTINGS_AT_ONCE = 8
 #: A copied part that begins inside a chunk takes two of a file's runs. Those with higher numbers are rewritten, so that
 #: parts of equal size share one of the few runs that are left.
 UNALIGNED_PARTS_MAX = RUNS_MAX // 2 - 100
@@ -317,15 +319,20 @@ class UploadSessions:
         after: bytes | None = b""
         while after is not None:
             page = await self._lister.page(UPLOADS_BUCKET, f"{bucket}\0", "", after, PARTS_AT_ONCE, self._policy)
-            for path, _ in page.files:
-                upload_id = path.rpartition("\0")[2]
-                for name in (FileName.of_upload(upload_id), FileName(UPLOADS_BUCKET, path)):
-                    with suppress(NotFound):
-                        await self._services.files.delete(name, self._policy)
-                if not self.cleanups.is_full:
-                    numbers = [number for number, _ in await self.parts(upload_id)]
-                    self.cleanups.begin(self._delete_parts(upload_id, numbers))
+            ids = [path.rpartition("\0")[2] for path, _ in page.files]
+            # The entries go last, so that a retry finds the uploads that are left.
+            await self._delete_records([FileName.of_upload(one) for one in ids])
+            await self._delete_records([FileName(UPLOADS_BUCKET, path) for path, _ in page.files])
+            if ids and not self.cleanups.is_full:
+                self.cleanups.begin(self._delete_parts_of(ids))
             after = page.after
+
+    async def _delete_parts_of(self, ids: Sequence[str]) -> None:
+        async def delete(upload_id: str) -> None:
+            with suppress(DynafsError):  # the parts expire
+                await self._delete_parts(upload_id, [number for number, _ in await self.parts(upload_id)])
+
+        await gather_bounded(map(delete, ids), LISTINGS_AT_ONCE)
 
     async def _draft(
         self, assembly: Assembly, upload_id: str, session: UploadSession, chosen: Sequence[ListedPart]
@@ -369,11 +376,18 @@ class UploadSessions:
 
     async def _delete_parts(self, upload_id: str, numbers: Sequence[int]) -> None:
         """What is left after a failure is deleted when the upload expires."""
+        with suppress(DynafsError):
+            await self._delete_records([FileName.of_part(upload_id, number) for number in numbers])
+
+    async def _delete_records(self, names: Sequence[FileName]) -> None:
+        """Try to delete all of them, in batches. Raises QuorumError if one stays."""
         delete, policy = self._services.files.delete, self._policy
-        keys = [FileName.of_part(upload_id, number).key for number in numbers]
-        await self._services.committer.bulk.delete_records(
-            keys, policy, lambda key: delete(FileName.from_key(key), policy)
+        outcomes = await self._services.committer.bulk.delete_records(
+            [name.key for name in names], policy, lambda key: delete(FileName.from_key(key), policy)
         )
+        for outcome in outcomes:
+            if isinstance(outcome, DynafsError) and not isinstance(outcome, NotFound):
+                raise outcome
 
 
 def etag_of_parts(parts: Sequence[Version]) -> str:
