@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        plans: ["", "--copies", "--versions", "--code", "--events", "--absences", "--majorities"]
+        plans: ["", "--copies", "--versions", "--code", "--events", "--absences", "--majorities", "--reclaims"]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5

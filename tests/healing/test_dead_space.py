@@ -37,7 +37,7 @@ async def tabled(posix_box, monkeypatch):
     store = posix_box.open()
     for _ in range(2):
         await put_records(store, KEYS, 20_000)
-        store._index.compact("records", KEYS[0], KEYS[-1])
+        posix_box.rows.index.compact("records", KEYS[0], KEYS[-1])
     await run_compaction(store)
     return store
 

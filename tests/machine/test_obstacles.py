@@ -14,7 +14,7 @@ from tests.support.waiting import until
 
 BODY, OTHER_USER = os.urandom(300_000), 65534
 DESTRUCTIVE = re.compile(
-    "from-scratch|rebuild-index|restore|replace|init-disk|delete|damaged|missing|has failed| failed  "
+    "from-scratch|rebuild-index|restore|replace|init-disk|delete(?!d data)|damaged|missing|has failed| failed  "
 )
 as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
 

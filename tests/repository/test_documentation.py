@@ -70,7 +70,7 @@ def test_commands_of_the_documentation_exist(path: Path, dynafs_command, dev_com
     for line in re.findall(r"(?:^    |`)(?:\.venv/bin/)?dynafs ([a-z][^`\n]*)", text, re.MULTILINE):
         command = dynafs_command
         for word in line.split():
-            if not getattr(command, "commands", None) or (command.invoke_without_command and word[0] in "-#"):
+            if not getattr(command, "commands", None) or (command.invoke_without_command and word[0] in "-#["):
                 break
             assert word in command.commands, f"dynafs {line}"
             command = command.commands[word]

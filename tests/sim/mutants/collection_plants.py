@@ -53,6 +53,10 @@ async def _store_nothing(self):
     """Forget the running time with the process."""
 
 
+def _forget_release(self, node, rows):
+    """Send each release only once."""
+
+
 COLLECTION_PLANTS = {
     "check-undoes-release": [(GarbageCollector, "_recheck", _trust_the_first_lookup)],
     "dead-reference-outlasts-scan": [(GarbageCollector, "_remove_unused", _keep_dead_references_of_used_chunks)],
@@ -62,5 +66,5 @@ COLLECTION_PLANTS = {
     "one-scan-per-run": [(GarbageCollector, "_remove_unused", _scan_once_per_run)],
     "check-outlives-its-process": [(grace.Grace, "first_check_s", _trust_any_note)],
     "grace-begins-anew": [(grace.Grace, "store", _store_nothing)],
-    "missed-release-forgotten": [(MissedReleases, "add", lambda *_: None)],
+    "missed-release-forgotten": [(MissedReleases, "add", _forget_release)],
 }

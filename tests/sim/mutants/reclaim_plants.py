@@ -54,16 +54,35 @@ def _drop_as_judged(self, write):
     vars(self).pop("_is_last", None)
 
 
+def _pin_nothing(self, source):
+    """Copy a part from a source that is not pinned."""
+
+
+def _no_pins(self):
+    """Confirm that no transfer is in flight."""
+    return []
+
+
+def _always_due(self):
+    """Scan for every delete."""
+    return True
+
+
+def _never_needed(self):
+    """Leave reclaiming to the operator."""
+    return False
+
+
 RECLAIM_PLANTS = {
     "download-not-pinned": [(Download, "begin", _download_without_pin)],
-    "source-of-a-part-not-pinned": [(Assembly, "pin", lambda *_: None)],
-    "pins-not-reported": [(Pins, "upload_ids", lambda _: [])],
+    "source-of-a-part-not-pinned": [(Assembly, "pin", _pin_nothing)],
+    "pins-not-reported": [(Pins, "upload_ids", _no_pins)],
     "reclaim-skips-silent-members": [(Confirmation, "_round", _skip_silent_members)],
     "reclaim-asks-once": [(Confirmation, "_pause", _repeat_the_first_round)],
     "reclaim-without-pause": [(Confirmation, "_pause", _at_once)],
     "reclaim-without-drain": [(Confirmation, "_is_drained", _at_once)],
     "reclaim-trusts-a-guess": [(Clearance, "covers", _covers_guesses)],
     "same-bytes-freed": [(ChunkBatch, "_drop", _drop_as_judged)],
-    "reclaims-without-rest": [(BacklogWatch, "_is_due", lambda _: True)],
-    "full-disk-waits-for-the-grace": [(BacklogWatch, "_is_needed", lambda _: False)],
+    "reclaims-without-rest": [(BacklogWatch, "_is_due", _always_due)],
+    "full-disk-waits-for-the-grace": [(BacklogWatch, "_is_needed", _never_needed)],
 }
