@@ -48,7 +48,7 @@ from dynafs.wire.erasure import encode
 from dynafs.wire.messages.bulk import ROWS_MAX
 from dynafs.wire.messages.chunks import StoreChunk
 from dynafs.wire.messages.records import StoreRecord
-from dynafs.wire.messages.references import ConfirmReferences
+from dynafs.wire.messages.references import ConfirmReferences, ReleaseReferences
 from dynafs.wire.records import record_digest
 from dynafs.wire.segments import chunk_id_of
 
@@ -203,6 +203,7 @@ class Handoff:
         try:
             if hint.chunk_id:
                 await self._send_chunk(hint)
+                await self._pass_on_release(hint)
                 return True
             await load_rows(self._store.load_records, [hint.key])
             data = self._store.read_record(hint.key)
@@ -243,6 +244,12 @@ class Handoff:
         await repair_chunk(self._cluster, hint.target, StoreChunk(piece_id, hint.upload_id, hint.key), body)
         if self._cluster.me in self._owners(hint) and store.chunk_state(piece_id) == "quarantined":
             await store.put_chunk(piece_id, hint.upload_id, hint.key, body, is_verified=True, keeps_release=True)
+
+    async def _pass_on_release(self, hint: Hint) -> None:
+        """Repeat a release that has reached the target before the chunk, which would stay there for a day."""
+        await load_rows(self._store.load_references, [(hint.chunk_id, hint.upload_id)])
+        if (held := self._store.reference(hint.chunk_id, hint.upload_id)) is not None and held.has_ended:
+            await self._cluster.call(hint.target, ReleaseReferences(hint.chunk_id, hint.upload_id))
 
     async def _lacking_body(self, hint: Hint) -> ChunkBytes | None:
         """Return the bytes to send; None if the target has read the right ones, and has the reference of this upload.

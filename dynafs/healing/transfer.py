@@ -19,6 +19,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.ports import Reference, Store
+from dynafs.ports.rows import GUESSED_MS
 from dynafs.replica.absence_gate import check_in
 from dynafs.replica.gains import check_gain
 from dynafs.replica.references import REFERENCES_MAX
@@ -156,7 +157,8 @@ async def offered_chunks(
     pages: dict[bytes, list[Reference]] = {}
     for number, (row, key) in enumerate(reply_rows(answer.body, "reference and key")):
         chunk_id, upload_id = row[:CHUNK_ID_SIZE_BYTES], row[CHUNK_ID_SIZE_BYTES:]
-        pages.setdefault(chunk_id, []).append(Reference(chunk_id, upload_id, key, 0 if number in released else 1))
+        since_ms = 0 if number in released else GUESSED_MS + 1
+        pages.setdefault(chunk_id, []).append(Reference(chunk_id, upload_id, key, since_ms))
     sizes = dict(zip(chunk_ids, reply.sizes_bytes, strict=False))
     return {
         one: OfferedChunk(pages[one], reply.has_more and len(pages[one]) >= REFERENCES_MAX, sizes.get(one, 0))

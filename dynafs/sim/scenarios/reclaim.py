@@ -27,6 +27,7 @@ from dynafs.sim.scenarios.stage import (
     stop_jobs,
     until,
 )
+from dynafs.wire.messages.chunks import StoreChunk
 from dynafs.wire.messages.reclaim import ConfirmTransfers
 from dynafs.wire.messages.records import CommitVersion
 from dynafs.wire.messages.references import ConfirmReferences
@@ -119,6 +120,37 @@ async def disk_stays_full_while_clients_delete(stage: Stage) -> None:
             await _delete(stage, path)
             await asyncio.sleep(15.0)
         expect(node.services.reclaimer.job.status.begun == 1, "reclaims follow each other without a pause")
+
+
+@scenario()
+async def hints_bring_a_deleted_file(stage: Stage) -> None:
+    """A node gets the release of a file first, and its chunks later. A reclaim frees them there too."""
+    async with long_grace(stage):
+        await stage.put("n1", "small", "small")
+        stop_jobs(stage, "handoff", "anti-entropy")
+        lost = Obstacle(stage, "fails", lambda node, request: node == "n3" and isinstance(request, StoreChunk))
+        stored = await _store(stage, "f")
+        await _delete(stage, "f")
+        await asyncio.sleep(1.0)
+        lost.lift()
+        for node in stage.world.nodes.values():
+            node.services.handoff.job.run_now()
+        await until(lambda: chunk_count(stage) == 3 * stored // 2)
+        await _expect_left(stage, 0)
+
+
+@scenario(faults=("lost_disk",))
+async def refill_keeps_live_and_deleted_data_apart(stage: Stage) -> None:
+    """A new disk gets the references of a living file as such, and gives collection nothing to check."""
+    async with long_grace(stage):
+        stored, node = await _store(stage, "f"), stage.world.nodes["n3"]
+        stage.world.kill("n3")
+        node.replace_disk()
+        stage.world.start()
+        stop_jobs(stage, "collection")
+        await until(lambda: chunk_count(stage) == stored, poll_s=0.01)
+        await asyncio.sleep(1.0)
+        expect(not await node.store.scan_queue(b"", 1), "the references of a living file arrive as released ones")
 
 
 async def _begin_download(stage: Stage, client: SimClient, goes_on: asyncio.Event) -> Awaitable[bool]:

@@ -4,6 +4,7 @@ from dynafs.contents.assembly import Assembly
 from dynafs.contents.download import Download
 from dynafs.contents.pins import Pins
 from dynafs.healing.grace import Clearance
+from dynafs.healing.handoff import Handoff
 from dynafs.reclaim.confirmation import Confirmation
 from dynafs.reclaim.watch import BacklogWatch
 from dynafs.storage.chunk_batch import ChunkBatch
@@ -73,7 +74,12 @@ def _never_needed(self):
     return False
 
 
+async def _keep_release(self, hint):
+    """Hand a deleted chunk over like a living one."""
+
+
 RECLAIM_PLANTS = {
+    "hint-outlives-its-release": [(Handoff, "_pass_on_release", _keep_release)],
     "download-not-pinned": [(Download, "begin", _download_without_pin)],
     "source-of-a-part-not-pinned": [(Assembly, "pin", _pin_nothing)],
     "pins-not-reported": [(Pins, "upload_ids", _no_pins)],

@@ -64,6 +64,7 @@ class Turnover:
         """Yield the light load alone, and then each phase. Raises CaseFailed, RequestFailed, DynafsError."""
         self._prepare()
         yield self._measure("usual", _rest)
+        empty_bytes = self._stored_bytes()
         yield (written := self._measure("written", self._write))
         # Until the last replicas are stored.
         time.sleep(USUAL_S)
@@ -75,7 +76,7 @@ class Turnover:
         yield expired
         if self._ask(lambda client: client.has_files(AGED, "")):
             raise CaseFailed("expired objects are still listed")
-        yield from self._free(written.objects, before_bytes)
+        yield from self._free(written.objects, before_bytes, before_bytes - empty_bytes)
 
     def _prepare(self) -> None:
         deadline_s = time.monotonic() + READY_TIMEOUT_S
@@ -135,7 +136,7 @@ class Turnover:
             deleted = sum(job.items for job in jobs)
         return deleted
 
-    def _free(self, objects: int, before_bytes: int) -> Iterator[Phase]:
+    def _free(self, objects: int, before_bytes: int, grown_bytes: int) -> Iterator[Phase]:
         async def reclaim(client: DynafsClient) -> int:
             found = await asyncio.wait_for(client.reclaim_space(), RECLAIM_WAIT_S + self._options.limit_s)
             if not found.is_complete:
@@ -149,7 +150,8 @@ class Turnover:
                 return  # an earlier commit cannot reclaim
             raise
         freed_bytes = before_bytes - self._stored_bytes()
-        written_bytes = objects * self._options.size_bytes * len(self._nodes.folders)
+        # On a saturated link, the last replicas are left to hints.
+        written_bytes = min(objects * self._options.size_bytes * len(self._nodes.folders), grown_bytes)
         remark = f"the directories shrank by {freed_bytes / MIB:.0f} MiB, of {written_bytes / MIB:.0f} MiB written"
         yield freed._replace(remark=remark)
         if self._options.size_bytes > INLINE_SIZE_BYTES_MAX and freed.took_s > RECLAIM_WAIT_S:
