@@ -37,6 +37,7 @@ TYPED_TOOLS = (
     "tools/bench/sizing.py",
     "tools/bench/cluster_size.py",
     "tools/bench/counted_cluster.py",
+    "tools/bench/deployed",
     "tools/bench/encryption.py",
     "tools/bench/events.py",
     "tools/bench/page_cost.py",

@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import signal
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -34,6 +35,8 @@ def enter_namespaces() -> None:
     if _IS_ISOLATED not in os.environ:
         setup = f'{LOOPBACK_SETUP} && exec "$@"'
         command = [*ISOLATED, "sh", "-c", setup, "-", sys.executable, *sys.orig_argv[1:]]
+        # Ctrl-C also reaches the script, which needs time to remove its data.
+        signal.signal(signal.SIGINT, lambda *_: None)
         sys.exit(subprocess.call(command, env={**os.environ, _IS_ISOLATED: "1"}))
 
 

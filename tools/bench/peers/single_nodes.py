@@ -148,28 +148,18 @@ class SingleMinIO(OneCommand):
         return words, minio_cluster.environment(self.folder)
 
 
-class SingleSeaweedFS(OneCommand):
-    """`weed mini`: master, volume server, filer and S3 gateway in one process. It does not sync each write."""
+class SeaweedFSCommand:
+    """`weed mini`: master, volume server, filer and S3 gateway in one process."""
 
-    def __init__(self, name: str, folder: Path) -> None:
-        signer = Signer("bench", "a-secret-for-benchmarks-only")
+    def __init__(self) -> None:
         # It names sockets in /tmp after its ports, so on its default ones it would replace those of another server.
         first = free_port(len(SEAWEEDFS_PORTS))
         self._ports = {option: first + number for number, option in enumerate(SEAWEEDFS_PORTS)}
-        super().__init__(name, folder, f"http://127.0.0.1:{self._ports['s3.port']}", signer)
+        self.s3_port = self._ports["s3.port"]
 
-    async def stop(self) -> None:
-        await super().stop()
-        self._remove_sockets()
-
-    def _remove_sockets(self) -> None:
-        for port in self._ports.values():
-            for path in Path("/tmp").glob(f"seaweedfs-*-{port}.sock"):
-                path.unlink()
-
-    def command(self) -> tuple[Sequence[str], Mapping[str, str]]:
+    def arguments(self, data: Path) -> list[str]:
         options = {
-            "dir": self.data,
+            "dir": data,
             "ip": "127.0.0.1",
             "ip.bind": "127.0.0.1",
             **self._ports,
@@ -177,9 +167,28 @@ class SingleSeaweedFS(OneCommand):
             # A run writes several GiB, which would fill one default volume after another.
             "master.volumeSizeLimitMB": 4096,
         }
+        return ["mini", *(f"-{name}={value}" for name, value in options.items())]
+
+    def remove_sockets(self) -> None:
+        for port in self._ports.values():
+            for path in Path("/tmp").glob(f"seaweedfs-*-{port}.sock"):
+                path.unlink()
+
+
+class SingleSeaweedFS(OneCommand):
+    """SeaweedFS, which does not sync each write."""
+
+    def __init__(self, name: str, folder: Path) -> None:
+        signer, self._command = Signer("bench", "a-secret-for-benchmarks-only"), SeaweedFSCommand()
+        super().__init__(name, folder, f"http://127.0.0.1:{self._command.s3_port}", signer)
+
+    async def stop(self) -> None:
+        await super().stop()
+        self._command.remove_sockets()
+
+    def command(self) -> tuple[Sequence[str], Mapping[str, str]]:
         key = {"AWS_ACCESS_KEY_ID": self.signer.key_id, "AWS_SECRET_ACCESS_KEY": self.signer.secret}
-        words = [seaweedfs_program(), "mini", *(f"-{name}={value}" for name, value in options.items())]
-        return words, {"HOME": str(self.folder), **key}
+        return [seaweedfs_program(), *self._command.arguments(self.data)], {"HOME": str(self.folder), **key}
 
 
 class SingleGarage(SingleNode):

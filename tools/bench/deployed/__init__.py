@@ -1,0 +1,1 @@
+"""dynafs as people deploy and use it, beside other stores: TLS, encrypted peers, and real clients."""

@@ -1,0 +1,134 @@
+"""How each system is set up: dynafs by its manual, the others by their READMEs."""
+
+import json
+import re
+import sys
+from functools import partial
+from pathlib import Path
+
+from tests.support.ports import free_port
+from tools.bench import minio_cluster
+from tools.bench.deployed.programs import retried, run
+from tools.bench.deployed.store import HOSTS, Site, Store
+from tools.bench.peers.single_nodes import DYNAFS_S3_PORT, SeaweedFSCommand
+from tools.bench.s3_requests import Signer
+
+DYNAFS = (sys.executable, "-P", "-m", "dynafs")
+#: Before --port-offset.
+DYNAFS_HTTP_PORT = 8080
+FAST_REQUESTS, ALL_REQUESTS = "dynafs_http_fast_path_requests_total", "dynafs_http_requests_total"
+#: From "Behind a TLS proxy" in tls.md.
+BEHIND_PROXY = (
+    "--plain-http",
+    *("--set", "http.connections_per_address_max=0"),
+    *("--set", 'http.trusted_proxies=["127.0.0.1"]'),
+)
+
+
+class Dynafs(Store):
+    """The commands of cluster.md and erasure-coding.md, with the code of one checkout."""
+
+    def __init__(self, name: str, site: Site, number: int, source: Path, *, is_coded: bool) -> None:
+        super().__init__(name, site, number)
+        self._code, self._is_coded = {"PYTHONPATH": str(source)}, is_coded
+        self._offsets = [len(HOSTS) * number + node for node in range(site.nodes)]
+        self._token, self._scrapes = "", 0
+
+    def start_nodes(self) -> tuple[str, list[int]]:
+        self.authority = self.site.certificate if self.is_proxied else self.folder / "n0/ca.pem"
+        if self._token:
+            for node in range(self.site.nodes):
+                self._serve(node)
+        else:
+            self._found()
+        for node in range(self.site.nodes):
+            self._wait_for(node, "/readyz")
+        return HOSTS[0], [DYNAFS_S3_PORT + offset for offset in self._offsets]
+
+    def _found(self) -> None:
+        self._serve(0)
+        self._wait_for(0, "/readyz")
+        others = range(1, self.site.nodes)
+        for node in others:
+            self._serve(node, "--join", self._command("join-token"))
+        for node in others:
+            self._wait_for(node, "/healthz")
+            self._command(f"ring stage join n{node}")
+        for change in ["copies 3"] * bool(others) + ["code 4+2"] * self._is_coded:
+            # It takes --force because the nodes share a disk.
+            for step in (f"stage {change}", "commit --yes --force", "transfers --wait"):
+                self._command(f"ring {step}")
+        login = json.loads(self._command("credentials --json"))
+        self.signer = Signer(login["AWS_ACCESS_KEY_ID"], login["AWS_SECRET_ACCESS_KEY"])
+        self._token = login["DYNAFS_TOKEN"]
+
+    def _serve(self, node: int, *options: str) -> None:
+        line = (
+            f"serve --data n{node} --name n{node} --advertise {HOSTS[node]} --port-offset {self._offsets[node]} "
+            f"--set node.zone=z{node} --set peers.seal=always"
+        )
+        words = [*DYNAFS, *line.split(), *options, *(BEHIND_PROXY if self.is_proxied else ())]
+        self.spawn(f"n{node}", words, self._code)
+
+    def _command(self, line: str) -> str:
+        environment = self.environment | self._code | {"DYNAFS_DATA": str(self.folder / "n0")}
+        return retried(partial(run, [*DYNAFS, *line.split()], environment, self.folder), self.check_running)
+
+    def _get(self, node: int, path: str) -> str:
+        url = f"{self.scheme}://{HOSTS[node]}:{DYNAFS_HTTP_PORT + self._offsets[node]}{path}"
+        return self.request("GET", url, token=self._token).decode()
+
+    def _wait_for(self, node: int, path: str) -> None:
+        retried(partial(self._get, node, path), self.check_running)
+
+    def stop(self) -> None:
+        """After a kill, the nodes would check their data beside the next job."""
+        self.terminate()
+        self.kill()
+
+    def loop_pids(self) -> list[int]:
+        return self.pids()
+
+    def request_counts(self) -> tuple[float, float] | None:
+        pages = [self._get(node, "/metrics") for node in range(self.site.nodes if self.is_proxied else 1)]
+        self._scrapes += len(pages)
+        text = "".join(pages)
+        if FAST_REQUESTS not in text:
+            return None
+        return _total(text, FAST_REQUESTS), _total(text, ALL_REQUESTS) - self._scrapes
+
+
+def _total(metrics: str, name: str) -> float:
+    return sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", metrics, re.MULTILINE)))
+
+
+class MinIO(Store):
+    """One drive without parity, or three nodes with two data shards and one parity shard."""
+
+    def start_nodes(self) -> tuple[str, list[int]]:
+        ports, data = [free_port() for _ in range(self.site.nodes)], self.folder / self.scheme
+        drives = [f"{self.scheme}://{HOSTS[0]}:{port}{data}/{port}" for port in ports] if ports[1:] else [str(data)]
+        tls = [] if self.is_proxied else ["--certs-dir", str(self.site.certificate.parent)]
+        for node, port in enumerate(ports):
+            words = ["minio", "server", *tls, "--address", f":{port}", *drives]
+            self.spawn(f"n{node}", words, minio_cluster.environment(self.folder))
+        return HOSTS[0], ports
+
+
+class SeaweedFS(Store):
+    """One node. It does not sync each write."""
+
+    _command: SeaweedFSCommand | None = None
+
+    def start_nodes(self) -> tuple[str, list[int]]:
+        self._command, data = SeaweedFSCommand(), self.folder / self.scheme
+        data.mkdir()
+        tls = [] if self.is_proxied else [f"-s3.cert.file={self.site.certificate}", f"-s3.key.file={self.site.key}"]
+        key = {"AWS_ACCESS_KEY_ID": self.signer.key_id, "AWS_SECRET_ACCESS_KEY": self.signer.secret}
+        self.spawn("n0", ["weed", *self._command.arguments(data), *tls], key)
+        return "127.0.0.1", [self._command.s3_port]
+
+    def kill(self) -> None:
+        super().kill()
+        if self._command:
+            self._command.remove_sockets()
