@@ -202,7 +202,8 @@ class Handoff:
         gone."""
         try:
             if hint.chunk_id:
-                await self._send_chunk(hint)
+                if not await self._is_deleted(hint):
+                    await self._send_chunk(hint)
                 await self._pass_on_release(hint)
                 return True
             await load_rows(self._store.load_records, [hint.key])
@@ -244,6 +245,13 @@ class Handoff:
         await repair_chunk(self._cluster, hint.target, StoreChunk(piece_id, hint.upload_id, hint.key), body)
         if self._cluster.me in self._owners(hint) and store.chunk_state(piece_id) == "quarantined":
             await store.put_chunk(piece_id, hint.upload_id, hint.key, body, is_verified=True, keeps_release=True)
+
+    async def _is_deleted(self, hint: Hint) -> bool:
+        """Return whether an owner has a chunk only for a version that is gone. It keeps its copy, so anti-entropy can
+        still send that if it is in use after all."""
+        if self._cluster.me not in self._owners(hint):
+            return False
+        return [one.has_ended for one in await self._store.references_to([hint.chunk_id], 2)] == [True]
 
     async def _pass_on_release(self, hint: Hint) -> None:
         """Repeat a release that has reached the target before the chunk, which would stay there for a day."""

@@ -27,7 +27,7 @@ from dynafs.sim.scenarios.stage import (
     stop_jobs,
     until,
 )
-from dynafs.wire.messages.chunks import StoreChunk
+from dynafs.wire.messages.chunks import StoreChunk, StoreHint
 from dynafs.wire.messages.reclaim import ConfirmTransfers
 from dynafs.wire.messages.records import CommitVersion
 from dynafs.wire.messages.references import ConfirmReferences
@@ -124,18 +124,27 @@ async def disk_stays_full_while_clients_delete(stage: Stage) -> None:
 
 @scenario()
 async def hints_bring_a_deleted_file(stage: Stage) -> None:
-    """A node gets the release of a file first, and its chunks later. A reclaim frees them there too."""
+    """A straggler is to get two files by hints. One is deleted before, and is not sent. The other's release overtakes
+    its chunk, which a reclaim frees all the same."""
+
+    def is_for_straggler(node: str, request: object) -> bool:
+        return node == "n3" and isinstance(request, StoreChunk)
+
     async with long_grace(stage):
-        await stage.put("n1", "small", "small")
         stop_jobs(stage, "handoff", "anti-entropy")
-        lost = Obstacle(stage, "fails", lambda node, request: node == "n3" and isinstance(request, StoreChunk))
-        stored = await _store(stage, "f")
-        await _delete(stage, "f")
-        await asyncio.sleep(1.0)
+        lost, keeper = Obstacle(stage, "fails", is_for_straggler), stage.world.nodes["n1"]
+        for path in ("early", "late"):
+            expect(await stage.put("n1", path, path, 1000), "a write fails")
+        for one in await keeper.store.scan_references(b"", 10):
+            await keeper.services.cluster.call("n1", StoreHint("n3", one.key, one.chunk_id, one.upload_id))
         lost.lift()
-        for node in stage.world.nodes.values():
-            node.services.handoff.job.run_now()
-        await until(lambda: chunk_count(stage) == 3 * stored // 2)
+        slow = Obstacle(stage, "holds", is_for_straggler)
+        for path, then in ("early", keeper.services.handoff.job.run_now), ("late", slow.lift):
+            await _delete(stage, path)
+            await asyncio.sleep(1.0)
+            then()
+            await asyncio.sleep(1.0)
+        expect(chunk_count(stage) == 5, f"{chunk_count(stage) - 4} chunks were handed over instead of one")
         await _expect_left(stage, 0)
 
 
