@@ -70,9 +70,9 @@ async def body_of(request: web.BaseRequest, pace: Pace) -> AsyncIterator[bytes]:
 
 
 def _intake_of(request: web.BaseRequest) -> Intake | None:
-    """Return what receives a body in threads, None if its length is unknown or its connection is encrypted."""
+    """Return what receives a body in threads, None if its length is unknown."""
     size_bytes = request.content_length
-    if size_bytes and isinstance(request, ClientRequest) and not request.client.tls_version:
+    if size_bytes and isinstance(request, ClientRequest):
         return Intake(request.client, request.content, size_bytes)
     request.content.set_read_chunk_size(STREAM_SIZE_BYTES)
     return None

@@ -43,18 +43,24 @@ class LentSocket:
 
     def receive(self, room: memoryview) -> int:
         """Fill `room` as far as the bytes come without a pause; return their number."""
-        return self._move(_read_into, room, select.POLLIN)
+        return self._move(self._read, room, select.POLLIN)
 
     def send(self, data: memoryview) -> int:
         """Send as much as the other side takes without a pause; return how much that was."""
-        return self._move(os.write, data, select.POLLOUT)
+        return self._move(self._write, data, select.POLLOUT)
 
-    def _move(self, call: Callable[[int, memoryview], int], view: memoryview, event: int) -> int:
+    def _read(self, room: memoryview) -> int:
+        return os.readv(self._descriptor, [room])
+
+    def _write(self, data: memoryview) -> int:
+        return os.write(self._descriptor, data)
+
+    def _move(self, call: Callable[[memoryview], int], view: memoryview, event: int) -> int:
         moved_bytes = 0
         with suppress(OSError):
             while True:
                 with suppress(BlockingIOError):
-                    if not (size_bytes := call(self._descriptor, view[moved_bytes:])):
+                    if not (size_bytes := call(view[moved_bytes:])):
                         break
                     moved_bytes += size_bytes
                 if moved_bytes == len(view) or not self._wait(event):
@@ -67,8 +73,27 @@ class LentSocket:
         return not self.is_turn_over and bool(poll.poll(0 if _POOL.has_backlog else PATIENCE_MS))
 
 
-def _read_into(descriptor: int, room: memoryview) -> int:
-    return os.readv(descriptor, [room])
+class Lender:
+    """Lends the socket of an open transport. A transport that encrypts is its own, and its jobs see the plaintext."""
+
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor = descriptor
+
+    def arrived_bytes(self) -> int:
+        """Return how many bytes a job could receive at once."""
+        return arrived_bytes(self._descriptor)
+
+    def lend(self, job: Callable[..., T], *arguments: object) -> "asyncio.Future[T] | None":
+        """Like the function `lend`."""
+        return lend(self._descriptor, job, *arguments)
+
+
+def lender_of(transport: asyncio.Transport) -> Lender | None:
+    """Return what lends a transport's socket, for use at once; None if no thread can have it."""
+    if isinstance(transport, Lender):
+        return None if transport.is_closing() else transport
+    descriptor = plain_descriptor(transport)
+    return None if descriptor is None else Lender(descriptor)
 
 
 def plain_descriptor(transport: asyncio.Transport) -> int | None:
@@ -97,7 +122,9 @@ def unacknowledged_bytes(transport: asyncio.Transport) -> int:
         return 0
 
 
-def lend(descriptor: int, job: Callable[..., T], *arguments: object) -> "asyncio.Future[T] | None":
+def lend(
+    descriptor: int, job: Callable[..., T], *arguments: object, kind: Callable[[int], LentSocket] = LentSocket
+) -> "asyncio.Future[T] | None":
     """Call `job(LentSocket, *arguments)` in a thread; return None if the event loop has to do the work.
 
     The job runs even if the future is cancelled, and nobody then knows how many bytes it has moved.
@@ -107,15 +134,17 @@ def lend(descriptor: int, job: Callable[..., T], *arguments: object) -> "asyncio
     duplicate = -1
     try:
         duplicate = os.dup(descriptor)
-        return _POOL.run(_with_socket, duplicate, job, arguments)
+        return _POOL.run(_with_socket, kind, duplicate, job, arguments)
     except (OSError, RuntimeError):  # no descriptor, or no thread
         _give_back(duplicate)
         return None
 
 
-def _with_socket(duplicate: int, job: Callable[..., T], arguments: tuple[object, ...]) -> T:
+def _with_socket(
+    kind: Callable[[int], LentSocket], duplicate: int, job: Callable[..., T], arguments: tuple[object, ...]
+) -> T:
     try:
-        return job(LentSocket(duplicate), *arguments)
+        return job(kind(duplicate), *arguments)
     finally:
         _give_back(duplicate)
 

@@ -25,8 +25,7 @@ LOOK_INTERVAL_S = 1.0
 class ServerCertificate:
     """A certificate and its key, from two PEM files. Handshakes that begin after the files changed use the new ones.
 
-    A connection takes its certificate from `_current` after the client's first message, so that a new pair replaces
-    the old one in one step. Files that do not fit together, as in the middle of a renewal, change nothing.
+    Files that do not fit together, as in the middle of a renewal, change nothing.
     """
 
     @classmethod
@@ -49,9 +48,7 @@ class ServerCertificate:
         self._certificate, self._key, self._auto = certificate, key, auto
         self._looked_at_s = time.monotonic()
         self._state = self._file_state()
-        #: of all connections, at their beginning
-        self.context = self._current = self._load()
-        self.context.sni_callback = self._on_hello
+        self._current = self._load()
 
     def refresh(self) -> None:
         """Load the files if they changed."""
@@ -71,12 +68,11 @@ class ServerCertificate:
         else:
             end_failures(work)
 
-    def _on_hello(self, connection: ssl.SSLObject, _name: str | None, _context: ssl.SSLContext) -> None:
-        """Choose the certificate of a connection. OpenSSL calls this for every client, with or without a name."""
+    def current_context(self) -> ssl.SSLContext:
+        """Return the context for a handshake that begins now."""
         if time.monotonic() - self._looked_at_s >= LOOK_INTERVAL_S:
             self.refresh()
-        if self._current is not self.context:
-            connection.context = self._current
+        return self._current
 
     def _file_state(self) -> list[tuple[int, ...]]:
         """Return what changes with the files, which may be missing for a moment."""
@@ -96,6 +92,8 @@ class ServerCertificate:
         _read("http.tls_key", self._key)
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
+        # A write could otherwise have to wait for a read.
+        context.options |= ssl.OP_NO_RENEGOTIATION
         context.set_alpn_protocols(["http/1.1"])
         try:
             # Without a password OpenSSL would ask for one on the terminal.

@@ -53,11 +53,11 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
     __slots__ = (
         "_end",
         "_events",
-        "_handshake",
         "_head_size_bytes",
         "_header_timer",
         "_is_admitted",
         "_is_busy",
+        "_is_counted",
         "_is_cut",
         "_is_half_closed",
         "_limits",
@@ -90,14 +90,13 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         self._limits, self._events, self._settings, self._next_id = limits, events, settings, next_id
         self._socket: asyncio.Transport | None = None
         self._payload: StreamReader = EMPTY_PAYLOAD
-        self._is_admitted = self._is_busy = self._is_cut = self._is_half_closed = False
+        self._is_admitted = self._is_busy = self._is_counted = self._is_cut = self._is_half_closed = False
         #: the node stops, so the next response is the last one
         self.is_ending = False
         self._head_size_bytes = 0
         self._header_timer: asyncio.TimerHandle | None = None
         self._stall_timer: asyncio.TimerHandle | None = None
         self._end: asyncio.Future[None] | None = None
-        self._handshake: asyncio.Task[None] | None = None
         self._size_bytes_max = settings.headers_total_size_bytes_max
         #: whether the header section of a request may be larger than the limit: bytes came that allow it
         self.has_large_headers = False
@@ -106,19 +105,23 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         #: as OpenSSL names it, which it does only until the connection closes; empty without TLS
         self.tls_version = ""
 
-    def begin_handshake(self, address: str, descriptor: int, handshake: "asyncio.Task[None] | None") -> bool:
-        """Count a connection that is to be encrypted; return whether the limits allow it. handshake: cancelled when the
-        connection is dropped before it is encrypted."""
-        self.address, self._handshake = address, handshake
-        limit = self._limits.admit(self, address, descriptor, time.monotonic())
-        if limit:
-            self._events.refused(limit, address)
-        return not limit
+    def _count(self, transport: asyncio.Transport) -> str:
+        """Take a place within the limits; return the limit that allows none, if any."""
+        peer, socket = transport.get_extra_info("peername"), transport.get_extra_info("socket")
+        self.address, self._is_counted = str(peer[0]) if isinstance(peer, tuple) else "", True
+        if limit := self._limits.admit(self, self.address, socket.fileno() if socket else 0, time.monotonic()):
+            self._events.refused(limit, self.address)
+        return limit
+
+    def begin_handshake(self, transport: asyncio.Transport) -> bool:
+        """Count a connection that is to be encrypted; return whether the limits allow it."""
+        self._socket = transport
+        return not self._count(transport)
 
     def end_handshake(self, *, is_failed: bool) -> None:
         """The connection ended before it was encrypted. is_failed: through the client's fault."""
         self._limits.remove(self)
-        if is_failed:
+        if is_failed and not self._is_cut:
             self._events.dropped("tls_handshake", self.address)
 
     def refuse_plain_http(self) -> None:
@@ -129,18 +132,14 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Count the connection, or reject it."""
         self._socket = cast("asyncio.Transport", transport)
-        peer, socket = transport.get_extra_info("peername"), transport.get_extra_info("socket")
-        self.address = str(peer[0]) if isinstance(peer, tuple) else ""
         if tls := transport.get_extra_info("ssl_object"):
             self.tls_version = tls.version()
-        descriptor = socket.fileno() if socket is not None else 0
-        limit = "" if self._handshake else self._limits.admit(self, self.address, descriptor, time.monotonic())
-        if limit:
+        if not self._is_counted and (limit := self._count(self._socket)):
             self._refuse(limit)
             return
         self._is_admitted = True
         metrics.http_connections.inc()
-        if socket is not None:
+        if (socket := transport.get_extra_info("socket")) is not None:
             # A kernel without this limit keeps more data.
             with contextlib.suppress(OSError):
                 socket.setsockopt(IPPROTO_TCP, _TCP_NOTSENT_LOWAT, UNSENT_SIZE_BYTES_MAX)
@@ -150,7 +149,6 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
             self._end_with(error, LINGER_S, {SCHEME: "https"})
 
     def _refuse(self, limit: str) -> None:
-        self._events.refused(limit, self.address)
         if limit != "address":
             count_overload()
         self._end_with(Overloaded("too many connections"), 0 if limit == "descriptors" else LINGER_S)
@@ -197,8 +195,6 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         self._is_cut = True
         if self._socket is not None:
             self._socket.abort()
-        elif self._handshake is not None:
-            self._handshake.cancel()
 
     def connection_lost(self, exc: BaseException | None) -> None:
         """Release the connection's place within the limits."""
@@ -305,9 +301,8 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         """Keep the connection of a client that has ended its side while it waits for responses.
 
         aiohttp leaves it to the transport, which closes; a client may well end its side first (RFC 9112 section 9.6).
-        A transport with TLS closes in any case.
         """
-        if not self._is_busy or self._handshake is not None:
+        if not self._is_busy:
             return None
         self._is_half_closed = True
         if not self._payload.is_eof():
@@ -394,7 +389,7 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
 
     def _check_reading(self, buffered_bytes: int, queued_bytes: int) -> None:
         assert self._socket is not None
-        # The kernel's queue was full, so it also grows only after a read: with TLS, from a buffer that is not counted.
+        # The kernel's queue was full, so it also grows only after a read.
         if self._socket.get_write_buffer_size() < buffered_bytes or unacknowledged_bytes(self._socket) != queued_bytes:
             self._watch_reading()
         else:

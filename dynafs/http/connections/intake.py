@@ -7,8 +7,6 @@ Rule: when many bytes are waiting, the transport is paused, and a thread reads t
 Otherwise the transport reads as usual, so a slow client holds neither a thread nor that buffer, and `Pace` sees all of
 its pauses. The parser would miss the bytes that threads read, so from the first of these on the intake stands in for
 it. It only counts, and a new parser gets whatever follows the body.
-
-With TLS, the transport has the only state that can decrypt, and so it reads everything.
 """
 
 import asyncio
@@ -17,7 +15,7 @@ from typing import Protocol
 from aiohttp import StreamReader
 
 from dynafs.aiohttp_internals import Parsed, buffered_size_bytes
-from dynafs.threads.sockets import LentSocket, arrived_bytes, lend, plain_descriptor
+from dynafs.threads.sockets import Lender, LentSocket, lender_of
 from dynafs.wire.buffers import uncleared_buffer
 
 #: A thread is not worth it for fewer bytes, neither if they are all that waits nor if they are all that the body lacks.
@@ -79,15 +77,15 @@ class Intake:
             # Reading the stream would let the transport read on, and the next piece would be as short.
             room_bytes += PIECE_SIZE_BYTES_MIN
         wanted_bytes = min(room_bytes - buffered_bytes, self._left_bytes)
-        descriptor = self._descriptor(buffered_bytes) if wanted_bytes >= TAKEN_SIZE_BYTES_MIN else None
-        if descriptor is None:
+        lender = self._lender(buffered_bytes) if wanted_bytes >= TAKEN_SIZE_BYTES_MIN else None
+        if lender is None:
             self.release()
             return None
         self._is_holding = True
         self._connection.hold_reading(self)
         # Allocated here, because each thread would keep its own freed memory.
         room = uncleared_buffer(buffered_bytes + wanted_bytes)
-        if (job := lend(descriptor, LentSocket.receive, memoryview(room)[buffered_bytes:])) is None:
+        if (job := lender.lend(LentSocket.receive, memoryview(room)[buffered_bytes:])) is None:
             self.release()
             return None
         self._job = job
@@ -99,14 +97,14 @@ class Intake:
         self.release()
         return room[: buffered_bytes + received_bytes]
 
-    def _descriptor(self, buffered_bytes: int) -> int | None:
-        """Return the socket's descriptor if a thread can read it, and has enough to do."""
+    def _lender(self, buffered_bytes: int) -> Lender | None:
+        """Return the socket's lender if a thread can read it, and has enough to do."""
         transport = self._connection.transport
         if transport is None or not self._connection.is_reading or self._content.exception() is not None:
             return None
-        descriptor = plain_descriptor(transport)
-        is_worth_it = descriptor is not None and buffered_bytes + arrived_bytes(descriptor) >= TAKEN_SIZE_BYTES_MIN
-        return descriptor if is_worth_it else None
+        lender = lender_of(transport)
+        is_worth_it = lender is not None and buffered_bytes + lender.arrived_bytes() >= TAKEN_SIZE_BYTES_MIN
+        return lender if is_worth_it else None
 
     def _count(self, job: "asyncio.Future[int]") -> None:
         """Count what a job has read, also if its request has ended meanwhile."""

@@ -14,8 +14,8 @@ from dynafs.http.connections.certificate import ServerCertificate
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
-from dynafs.http.connections.shared_port import SharedPort
-from dynafs.http.connections.tls_listener import TlsListener
+from dynafs.http.connections.shared_port import BACKLOG_COUNT, SharedPort
+from dynafs.http.connections.tls.handshake import Handshakes
 from dynafs.http.request import ClientRequest
 from dynafs.http.request_log import RequestLog
 from dynafs.observe.events import get_logger
@@ -83,11 +83,12 @@ class Listener:
         """certificate: None without TLS. shutdown_s: for requests under way."""
         self._server = _Server(handler, make_request, connect)
         self._runner = web.ServerRunner(self._server, shutdown_timeout=shutdown_s)
-        self._plain: list[asyncio.Server] = []
+        self._ports: list[asyncio.Server] = []
         self._shared: tuple[SharedPort, Callable[[], bool], asyncio.Task[None]] | None = None
         self._share_error = ""
         self._adopting: set[asyncio.Task[None]] = set()
-        self._tls = None if certificate is None else TlsListener(self._server, certificate, handshake_timeout_s)
+        self._tls = None if certificate is None else Handshakes(self._server, certificate, handshake_timeout_s)
+        self._make_protocol: Callable[[], asyncio.Protocol] = self._tls or self._server
 
     async def start(self) -> None:
         """Prepare to listen."""
@@ -97,15 +98,15 @@ class Listener:
     async def listen(self, address: str) -> int:
         """Listen on HOST:PORT; return the port."""
         host, port = split_address(address)
-        if self._tls is not None:
-            return await self._tls.listen(host, port)
         loop = asyncio.get_running_loop()
-        self._plain.append(await loop.create_server(self._server, hosts_to_bind(host), port, backlog=1024))
-        return int(self._plain[-1].sockets[-1].getsockname()[1])
+        self._ports.append(
+            await loop.create_server(self._make_protocol, hosts_to_bind(host), port, backlog=BACKLOG_COUNT)
+        )
+        return int(self._ports[-1].sockets[-1].getsockname()[1])
 
     def share(self, address: str, is_ready: Callable[[], bool]) -> None:
         """Serve HOST:PORT together with other nodes of this machine. Raises OSError."""
-        port = SharedPort(address, self._adopt if self._tls is None else self._tls.adopt)
+        port = SharedPort(address, self._adopt)
         self._shared = port, is_ready, supervised("shared port", self._keep_sharing)
         self.follow_readiness()
 
@@ -127,14 +128,14 @@ class Listener:
             await asyncio.sleep(SHARE_CHECK_S)
             self.follow_readiness()
 
-    def _adopt(self, accepted: socket.socket, _address: str) -> None:
+    def _adopt(self, accepted: socket.socket) -> None:
         task = asyncio.create_task(self._connect(accepted))
         self._adopting.add(task)
         task.add_done_callback(self._adopting.discard)
 
     async def _connect(self, accepted: socket.socket) -> None:
         try:
-            await asyncio.get_running_loop().connect_accepted_socket(self._server, accepted)
+            await asyncio.get_running_loop().connect_accepted_socket(self._make_protocol, accepted)
         except OSError:
             accepted.close()
 
@@ -145,10 +146,10 @@ class Listener:
             task.cancel()
             port.close()
             await asyncio.gather(task, *self._adopting, return_exceptions=True)
+        while self._ports:
+            await stop_accepting(self._ports.pop())
         if self._tls is not None:
-            await self._tls.close()
-        while self._plain:
-            await stop_accepting(self._plain.pop())
+            self._tls.close()
         await self._runner.cleanup()
 
 

@@ -22,7 +22,7 @@ from dynafs.observe.events import get_logger
 from dynafs.ports import CachedRange
 from dynafs.system import CYCLE_BACKSTOP
 from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN
-from dynafs.threads.sockets import plain_descriptor, unacknowledged_bytes
+from dynafs.threads.sockets import lender_of, unacknowledged_bytes
 
 T = TypeVar("T")
 
@@ -102,7 +102,7 @@ class Outflow(Pace):
     def has_outlet(self) -> bool:
         """Whether threads can send to the client."""
         transport = self._connection.transport
-        return transport is not None and plain_descriptor(transport) is not None
+        return transport is not None and lender_of(transport) is not None
 
     async def send_cached(self, request: web.BaseRequest, ranges: Sequence[CachedRange]) -> int:
         """A `SendCached`, for use within `send`, in a response of known length. Raises like `recheck`, and
@@ -122,12 +122,22 @@ class Outflow(Pace):
         if (job := begin(transport, what)) is None:
             return 0
         sent_bytes, rest = await job
-        self._offered_bytes += sent_bytes + len(rest)
-        request.writer.output_size += sent_bytes + len(rest)
+        size_bytes = sent_bytes + len(rest)
+        self._offered_bytes += sent_bytes
+        request.writer.output_size += size_bytes
+        # With TLS, a job that the client kept waiting leaves ciphertext in the transport. Once that is gone, a thread
+        # can go on, and the rest is neither encrypted by the event loop nor held twice.
+        while len(rest) >= HANDED_SIZE_BYTES_MIN and transport.get_write_buffer_size():
+            if (job := send_data(await self._flush(), rest)) is None:
+                break
+            sent_bytes, rest = await job
+            self._offered_bytes += sent_bytes
         if rest:
+            self._offered_bytes += len(rest)
             self._open_transport().write(rest)
+        if rest or transport.get_write_buffer_size():
             await self._flush()
-        return sent_bytes + len(rest)
+        return size_bytes
 
     async def _flush(self) -> asyncio.Transport:
         """Wait until the transport has sent all that it was given. Raises ConnectionError when the client is gone."""
@@ -200,7 +210,7 @@ class Outflow(Pace):
         taken_bytes = self._offered_bytes - transport.get_write_buffer_size() - unacknowledged_bytes(transport)
         if taken_bytes > self._taken_bytes:
             self.move(taken_bytes - self._taken_bytes)
-        # It can fall: the kernel's queue may hold an earlier response, and TLS has a buffer that neither number covers.
+        # It can fall: the kernel's queue may hold an earlier response.
         self._taken_bytes = taken_bytes
         if self.is_waited_for:
             if self.is_too_slow or self.lag_s() >= self._stall_timeout_s:

@@ -9,8 +9,6 @@ flow control says when to go on.
 
 Alternatives: sendfile(2) and splice(2) save a copy, but hand the kernel pages that it sends later. If a segment is
 damaged or truncated meanwhile, the client gets bytes that were never verified.
-
-With TLS, the transport has the only state that can encrypt, and so it sends everything.
 """
 
 import asyncio
@@ -19,7 +17,7 @@ from typing import NamedTuple
 
 from dynafs.files.layout import SLICE_SIZE_BYTES
 from dynafs.ports import CachedRange
-from dynafs.threads.sockets import LentSocket, lend, plain_descriptor
+from dynafs.threads.sockets import Lender, LentSocket, lender_of
 
 Data = bytes | bytearray | memoryview
 
@@ -33,18 +31,18 @@ class Sent(NamedTuple):
 
 def send_ranges(transport: asyncio.Transport, ranges: Sequence[CachedRange]) -> "asyncio.Future[Sent] | None":
     """Begin to send ranges of chunks, as far as they can be verified. None: the transport has to send them."""
-    descriptor = _free_descriptor(transport)
-    return None if descriptor is None else lend(descriptor, _send_ranges, ranges)
+    lender = _free_lender(transport)
+    return None if lender is None else lender.lend(_send_ranges, ranges)
 
 
 def send_data(transport: asyncio.Transport, data: Data) -> "asyncio.Future[Sent] | None":
     """Like `send_ranges`, for bytes in memory."""
-    descriptor = _free_descriptor(transport)
-    return None if descriptor is None else lend(descriptor, _send_data, memoryview(data))
+    lender = _free_lender(transport)
+    return None if lender is None else lender.lend(_send_data, memoryview(data))
 
 
-def _free_descriptor(transport: asyncio.Transport) -> int | None:
-    return None if transport.get_write_buffer_size() else plain_descriptor(transport)
+def _free_lender(transport: asyncio.Transport) -> Lender | None:
+    return None if transport.get_write_buffer_size() else lender_of(transport)
 
 
 def _send_data(socket: LentSocket, data: memoryview) -> Sent:

@@ -15,8 +15,9 @@ from contextlib import ExitStack, suppress
 from dynafs.config import split_address
 from dynafs.config.interfaces import socket_addresses
 from dynafs.http.connections.lent_sockets import lend, retire
-from dynafs.http.connections.tls_listener import BACKLOG_COUNT
 
+#: Connections that the kernel queues for a listening socket.
+BACKLOG_COUNT = 1024
 #: Ready nodes that can announce themselves on one port. Further ones listen all the same.
 BEACONS_MAX = 16
 
@@ -24,8 +25,8 @@ BEACONS_MAX = 16
 class SharedPort:
     """One node's part in a shared port."""
 
-    def __init__(self, address: str, adopt: Callable[[socket.socket, str], None]) -> None:
-        """Reserve HOST:PORT without listening. adopt: takes a connection and its client's host. Raises OSError."""
+    def __init__(self, address: str, adopt: Callable[[socket.socket], None]) -> None:
+        """Reserve HOST:PORT without listening. adopt: takes a connection. Raises OSError."""
         self._adopt, self._loop = adopt, asyncio.get_running_loop()
         self._listening: list[socket.socket] = []
         self._beacon: socket.socket | None = None
@@ -85,7 +86,7 @@ class SharedPort:
     def _accept(self, listening: socket.socket) -> None:
         for _ in range(BACKLOG_COUNT):
             try:
-                accepted, peer = listening.accept()
+                accepted, _ = listening.accept()
             except (BlockingIOError, ConnectionAbortedError):
                 return
             except OSError:
@@ -93,7 +94,7 @@ class SharedPort:
                 self._loop.remove_reader(listening.fileno())
                 return
             accepted.settimeout(0)
-            self._adopt(accepted, str(peer[0]))
+            self._adopt(accepted)
 
     def _leave(self) -> None:
         while self._listening:

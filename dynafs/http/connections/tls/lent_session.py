@@ -1,0 +1,59 @@
+"""A connection with TLS in the hands of a thread."""
+
+import os
+import threading
+
+from dynafs.http.connections.tls.session import BATCH_SIZE_BYTES, Session
+from dynafs.threads.sockets import LentSocket
+
+
+class _Scratch(threading.local):
+    """A thread's room for ciphertext, on its way from a socket to a session."""
+
+    def __init__(self) -> None:
+        self.room = memoryview(bytearray(BATCH_SIZE_BYTES))
+
+
+_scratch = _Scratch()
+
+
+class LentSession(LentSocket):
+    """Receives and sends plaintext. At most one batch in each direction stays behind in the session."""
+
+    def __init__(self, session: Session, descriptor: int) -> None:
+        super().__init__(descriptor)
+        self._session = session
+
+    def _read(self, room: memoryview) -> int:
+        session, ciphertext = self._session, _scratch.room
+        filled_bytes = session.decrypt_into(room)
+        try:
+            while filled_bytes < len(room) and not session.has_ended and (size_bytes := super()._read(ciphertext)):
+                session.feed(ciphertext[:size_bytes])
+                filled_bytes += session.decrypt_into(room[filled_bytes:])
+                if self.is_turn_over:
+                    break  # records need not have any plaintext, so the room is no limit
+        except OSError:
+            if not filled_bytes:
+                raise
+        return filled_bytes
+
+    def _write(self, data: memoryview) -> int:
+        session, taken_bytes = self._session, 0
+        try:
+            self._flush()
+            while taken_bytes < len(data) and not session.has_failed:
+                batch = data[taken_bytes : taken_bytes + BATCH_SIZE_BYTES]
+                session.unsent = memoryview(session.encrypt(batch))
+                taken_bytes += len(batch)
+                self._flush()
+        except OSError:
+            if not taken_bytes:
+                raise
+        return taken_bytes
+
+    def _flush(self) -> None:
+        """Send the ciphertext of the last batch. Raises OSError, also if the socket is full."""
+        session = self._session
+        while session.unsent:
+            session.unsent = session.unsent[os.write(self._descriptor, session.unsent) :] or b""
