@@ -55,8 +55,7 @@ class Ends(asyncio.Protocol):
         for _ in range(3):
             with suppress(ssl.SSLWantReadError):
                 self.tls.do_handshake()
-            session.feed(self.outgoing.read())
-            session.shake_hands()
+            session.shake_hands(self.outgoing.read())
             self.incoming.write(session.take_output())
         tcp, _ = await asyncio.get_running_loop().connect_accepted_socket(asyncio.Protocol, near)
         self.transport = TlsTransport(tcp, session, self)

@@ -15,6 +15,10 @@ from dynafs.http.connections.certificate import ServerCertificate
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.tls.session import Session
 from dynafs.http.connections.tls.transport import TlsTransport
+from dynafs.threads.pool import COMPUTING
+
+#: Key exchanges that run in threads or wait for one. The event loop does further ones, and so accepts more slowly.
+EXCHANGES_MAX = 16
 
 
 @dataclass
@@ -25,6 +29,7 @@ class Handshakes:
     certificate: ServerCertificate
     timeout_s: float
     unfinished: set["Handshake"] = field(default_factory=set)
+    exchange_count: int = 0
 
     def __call__(self) -> "Handshake":
         """Return the first protocol of a new connection."""
@@ -37,7 +42,7 @@ class Handshakes:
 
 
 class Handshake(asyncio.Protocol):
-    """One client's."""
+    """The protocol of one connection, until it hands over to a `TlsTransport`."""
 
     _tcp: asyncio.Transport
     _timer: asyncio.TimerHandle
@@ -57,14 +62,34 @@ class Handshake(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         """Reply to the client's next messages."""
-        if self._session is None:
-            if data[:1].isupper():  # as a method begins, and no record
-                self._refuse_plain_http()
-                return
+        if self._session is not None:
+            self._session.shake_hands(data)
+            self._reply(self._session)
+        elif data[:1].isupper():  # as a method begins, and no record
+            self._refuse_plain_http()
+        else:
             self._session = Session(self._handshakes.certificate.current_context())
-        self._session.feed(data)
-        self._session.shake_hands()
-        self._reply(self._session)
+            if not self._begin_exchange(self._session, data):
+                self.data_received(data)
+
+    def _begin_exchange(self, session: Session, hello: bytes) -> bool:
+        """Leave the first step to a thread, if possible: its key exchange and signature can take milliseconds."""
+        if self._handshakes.exchange_count >= EXCHANGES_MAX:
+            return False
+        try:
+            job = COMPUTING.run(session.shake_hands, hello)
+        except RuntimeError:  # no thread
+            return False
+        self._handshakes.exchange_count += 1
+        self._tcp.pause_reading()
+        job.add_done_callback(lambda _: self._end_exchange(session))
+        return True
+
+    def _end_exchange(self, session: Session) -> None:
+        self._handshakes.exchange_count -= 1
+        if not self._tcp.is_closing():
+            self._tcp.resume_reading()
+            self._reply(session)
 
     def _reply(self, session: Session) -> None:
         self._tcp.write(session.take_output())

@@ -44,8 +44,9 @@ class Session:
         """Return what OpenSSL has for the client."""
         return self._outgoing.read()
 
-    def shake_hands(self) -> None:
+    def shake_hands(self, ciphertext: bytes) -> None:
         """Continue the handshake as far as the client's bytes allow."""
+        self.feed(ciphertext)
         try:
             self.tls.do_handshake()
             self.is_established = True
