@@ -1,7 +1,7 @@
 """Bodies that threads receive and send: the stream of requests stays in step, and no wrong byte leaves a node.
 
 Clients are blocking sockets in threads of their own, so that bytes pile up while the node is busy. Nodes run on uvloop,
-as real ones do, and on asyncio's loop.
+as real ones do, with and without TLS, and on asyncio's loop.
 """
 
 import asyncio
@@ -9,6 +9,7 @@ import http.client
 import io
 import os
 import socket
+import ssl
 import time
 from collections import Counter
 from contextlib import suppress
@@ -29,7 +30,14 @@ MIB = 1 << 20
 DATA = os.urandom(9 * MIB + 12_345)
 #: Requests, if a node ever took a part of a body for the next request.
 DECOY = b"DELETE /v1/files/demo/kept HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n" * 60_000
-LOOPS = pytest.mark.parametrize("run", [uvloop.run, asyncio.run], ids=["uvloop", "asyncio"])
+
+
+def run_with_tls(main):
+    """Like `uvloop.run`; `with_nodes` then starts one node with TLS."""
+    uvloop.run(main)
+
+
+LOOPS = pytest.mark.parametrize("run", [uvloop.run, asyncio.run, run_with_tls], ids=["uvloop", "asyncio", "tls"])
 
 
 @pytest.fixture
@@ -55,9 +63,9 @@ def with_nodes(run, path, client, count=1):
     """Call `client(cluster)` in a thread; afterwards no memory may be reserved."""
 
     async def main():
-        cluster = LocalCluster(path, count=count, n=count, r=1, w=count)
+        cluster = LocalCluster(path, count=count, n=count, r=1, w=count, http={"tls_auto": run is run_with_tls})
         try:
-            await cluster.start()
+            await (cluster.launch("n1") if run is run_with_tls else cluster.start())
             await asyncio.to_thread(client, cluster)
             services = cluster.nodes["n1"].services
             await until(lambda: not any(one.held_bytes for one in (services.seats, services.downloads)))
@@ -81,6 +89,9 @@ class Connection:
             self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer_bytes)
         self.socket.settimeout(WAIT_S_MAX)
         self.socket.connect(("127.0.0.1", cluster.http_ports["n1"]))
+        if cluster.nodes["n1"].settings.http.tls_auto:
+            context = ssl.create_default_context(cafile=cluster.path / "n1/ca.pem")
+            self.socket = context.wrap_socket(self.socket, server_hostname="localhost")
         self.file = self.socket.makefile("rb")
 
     def __enter__(self):
@@ -172,7 +183,7 @@ def test_the_rest_of_a_body_that_fails_is_never_taken_for_requests(run, tmp_path
             assert connection.ask("PUT", "buckets/demo", DECOY, "Content-Type: application/json")[0] == 400
             assert connection.ask("GET", "files/demo/kept") == (200, b"x")
             connection.socket.sendall(request("PUT", "files/demo/short", DECOY)[:-1])
-            connection.socket.shutdown(socket.SHUT_WR)
+            socket.socket.shutdown(connection.socket, socket.SHUT_WR)  # an SSLSocket would stop decrypting
             assert connection.response()[0] == 400
         with Connection(cluster) as connection:
             assert connection.ask("GET", "files/demo/short")[0] == 404
@@ -182,8 +193,17 @@ def test_the_rest_of_a_body_that_fails_is_never_taken_for_requests(run, tmp_path
     assert moved["receive"]
 
 
-@pytest.mark.parametrize(("count", "offset"), [(1, 2 * MIB + 5), (1, len(DATA) - 100), (2, 5 * MIB)])
-def test_a_cached_chunk_that_rots_is_never_sent(tmp_path, moved, count, offset):
+@pytest.mark.parametrize(
+    ("run", "count", "offset"),
+    [
+        (uvloop.run, 1, 2 * MIB + 5),
+        (uvloop.run, 1, len(DATA) - 100),
+        (uvloop.run, 2, 5 * MIB),
+        (run_with_tls, 1, 2 * MIB + 5),
+        (run_with_tls, 1, len(DATA) - 100),
+    ],
+)
+def test_a_cached_chunk_that_rots_is_never_sent(run, tmp_path, moved, count, offset):
     def client(cluster):
         with Connection(cluster) as connection:
             store_and_cache(connection, "files/demo/a")
@@ -193,7 +213,7 @@ def test_a_cached_chunk_that_rots_is_never_sent(tmp_path, moved, count, offset):
             assert (status, body == DATA[: len(body)]) == (200, True)
             assert len(body) == len(DATA) if count > 1 else len(body) <= offset + 16
 
-    with_nodes(uvloop.run, tmp_path, client, count)
+    with_nodes(run, tmp_path, client, count)
     assert moved["send"]
 
 

@@ -2,7 +2,10 @@
 
 import asyncio
 import os
+import shutil
 import ssl
+from asyncio.subprocess import PIPE
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -12,9 +15,11 @@ from cryptography import x509
 from dynafs.cli.nodes.dev_certificate import CertificateFiles, prepare_certificate
 from dynafs.errors import ConfigError
 from dynafs.http.connections.certificate import LOOK_INTERVAL_S, ServerCertificate
+from dynafs.http.connections.tls.handshake import EXCHANGES_MAX
+from dynafs.threads.sockets import arrived_bytes
 from tests.http.clocks import skip_ahead
 from tests.support.ports import free_port
-from tests.support.waiting import WAIT_S_MAX
+from tests.support.waiting import WAIT_S_MAX, until
 
 TOKEN = "a-token-of-good-length"
 
@@ -80,7 +85,7 @@ async def test_files_and_sessions_over_tls(start, files: CertificateFiles, versi
 
 
 async def test_response_to_refused_headers_arrives(start, files: CertificateFiles) -> None:
-    """TLS has no half-closed connections; a response that ends one is complete all the same."""
+    """The node cannot end only its side; a response that ends a connection is complete all the same."""
     port = await start(headers_total_size_bytes_max=1024, header_size_bytes_max=1024)
     context = ssl.create_default_context(cafile=files.authority)
     reader, writer = await asyncio.open_connection("localhost", port, ssl=context)
@@ -133,6 +138,63 @@ async def test_connections_without_handshake_do_not_keep_clients_out(start, file
         for reader, writer in silent:
             assert await reader.read() == b""
             writer.close()
+
+
+async def test_a_crowd_of_broken_handshakes_leaves_nothing_behind(make_cluster, files: CertificateFiles) -> None:
+    """More than threads take; clients leave before, during and after the key exchange."""
+    http = {"tls_certificate": str(files.certificate), "tls_key": str(files.key), "header_timeout_s": 600.0}
+    cluster = make_cluster(count=1, n=1, r=1, w=1, http=http)
+    await cluster.launch("n1")
+    port, outgoing = cluster.http_ports["n1"], ssl.MemoryBIO()
+    with suppress(ssl.SSLWantReadError):
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_bio(ssl.MemoryBIO(), outgoing, server_hostname="a").do_handshake()
+    hello = outgoing.read()
+    messages = [b"", hello[:20], hello, hello + bytes(100), bytes(100)] * EXCHANGES_MAX
+    crowd = [await asyncio.open_connection("127.0.0.1", port) for _ in messages]
+    for (_, writer), message in zip(crowd, messages, strict=True):
+        writer.write(message)
+        writer.close()
+    assert await served_certificate(port) == serial_of(files)
+    await until(lambda: not cluster.nodes["n1"].http.limits.count)
+
+
+@asynccontextmanager
+async def openssl_client(port: int, version: str):
+    """Python's clients can neither update keys nor renegotiate. This one takes a line of one letter as a command."""
+    if not shutil.which("openssl"):
+        pytest.skip("needs openssl")
+    words = ("openssl", "s_client", "-brief", version, "-connect", f"127.0.0.1:{port}")
+    process = await asyncio.create_subprocess_exec(*words, stdin=PIPE, stdout=PIPE, stderr=PIPE)
+    async with asyncio.timeout(WAIT_S_MAX):
+        try:
+            yield process
+        finally:
+            process.stdin.close()
+            await process.communicate()
+
+
+async def test_keys_may_change_within_a_large_body(start) -> None:
+    half = os.urandom(1 << 19).hex().encode().translate(bytes.maketrans(b"abcdef", b"+-*/=."))
+    head = f"/v1/files/demo/a HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {TOKEN}\r\n".encode()
+    async with openssl_client(await start(), "-tls1_3") as process:
+        # The empty line keeps the method from being a command.
+        process.stdin.write(b"\r\nPUT %bContent-Length: %d\r\n\r\n%b" % (head, 2 * len(half), half))
+        pipe = process.stdin.transport
+        await until(lambda: not pipe.get_write_buffer_size() + arrived_bytes(pipe.get_extra_info("pipe").fileno()))
+        process.stdin.write(b"K\n")
+        await process.stderr.readuntil(b"KEYUPDATE")
+        process.stdin.write(half)
+        await process.stdout.readuntil(b" 201 Created")
+        process.stdin.write(b"GET %b\r\n" % head)
+        await process.stdout.readuntil(b" 200 OK")
+        await process.stdout.readuntil(b"\r\n\r\n")
+        assert await process.stdout.readexactly(2 * len(half)) == 2 * half
+
+
+async def test_renegotiation_is_refused(start) -> None:
+    async with openssl_client(await start(), "-tls1_2") as process:
+        process.stdin.write(b"R\n")
+        assert b"no renegotiation" in await process.stderr.read()
 
 
 async def test_shared_port_has_tls(start, files: CertificateFiles) -> None:
