@@ -45,11 +45,15 @@ SINGLE_FIELDS = frozenset({
 _METHOD_OVERRIDES = frozenset({"x-http-method-override", "x-http-method", "x-method-override"})
 _TAG_CONDITIONS = frozenset({"if-match", "if-none-match"})
 _WRITE_CONDITIONS = _TAG_CONDITIONS | {"if-unmodified-since"}
-_CONDITIONS = _WRITE_CONDITIONS | {"if-modified-since", "if-range", "range"}
+PRECONDITION_FIELDS = _WRITE_CONDITIONS | {"if-modified-since"}
+_CONDITIONS = PRECONDITION_FIELDS | {"if-range", "range"}
 #: A body in S3's own framing (which X-Amz-Content-Sha256 may be the only one to name), and a copy whose body is empty:
 #: stored as they are they would be other files.
 _FOREIGN = frozenset({"x-amz-decoded-content-length", "x-amz-copy-source", "x-amz-trailer", *_FOREIGN_DIGESTS})
 _REFUSED_ON_WRITES = _WRITE_CONDITIONS | _FOREIGN | {"content-range"}
+#: All that `check_fields` looks at in a read, and in a write. The fast path does not call it, and relies on these.
+CHECKED_FIELDS = _METHOD_OVERRIDES | {"transfer-encoding"}
+CHECKED_WRITE_FIELDS = CHECKED_FIELDS | _REFUSED_ON_WRITES | {"trailer"}
 
 
 def joined(headers: Headers, name: str) -> str | None:
@@ -65,7 +69,7 @@ def items_of(headers: Headers, name: str) -> list[str]:
 
 def conditions_of(headers: Headers) -> Conditions | None:
     """Return the conditions and ranges of a request, None when it has none."""
-    if _CONDITIONS.isdisjoint([name.lower() for name in headers]):
+    if not any(map(headers.__contains__, _CONDITIONS)):
         return None
     return Conditions(
         unmarked(joined(headers, "If-Match")),
@@ -96,6 +100,7 @@ def check_fields(request: web.BaseRequest, *, takes_conditions: bool = False) ->
     names = {name.lower() for name in headers}
     if len(names) != len(headers):
         check_single(headers)
+    names &= CHECKED_WRITE_FIELDS if request.method in WRITE_METHODS else CHECKED_FIELDS
     if not names.isdisjoint(_METHOD_OVERRIDES):
         _refuse(names & _METHOD_OVERRIDES, "send the method itself; it is not overridden")
     if "transfer-encoding" in names:

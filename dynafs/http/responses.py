@@ -81,10 +81,14 @@ def version_id_field(version: Version) -> dict[str, str]:
     return {} if version.history is None else {VERSION_ID: version.version_id}
 
 
+def not_modified_fields(headers: dict[str, str]) -> dict[str, str]:
+    """Return the headers of a 304: those of the 200, without those that describe a body (RFC 9110 section 15.4.5)."""
+    return {name: value for name, value in headers.items() if name not in BODY_FIELDS}
+
+
 def not_modified_response(headers: dict[str, str]) -> web.Response:
-    """Return 304 with the headers of the 200, without those that describe a body (RFC 9110 section 15.4.5)."""
-    kept = {name: value for name, value in headers.items() if name not in BODY_FIELDS}
-    return web.Response(status=304, headers=kept)
+    """Return 304. headers: of the 200."""
+    return web.Response(status=304, headers=not_modified_fields(headers))
 
 
 def part_headers(headers: MutableMapping[str, str]) -> str:

@@ -12,7 +12,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dynafs.http.access import audit
-from dynafs.http.plain.plain_reads import SIZE_BYTES_MAX, plain_read, plain_s3_read
+from dynafs.http.plain.plain_reads import plain_read, plain_s3_read
 from tests.http.clocks import skip_ahead
 from tests.support.waiting import WAIT_S_MAX
 
@@ -33,6 +33,8 @@ LINES = [
     b"Range: bytes=1-2\r\n", b"If-None-Match: *\r\n", b"Accept : x\r\n", b"Accept: \x00\r\n", b"Accept: \xff\r\n",
     b"Accept: a\rb\r\n", b"Accept:\tx\t\r\n", b"Authorization: Bearer s3cret\r\n", b"Authorization: Bearer wrong\r\n",
     b"Origin: http://evil.example\r\n", b"X-Http-Method: DELETE\r\n", b"\r\n", b"\n", b": x\r\n", b"abc",
+    b"Proxy-Connection: close\r\n", b"Sec-WebSocket-Key1: x\r\n", b"Upgrade: h2c\r\n", b"X_a.b: \r\n", b"Host: \r\n",
+    b"X-Forwarded-For: 192.0.2.1\r\n", b"Content-Length: \r\n", b"Keep-Alive: timeout=5\r\n", b"Te: trailers\r\n",
 ]  # fmt: skip
 STARTS = [
     b"GET /v1/files/d/%s HTTP/1.1\r\n", b"HEAD /v1/files/d/%s HTTP/1.1\r\n", b"GET /v1/files/d/%s HTTP/1.0\r\n",
@@ -92,7 +94,7 @@ requests = st.builds(
 @example(data=STARTS[0] % b"small" + HOST + b"X-Amz-Date: 20261217T000000Z\r\n\r\n", is_s3=True)
 def test_what_is_taken_means_the_same_to_the_general_parser(data: bytes, is_s3: bool) -> None:
     """One request of HTTP/1.1 without a body, on a connection that stays open."""
-    read = plain_s3_read(data, KIB) if is_s3 else plain_read(data)
+    read = plain_s3_read(data, KIB) if is_s3 else plain_read(data, KIB)
     if read is None:
         return
     ((message, payload),) = parsed(data)
@@ -106,8 +108,8 @@ def test_what_is_taken_means_the_same_to_the_general_parser(data: bytes, is_s3: 
 def test_requests_of_common_clients_are_taken(lines: bytes) -> None:
     """Unless they are too large for limits that may be set."""
     data = STARTS[0] % b"small" + lines + b"\r\n"
-    assert plain_read(data) is not None
-    assert plain_read(data.replace(b"small", b"x" * SIZE_BYTES_MAX)) is None
+    assert plain_read(data, KIB) is not None
+    assert plain_read(data.replace(b"small", b"x" * KIB), KIB) is None
 
 
 async def responses(port: int, *pieces: bytes) -> list[bytes]:
@@ -174,7 +176,7 @@ async def test_ranges_are_sent_as_in_the_general_way(cluster, rng: random.Random
         await put(port, name.decode(), body)
         for first, last in ((0, 0), (3, 50), (90, 200), (MIB - 5, MIB + 5), (5, MIB + 4), (2 * MIB, 3 * MIB)):
             data = STARTS[0] % name + HOST + b"Range: bytes=%d-%d\r\n\r\n" % (first, last)
-            assert plain_read(data) is not None
+            assert plain_read(data, KIB) is not None
             lines = await responses(port, data)
             assert lines == await responses(port, data[:20], data[20:])
             assert body[first : last + 1] in lines

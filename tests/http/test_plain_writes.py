@@ -11,7 +11,6 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dynafs.http.access import audit
-from dynafs.http.plain.plain_reads import SIZE_BYTES_MAX
 from dynafs.http.plain.plain_writes import plain_write
 from tests.http.test_plain_reads import HOST, KIB, LINES, TYPICAL, cut_in, next_response, parsed, responses
 
@@ -54,7 +53,7 @@ requests = st.builds(
 @example(data=write(STARTS[0], b"a", [HOST, b'If-Match: "a", "b"\r\n'], b"contents"))
 def test_what_is_taken_means_the_same_to_the_general_parser(data: bytes) -> None:
     """One request of HTTP/1.1 with a whole body, on a connection that stays open."""
-    taken = plain_write(data)
+    taken = plain_write(data, KIB)
     if taken is None:
         return
     ((message, payload),) = parsed(data)
@@ -69,10 +68,10 @@ def test_what_is_taken_means_the_same_to_the_general_parser(data: bytes) -> None
 def test_writes_of_common_clients_are_taken(lines: bytes) -> None:
     """Unless a part is missing, more follows, or the header is too large for limits that may be set."""
     data = write(STARTS[0], b"a", [lines], b"contents")
-    assert plain_write(data) is not None
-    assert plain_write(write(STARTS[0], b"a", [lines, b"If-None-Match: *\r\n"], b"contents")) is not None
-    for other in (data[:-1], data + b"P", data[:20], write(STARTS[0], b"a" * SIZE_BYTES_MAX, [lines], b"contents")):
-        assert plain_write(other) is None
+    assert plain_write(data, KIB) is not None
+    assert plain_write(write(STARTS[0], b"a", [lines, b"If-None-Match: *\r\n"], b"contents"), KIB) is not None
+    for other in (data[:-1], data + b"P", data[:20], write(STARTS[0], b"a" * KIB, [lines], b"contents")):
+        assert plain_write(other, KIB) is None
 
 
 async def stored(port: int, *pieces: bytes) -> list[bytes]:

@@ -75,7 +75,7 @@ async def test_whole_files_are_sent_as_in_the_general_way(start_s3, taken: list[
         (presigned(client, "none"), True),
         (signed("GET", f"{url}/small?partNumber=1"), False),
         (signed("GET", f"{url}2/small"), False),
-        (signed("GET", url), False),
+        (signed("GET", url), True),
         *(
             (signed(method, f"{url}/{name}", Range=f"bytes={wanted}"), is_taken)
             for method, name, wanted, is_taken in (
@@ -97,7 +97,7 @@ async def test_whole_files_are_sent_as_in_the_general_way(start_s3, taken: list[
     ):
         taken.clear()
         whole = await responses(port, data)
-        assert taken == [is_taken], data
+        assert any(taken) == is_taken, data
         assert [_without_ids(line) for line in whole] == [
             _without_ids(line) for line in await responses(port, data[:50], data[50:])
         ]

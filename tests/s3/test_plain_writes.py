@@ -16,7 +16,7 @@ from urllib3.util import wait_for_read
 
 from dynafs.errors import BodyIncomplete
 from dynafs.http.plain.plain_writes import chunked_body, plain_s3_write
-from dynafs.http.s3.plain_put import S3Writes
+from dynafs.http.s3.plain_writes import S3Writes
 from tests.http.test_plain_reads import HOST, KIB, next_response, parsed, responses
 from tests.http.test_plain_writes import NAMES, STARTS, WRITE_LINES, write
 from tests.s3.conftest import DOMAIN
@@ -105,12 +105,12 @@ def answered(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
     async def watched(self, write, request, connection):
         response = await respond(self, write, request, connection)
-        if response is not None:
+        if response is not None and write.method == "PUT":
             found.append(request.key)
         return response
 
     monkeypatch.setattr(S3Writes, "respond", watched)
-    monkeypatch.setattr("dynafs.http.s3.plain_put.BODY_WAIT_S", 30)
+    monkeypatch.setattr("dynafs.http.s3.plain_writes.BODY_WAIT_S", 30)
     return found
 
 
@@ -166,7 +166,7 @@ async def test_both_ways_agree(two_buckets, answered: list[str], monkeypatch: py
         (put({"X-Amz-Meta-A": "b" * 2100}), 400, False),
         (put(target="/aaa/new?x-id=UploadPart"), 400, False),
         (put({"X-Amz-Copy-Source": "/aaa/none"}, b""), 404, False),
-        (put({"Origin": "http://page.example"}), 200, False),
+        (put({"Origin": "http://page.example"}), 200, True),
         (put().with_header("X-Amz-Meta-Added", "b"), 403, False),
         (put()._replace(path="/bbb/new"), 403, False),
         (Raw.of("PUT", f"http://{DOMAIN}/aaa/new", body=BODY), 403, False),
@@ -202,6 +202,23 @@ async def test_boto3_passes_by_aiohttp(start_s3, answered: list[str], monkeypatc
     assert answered == ["False", "True"]
 
 
+async def test_chunks_may_come_with_the_head(two_buckets, answered: list[str]) -> None:
+    """As from a proxy. A request behind them is not lost."""
+    server, _ = two_buckets
+    head = re.sub(rb"\nContent-Length: \d+", b"\nTransfer-Encoding: chunked", head_of(put(FRAMING, FRAMED, "v4-query")))
+    chunks = b"%x\r\n%s\r\n0\r\n\r\n" % (len(FRAMED), FRAMED)
+    rest = chunks + head_of(signed("v4", "GET", "/aaa/new"))
+    reader, writer = await asyncio.open_connection("127.0.0.1", urlsplit(server.url).port)
+    for cut in (1, 20, len(chunks) - 1, len(chunks), len(chunks) + 9):
+        answered.clear()
+        writer.write(head + rest[:cut])
+        await asyncio.sleep(0.02)
+        writer.write(rest[cut:])
+        assert [await next_response(reader, "GET") for _ in range(2)] == [(200, b""), (200, BODY)]
+        assert bool(answered) == (cut <= len(chunks))
+    writer.close()
+
+
 async def test_late_and_missing_bodies(two_buckets, answered: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
     """A client is invited once, and only if its write can succeed. What follows a body is the next request."""
     server, client = two_buckets
@@ -210,7 +227,7 @@ async def test_late_and_missing_bodies(two_buckets, answered: list[str], monkeyp
     read = head_of(signed("v4", "GET", "/aaa/new"))
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
     for wait_s, is_answered in ((30, True), (30, True), (0, False), (0, False)):
-        monkeypatch.setattr("dynafs.http.s3.plain_put.BODY_WAIT_S", wait_s)
+        monkeypatch.setattr("dynafs.http.s3.plain_writes.BODY_WAIT_S", wait_s)
         writer.write(invited)
         assert await next_response(reader, "PUT") == (100, b"")
         await asyncio.sleep(0.02)
@@ -222,7 +239,7 @@ async def test_late_and_missing_bodies(two_buckets, answered: list[str], monkeyp
     assert (await next_response(reader, "PUT"))[0] == 404
     writer.close()
 
-    monkeypatch.setattr("dynafs.http.s3.plain_put.BODY_WAIT_S", 0.05)
+    monkeypatch.setattr("dynafs.http.s3.plain_writes.BODY_WAIT_S", 0.05)
     assert b"HTTP/1.1 404 Not Found" in (lines := await responses(port, head_of(put(EXPECT, target="/none/new"))))
     assert b"HTTP/1.1 100 Continue" not in lines
     assert b"HTTP/1.1 400 Bad Request" in await responses(port, head_of(put(target="/aaa/k")), BODY[:3])

@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from functools import partial
 
 from dynafs.access import Action
@@ -11,7 +11,8 @@ from dynafs.errors import DynafsError, Forbidden, NameInvalid, NotFound, Unautho
 from dynafs.events.event import Actor
 from dynafs.files import FileName, Version
 from dynafs.http.access.audit import Sent
-from dynafs.http.access.callers import Caller
+from dynafs.http.access.callers import Caller, Callers
+from dynafs.http.access.origins import Gatekeeper
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.proxies import Peer
 from dynafs.http.common_fields import completed
@@ -19,9 +20,11 @@ from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.pace import Pace
 from dynafs.http.errors import error_parts
 from dynafs.http.exchange import Exchange
+from dynafs.http.fields import conditions_of
 from dynafs.http.native.files import FileRoutes
 from dynafs.http.native.permissions import access_of
 from dynafs.http.plain.direct_connection import Respond
+from dynafs.http.plain.header_section import head_size_bytes_max
 from dynafs.http.plain.plain_reads import PlainRead, plain_read
 from dynafs.http.plain.plain_writes import PlainWrite, plain_write
 from dynafs.http.plain.ready import rendered
@@ -31,39 +34,39 @@ from dynafs.services import Services
 
 _FILES = "/v1/files/"
 
-#: Returns the caller of a request, None when that takes a look at records. Takes method, host and headers. Raises
-#: OriginRefused.
-FindCaller = Callable[[str, str | None, Mapping[str, str]], Caller | None]
-
 
 class PlainFiles:
     """Responds to plain requests for files."""
 
-    def __init__(self, services: Services, exchange: Exchange, find_caller: FindCaller) -> None:
-        routes = FileRoutes(services)
-        self._take_read = WholeFiles(services, NativeReads(services, routes, find_caller), exchange.requests).take
-        self._writes = NativeWrites(services, routes, exchange, find_caller)
+    def __init__(self, services: Services, exchange: Exchange, gatekeeper: Gatekeeper, callers: Callers) -> None:
+        reads = NativeReads(services, exchange, gatekeeper, callers)
+        self._reads, self._rates = WholeFiles(services, reads, exchange.requests), exchange.rates
+        self._writes = NativeWrites(services, exchange, gatekeeper, callers)
 
     def take(self, data: bytes) -> Respond | None:
-        """Return what responds to the plain request that these bytes are, None when they are anything else."""
-        return self._writes.take(data) if data.startswith(b"PUT ") else self._take_read(data)
+        """Return what responds to the plain request that these bytes are; None when they are anything else, and while
+        rates are limited."""
+        if self._rates.is_on:
+            return None
+        return self._writes.take(data) if data.startswith(b"PUT ") else self._reads.take(data)
 
 
 class NativeReads:
     """A `PlainApi`."""
 
-    def __init__(self, services: Services, routes: FileRoutes, find_caller: FindCaller) -> None:
-        self._services, self._routes, self._find_caller = services, routes, find_caller
+    def __init__(self, services: Services, exchange: Exchange, gatekeeper: Gatekeeper, callers: Callers) -> None:
+        self._services, self._exchange, self._gatekeeper, self._callers = services, exchange, gatekeeper, callers
+        self._routes, self._head_size_bytes_max = FileRoutes(services), head_size_bytes_max(services.settings.http)
 
     def parse(self, data: bytes) -> PlainRead | None:
         """See `plain_read`."""
-        return plain_read(data)
+        return plain_read(data, self._head_size_bytes_max)
 
     async def find(self, read: PlainRead, peer: Peer) -> FoundFile | None:
         """Return the file if the caller may read it. Raises DynafsError."""
-        caller = self._find_caller(read.method, read.headers["Host"], read.headers)
-        if caller is None:
-            return None
+        self._gatekeeper.check(read.method, read.headers["Host"], read.headers)
+        caller = await self._callers.find(read.method, read.path, "", read.headers)
+        self._exchange.note_use(caller)
         try:
             name = file_name(read.path[len(_FILES) :])
         except NameInvalid:
@@ -78,7 +81,8 @@ class NativeReads:
                 raise
         else:
             found = await self._get_checked(access_of(self._services, caller, peer, read.headers), name)
-        return None if found is None else FoundFile(name, found[1], found[0], caller)
+        preconditions = conditions_of(read.headers) if read.has_preconditions else None
+        return None if found is None else FoundFile(name, found[1], found[0], caller, preconditions)
 
     async def _get_checked(self, access: Access, name: FileName) -> tuple[dict[str, str], Version] | None:
         await access.require(Action.GET_FILE, name.bucket, name.path)
@@ -103,25 +107,28 @@ class NativeReads:
 class NativeWrites:
     """Stores the files of plain writes, without aiohttp's objects."""
 
-    def __init__(self, services: Services, routes: FileRoutes, exchange: Exchange, find_caller: FindCaller) -> None:
+    def __init__(self, services: Services, exchange: Exchange, gatekeeper: Gatekeeper, callers: Callers) -> None:
         self._settings, self._size_bytes_max = services.settings.http, services.settings.cluster.inline_limit_bytes
-        self._services, self._routes, self._exchange, self._find_caller = services, routes, exchange, find_caller
+        self._services, self._exchange, self._gatekeeper, self._callers = services, exchange, gatekeeper, callers
+        self._routes, self._head_size_bytes_max = FileRoutes(services), head_size_bytes_max(self._settings)
 
     def take(self, data: bytes) -> Respond | None:
         """Return what responds to the plain write that these bytes are, None when they are anything else."""
-        write = plain_write(data)
+        write = plain_write(data, self._head_size_bytes_max)
         return None if write is None or len(write.body) > self._size_bytes_max else partial(self.respond, write)
 
     async def respond(self, write: PlainWrite, connection: ClientConnection) -> WholeResponse | None:
-        """Store the file and return the response; None when the request is refused, or when its caller is not known at
-        once. Nothing was stored then."""
+        """Store the file and return the response; None when the request is refused, or has no key. Nothing
+        was stored then."""
         requests, began_s = self._exchange.requests, time.monotonic()
         try:
-            caller = self._find_caller("PUT", write.headers["Host"], write.headers)
+            self._gatekeeper.check("PUT", write.headers["Host"], write.headers)
+            caller = await self._callers.find("PUT", write.path, "", write.headers)
         except DynafsError:
-            caller = None
-        if caller is None or self._services.local_nodes.is_founding:
             return None
+        if not caller.is_known or self._services.local_nodes.is_founding:
+            return None
+        self._exchange.note_use(caller)
         sent = Sent(requests.next_id(), caller, connection.address, "PUT", write.path, len(write.body))
         error: DynafsError | None = None
         try:

@@ -19,6 +19,7 @@ from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outlet import Data
 from dynafs.http.plain.whole_files import WholeResponse
 from dynafs.http.request import CONTINUE
+from dynafs.observe import metrics
 
 #: After a plain request that had to go the general way, such as one for a file of more pieces, this many of its
 #: method are left to aiohttp: they are likely to be of its kind, and each try costs a read.
@@ -147,8 +148,10 @@ class DirectConnection(ClientConnection):
         # aiohttp takes the connection for idle from here on: without this it would be closed in the end.
         self.keep_alive(val=True)
         response = await respond(self)
-        if response is not None and not await self._send(response):
-            return
+        if response is not None:
+            metrics.http.fast_path_count += 1
+            if not await self._send(response):
+                return
         self._direct = None
         self._become_idle()
         body_size_bytes = self._body_size_bytes

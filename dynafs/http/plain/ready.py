@@ -31,7 +31,7 @@ class ReadyResponse(web.StreamResponse):
         """fields: by their usual names, each once, with the Content-Type of a body; a Content-Length only when it is
         not that of the body."""
         super().__init__(status=status)
-        self._fields, self._whole, self.size_bytes = fields, body, len(body)
+        self.fields, self._whole, self.size_bytes = fields, body, len(body)
         self._general: web.Response | None = None
         self._is_sent = False
 
@@ -64,7 +64,7 @@ class ReadyResponse(web.StreamResponse):
         if self._is_sent:
             return None
         if self._general is None and isinstance(request, ClientRequest) and request.is_plain:
-            fields = request.completed(self._fields)
+            fields = request.completed(self.fields)
             data = rendered(self.status, fields, self._whole, is_head=request.method == "HEAD")
             if data is not None:
                 self._is_sent = True
@@ -79,7 +79,7 @@ class ReadyResponse(web.StreamResponse):
 
     def _as_general(self) -> web.Response:
         if self._general is None:
-            self._general = web.Response(status=self.status, headers=self._fields, body=self._whole)
+            self._general = web.Response(status=self.status, headers=self.fields, body=self._whole)
         return self._general
 
 

@@ -4,13 +4,14 @@ aiohttp's objects."""
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
-from typing import NamedTuple, Protocol
+from typing import Generic, NamedTuple, Protocol, TypeVar
 
 import msgspec
 
 from dynafs.admission.reservation import Reservation
 from dynafs.errors import DynafsError, RangeNotSatisfiable
 from dynafs.files import FileName, Version
+from dynafs.files.conditions import Conditions, Validators, needs_contents
 from dynafs.files.ranges import ByteRange, parse_ranges
 from dynafs.http.access.audit import is_refusal
 from dynafs.http.access.callers import Caller
@@ -19,9 +20,12 @@ from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outflow import Outflow
 from dynafs.http.failures import count_failed_request
 from dynafs.http.plain.plain_reads import PlainRead
-from dynafs.http.plain.ready import rendered
+from dynafs.http.plain.ready import ReadyResponse, rendered
 from dynafs.http.request_log import RequestLog
+from dynafs.http.responses import not_modified_fields
 from dynafs.services import Services
+
+Read = TypeVar("Read", bound=PlainRead)
 
 
 class Chunk(NamedTuple):
@@ -46,24 +50,25 @@ class WholeResponse(msgspec.Struct, frozen=True):
 
 class FoundFile(msgspec.Struct, frozen=True):
     """The file of a plain read. fields: of the response, without its length. whole_fields: further ones, unless the
-    response has only a part of the file."""
+    response has only a part of the file. preconditions: of the request, in terms of stored ETags."""
 
     name: FileName
     version: Version
     fields: dict[str, str]
     caller: Caller
+    preconditions: Conditions | None
     whole_fields: Mapping[str, str] = {}
 
 
-class PlainApi(Protocol):
+class PlainApi(Protocol[Read]):
     """What differs between the APIs of a node."""
 
-    def parse(self, data: bytes) -> PlainRead | None:
+    def parse(self, data: bytes) -> Read | None:
         """Return the plain read that these bytes are, None when they are, or may be, anything else."""
         ...
 
-    async def find(self, read: PlainRead, peer: Peer) -> FoundFile | None:
-        """Return the file, None when the request's headers matter for the response. Raises DynafsError."""
+    async def find(self, read: Read, peer: Peer) -> FoundFile | ReadyResponse | None:
+        """Return the file, or the response to a listing; None for the general way. Raises DynafsError."""
         ...
 
     def refusal(self, error: DynafsError, read: PlainRead, request_id: str, /) -> tuple[int, dict[str, str], bytes]:
@@ -75,10 +80,10 @@ class PlainApi(Protocol):
         ...
 
 
-class WholeFiles:
+class WholeFiles(Generic[Read]):
     """Responds to plain reads of files that are in their records, and of files and ranges no longer than a chunk."""
 
-    def __init__(self, services: Services, api: PlainApi, requests: RequestLog) -> None:
+    def __init__(self, services: Services, api: PlainApi[Read], requests: RequestLog) -> None:
         self._files, self._settings = services.gateway, services.settings.http
         self._api, self._requests = api, requests
 
@@ -87,7 +92,7 @@ class WholeFiles:
         read = self._api.parse(data)
         return None if read is None else partial(self.respond, read)
 
-    async def respond(self, read: PlainRead, connection: ClientConnection) -> WholeResponse | None:
+    async def respond(self, read: Read, connection: ClientConnection) -> WholeResponse | None:
         """Return the response; None when the request's headers matter for it, when it is refused, and when its body is
         longer than a chunk or in encrypted chunks."""
         requests, method, path = self._requests, read.method, read.path
@@ -101,28 +106,32 @@ class WholeFiles:
             status, fields, body = self._api.refusal(error, read, request_id)
             if is_refusal(status, error):
                 return None  # the general way adds refusals to the audit log
-            count_failed_request(method, status, error)
+            count_failed_request(method, status, error, read.kind)
         except Exception as error:  # noqa: BLE001  it is logged
-            failure = requests.add_failure(error, method, path, request_id)
+            failure = requests.add_failure(error, method, path, request_id, read.kind)
             status, fields, body = self._api.refusal(failure, read, request_id)
         chunk, inline = (body, b"") if isinstance(body, Chunk) else (None, body)
-        data = rendered(status, self._api.completed(fields, request_id), inline, is_head=is_head)
+        data = rendered(status, self._api.completed(fields, request_id) | read.page_fields, inline, is_head=is_head)
         if data is not None:
             sent_bytes = 0 if is_head else len(inline) if chunk is None else chunk.size_bytes
-            requests.add_response(method, path, request_id, status, began_s, sent_bytes=sent_bytes)
+            requests.add_response(method, path, request_id, status, began_s, 0, sent_bytes, read.kind)
             return WholeResponse(data, chunk)
         if chunk is not None:
             chunk.reservation.release()
         return None
 
-    async def _find(
-        self, read: PlainRead, connection: ClientConnection
-    ) -> tuple[int, dict[str, str], bytes | Chunk] | None:
+    async def _find(self, read: Read, connection: ClientConnection) -> tuple[int, dict[str, str], bytes | Chunk] | None:
         """Return the status, the fields and the body of the response, None as `respond` does."""
         found = await self._api.find(read, connection)
         if found is None:
             return None
+        if not isinstance(found, FoundFile):
+            return found.status, dict(found.fields), found.body
         name, version, fields = found.name, found.version, found.fields
+        if found.preconditions is not None:
+            current = Validators(version.etag, version.modified_ms // 1000)
+            if not needs_contents(found.preconditions, current, time.time()):
+                return 304, not_modified_fields(fields), b""
         status, wanted = 200, None
         start, stop = 0, version.size_bytes
         if "Range" in read.headers:

@@ -11,15 +11,14 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
-from aiohttp import web
-
 from dynafs.access import Action
 from dynafs.catalog.row_pages import BEHIND
 from dynafs.files import FileName, Version
 from dynafs.files.acls import acl_of
 from dynafs.files.name import PATH_SIZE_BYTES_MAX, common_prefix
 from dynafs.http.acls import visible_acl
-from dynafs.http.s3.call import OWNER, S3Call, iso_times, xml_response
+from dynafs.http.plain.ready import ReadyResponse
+from dynafs.http.s3.call import OWNER, S3Head, iso_times, xml_response
 from dynafs.http.s3.documents import Markup, escaped, rendered
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.etags import listed_etags
@@ -45,7 +44,7 @@ class ListingQuery(NamedTuple):
     encoding: str | None
 
     @classmethod
-    def of(cls, call: S3Call) -> "ListingQuery":
+    def of(cls, call: S3Head) -> "ListingQuery":
         """Return the parameters of a request. Raises S3Error."""
         query = call.parsed.query
         for name in ("prefix", "delimiter", "marker", "start-after", "key-marker"):
@@ -100,7 +99,7 @@ class ListingOperations:
     def __init__(self, services: Services) -> None:
         self._services = services
 
-    async def list_objects(self, call: S3Call) -> web.StreamResponse:
+    async def list_objects(self, call: S3Head) -> ReadyResponse:
         """List files, version 1."""
         query, marker = ListingQuery.of(call), call.parsed.query.get("marker", "")
         page = await self._page(call, query, query.position_of(marker))
@@ -118,7 +117,7 @@ class ListingOperations:
             },
         )
 
-    async def list_objects_v2(self, call: S3Call) -> web.StreamResponse:
+    async def list_objects_v2(self, call: S3Head) -> ReadyResponse:
         """List files, version 2."""
         fields, query = call.parsed.query, ListingQuery.of(call)
         if fields["list-type"] != "2":
@@ -139,7 +138,7 @@ class ListingOperations:
             },
         )
 
-    async def _page(self, call: S3Call, query: ListingQuery, after: bytes) -> _Page:
+    async def _page(self, call: S3Head, query: ListingQuery, after: bytes) -> _Page:
         services = self._services
         if not query.keys_max:
             await services.buckets.find(call.bucket)
@@ -150,7 +149,7 @@ class ListingOperations:
             (page.prefixes if page.last in page.prefixes[-1:] else page.files).pop()
         return page
 
-    async def _contents(self, call: S3Call, query: ListingQuery, page: _Page, *, has_owner: bool) -> dict[str, Markup]:
+    async def _contents(self, call: S3Head, query: ListingQuery, page: _Page, *, has_owner: bool) -> dict[str, Markup]:
         """Return an element for every entry. They are rendered here, a column at a time, since `document` would take
         many times as long as everything else."""
         versions = [version for _, version in page.files]
@@ -168,12 +167,12 @@ class ListingOperations:
         return {"Contents": Markup("".join(files)), "CommonPrefixes": Markup("".join(prefixes))}
 
 
-def wants_metadata(call: S3Call) -> bool:
+def wants_metadata(call: S3Head) -> bool:
     """Return whether a listing asks for metadata and tags, an extension of MinIO."""
     return call.parsed.query.get("metadata") == "true"
 
 
-async def metadata_of(call: S3Call, key: str, version: Version, noncurrent_id: str | None = None) -> str:
+async def metadata_of(call: S3Head, key: str, version: Version, noncurrent_id: str | None = None) -> str:
     """Render the metadata, the tags and the ACL of a listed version, as far as the caller may read them."""
     if not await call.access.allows(action_on(Action.GET_FILE, noncurrent_id), call.bucket, key, file=version):
         return ""

@@ -1,4 +1,4 @@
-"""Plain reads of S3 clients, which are signed in a header or in the query."""
+"""Plain reads of S3 clients: GetObject, HeadObject, ListObjects and ListObjectsV2."""
 
 from collections.abc import Mapping
 
@@ -8,26 +8,53 @@ from dynafs.files import FileName
 from dynafs.http.access.callers import Callers
 from dynafs.http.access.proxies import Peer
 from dynafs.http.exchange import Exchange
+from dynafs.http.plain.header_section import head_size_bytes_max
 from dynafs.http.plain.plain_reads import PlainRead, plain_s3_read
 from dynafs.http.plain.plain_writes import PlainWrite
+from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.plain.whole_files import FoundFile
+from dynafs.http.request import OBJECTS
 from dynafs.http.responses import SANDBOX_FIELDS
 from dynafs.http.s3.authentication import Authenticator
-from dynafs.http.s3.call import checksums_of, wants_checksum
+from dynafs.http.s3.call import S3Head, checksums_of, read_conditions_of, wants_checksum
 from dynafs.http.s3.errors import error_parts
 from dynafs.http.s3.exact_attributes import exact_values
 from dynafs.http.s3.files.objects import ObjectOperations
 from dynafs.http.s3.header_names import KEY_HEADERS
+from dynafs.http.s3.listing import ListingOperations
 from dynafs.http.s3.minio import API_BUCKET
-from dynafs.http.s3.parsing import OVERRIDES, parse_request
+from dynafs.http.s3.parsing import OVERRIDES, PARAMETERS, S3Request, parse_request
 from dynafs.http.s3.permissions import access_of
-from dynafs.http.s3.router import check_request, route_of
+from dynafs.http.s3.probes import PROBE_PATHS
+from dynafs.http.s3.router import S3Route, check_request, route_of
+from dynafs.http.s3.subresources.cors import Pages
+from dynafs.http.s3.unsupported import is_ignored
 from dynafs.http.wrong_port import way_to_native
 from dynafs.services import Services
 
-#: Of a request that is taken here, unless the limits of the settings are lower.
-SIZE_BYTES_MAX = 4096
-_PLAIN_QUERY = frozenset({*OVERRIDES, "x-id"})
+_OF_FILES, _OF_LISTINGS = frozenset({*OVERRIDES, "x-id"}), PARAMETERS | {"list-type"}
+#: {operation: the query fields that it may have here, besides those that mean nothing}
+_QUERIES = {"GetObject": _OF_FILES, "HeadObject": _OF_FILES, "ListObjects": _OF_LISTINGS, "ListObjectsV2": _OF_LISTINGS}
+
+
+class S3Read(PlainRead, frozen=True, kw_only=True):
+    """A plain read, and what it asks for."""
+
+    parsed: S3Request
+    route: S3Route
+    operation: str
+
+
+def is_plain(parsed: S3Request, query: frozenset[str]) -> bool:
+    """Return whether the fast path can serve a request for one of its operations. query: the fields that it reads."""
+    return (
+        (parsed.query.keys() <= query or all(map(is_ignored, parsed.query.keys() - query)))
+        # SSE-C has to know the connection.
+        and parsed.names.amazon.isdisjoint(KEY_HEADERS)
+        # These may be probes or calls of MinIO's APIs, which the server tells apart.
+        and parsed.bucket != API_BUCKET
+        and parsed.path not in PROBE_PATHS
+    )
 
 
 def completed(fields: Mapping[str, str], request_id: str) -> dict[str, str]:
@@ -41,27 +68,37 @@ class S3Reads:
     def __init__(self, services: Services, exchange: Exchange, callers: Callers) -> None:
         self._services, self._exchange = services, exchange
         self._objects, self._authenticator = ObjectOperations(services), Authenticator(callers)
-        self._domains, http = services.settings.s3.domains, services.settings.http
-        self.head_size_bytes_max = min(SIZE_BYTES_MAX, http.header_size_bytes_max, http.headers_total_size_bytes_max)
+        self._pages, listings = Pages(services), ListingOperations(services)
+        self._listings = {"ListObjects": listings.list_objects, "ListObjectsV2": listings.list_objects_v2}
+        self._domains = services.settings.s3.domains
+        self.head_size_bytes_max = head_size_bytes_max(services.settings.http)
 
-    def parse(self, data: bytes) -> PlainRead | None:
+    def parse(self, data: bytes) -> S3Read | None:
         """See `plain_s3_read`."""
-        return plain_s3_read(data, self.head_size_bytes_max)
+        if (read := plain_s3_read(data, self.head_size_bytes_max)) is None:
+            return None
+        try:
+            parsed = parse_request(read.method, read.path, read.headers, self._domains)
+        except DynafsError:
+            return None
+        route = route_of(parsed)
+        name = "" if route.operation is None else route.operation.name
+        if name not in _QUERIES or not is_plain(parsed, _QUERIES[name]):
+            return None
+        head = read.method, read.path, read.headers, read.has_preconditions
+        return S3Read(*head, OBJECTS if parsed.key else name, parsed=parsed, route=route, operation=name)
 
-    async def find(self, read: PlainRead, peer: Peer) -> FoundFile | None:
-        """Return the file if the sender may read it; None for what is no file, and while rates are limited. Raises
-        DynafsError."""
-        parsed = parse_request(read.method, read.path, read.headers, self._domains)
-        if not parsed.key or not parsed.query.keys() <= _PLAIN_QUERY or self._exchange.rates.is_on:
-            return None
-        if parsed.hoisted & KEY_HEADERS:
-            return None
-        if parsed.bucket == API_BUCKET:
-            return None  # perhaps a probe or a call of MinIO's APIs, which the server tells apart
+    async def find(self, read: S3Read, peer: Peer) -> FoundFile | ReadyResponse:
+        """Return the file or the listing, if the sender may read it. Raises DynafsError."""
+        parsed = read.parsed
+        if "Origin" in parsed.headers:
+            read.page_fields.update(await self._pages.fields_for(parsed.headers, parsed.method, parsed.bucket))
         sender = await self._authenticator.find(parsed)
         self._exchange.note_use(sender.caller)
-        access = access_of(self._services, sender.caller, peer, parsed, "GetObject")
-        await check_request(access, route_of(parsed), parsed)
+        access = access_of(self._services, sender.caller, peer, parsed, read.operation)
+        await check_request(access, read.route, parsed)
+        if not parsed.key:
+            return await self._listings[read.operation](S3Head(parsed, sender, access))
         name = FileName.parse(parsed.bucket, parsed.key)
         try:
             version, fields = await self._objects.find(access, name, sender, parsed.query)
@@ -70,7 +107,8 @@ class S3Reads:
             raise
         fields |= exact_values(parsed.headers, version)
         checksums = checksums_of(version) if wants_checksum(parsed.headers) else {}
-        return FoundFile(name, version, fields, sender.caller, checksums)
+        preconditions = read_conditions_of(S3Head(parsed, sender, access)) if read.has_preconditions else None
+        return FoundFile(name, version, fields, sender.caller, preconditions, checksums)
 
     def refusal(
         self, error: DynafsError, request: PlainRead | PlainWrite, request_id: str

@@ -31,7 +31,7 @@ from dynafs.http.s3.minio import check_is_s3
 from dynafs.http.s3.parsing import parse_request
 from dynafs.http.s3.permissions import access_of
 from dynafs.http.s3.plain import S3Reads, SandboxedS3Reads, completed
-from dynafs.http.s3.plain_put import S3Writes
+from dynafs.http.s3.plain_writes import S3Writes
 from dynafs.http.s3.probes import is_probe, probe_response
 from dynafs.http.s3.router import S3Router, route_of
 from dynafs.http.s3.subresources.cors import Pages
@@ -120,7 +120,9 @@ class S3Server:
         self._listener.follow_readiness()
 
     def _take(self, data: bytes) -> Respond | None:
-        return self._writes.take(data) if data.startswith(b"PUT ") else self._reads.take(data)
+        if self._exchange.rates.is_on:
+            return None
+        return self._writes.take(data) if data.startswith((b"PUT ", b"DELETE ")) else self._reads.take(data)
 
     async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
         return await self._exchange.respond(request, self._answer, self._refuse)

@@ -16,7 +16,7 @@ from dynafs.files.history.changes import Purge
 from dynafs.files.write_condition import WriteCondition
 from dynafs.gateway import Write
 from dynafs.gateway.deletion import Removal
-from dynafs.http.access.audit import subject_of
+from dynafs.http.access.audit import Subject, subject_of
 from dynafs.http.access.conditions import (
     IF_MATCH,
     present,
@@ -24,7 +24,7 @@ from dynafs.http.access.conditions import (
 from dynafs.http.deletes import note_failed, note_purged
 from dynafs.http.failures import note_failure
 from dynafs.http.plain.ready import ReadyResponse
-from dynafs.http.s3.call import S3Call, retry_key_of, write_condition_of, xml_response
+from dynafs.http.s3.call import S3Call, S3Head, retry_key_of, write_condition_of, xml_response
 from dynafs.http.s3.documents import Content, Element
 from dynafs.http.s3.errors import MARKER_HEADER, VERSION_HEADER, S3Error, refusal_of
 from dynafs.http.s3.etags import stored_condition
@@ -44,7 +44,7 @@ class DeleteCondition(NamedTuple):
     size_bytes: str | None = None
 
     @classmethod
-    def by_headers(cls, call: S3Call) -> "DeleteCondition":
+    def by_headers(cls, call: S3Head) -> "DeleteCondition":
         """Return what the header fields of a request say. Raises RequestInvalid."""
         headers = call.headers
         return cls(
@@ -87,6 +87,10 @@ class DeletionOperations:
 
     async def delete(self, call: S3Call) -> web.StreamResponse:
         """Delete a file, or remove one of its versions."""
+        return ReadyResponse(204, await self.delete_one(call, subject_of(call.request)))
+
+    async def delete_one(self, call: S3Head, subject: Subject) -> dict[str, str]:
+        """Carry out a DeleteObject; return the fields of the response. subject: for the audit log."""
         services, wanted = self._services, DeleteCondition.by_headers(call)
         deletion = _Deletion(services, call, call.name, call.version_id)
         request = retry_key_of(call, wanted.condition) if call.version_id is None else None
@@ -95,9 +99,9 @@ class DeletionOperations:
             outcome = await services.deletion.delete(await deletion.plan(wanted, request))
         except DynafsError as error:
             outcome = error
-        deleted = deletion.result_of(outcome)
+        deleted = deletion.result_of(outcome, subject)
         fields = {VERSION_HEADER: deleted.version_id} if deleted.version_id else {}
-        return ReadyResponse(204, fields | ({MARKER_HEADER: "true"} if deleted.is_marker else {}))
+        return fields | ({MARKER_HEADER: "true"} if deleted.is_marker else {})
 
     async def delete_many(self, call: S3Call) -> web.StreamResponse:
         """Delete up to DELETED_MAX files and versions. Entries with the same key take effect in their order."""
@@ -116,7 +120,7 @@ class DeletionOperations:
 class _Deletion:
     """The delete of one file, or the removal of one version, which is authorized."""
 
-    def __init__(self, services: Services, call: S3Call, name: FileName, version_id: str | None) -> None:
+    def __init__(self, services: Services, call: S3Head, name: FileName, version_id: str | None) -> None:
         self._services, self._call, self._name, self._version_id = services, call, name, version_id
         self._bypasses = self._is_versioned = False
 
@@ -146,22 +150,23 @@ class _Deletion:
         except VersionIsMarker as error:
             raise S3Error("PreconditionFailed", f"{error.message}; remove it without a condition") from None
 
-    def result_of(self, outcome: Version | DynafsError) -> Deleted:
+    def result_of(self, outcome: Version | DynafsError, subject: Subject) -> Deleted:
         """Return what the client is told, and tell the audit log. Raises an error that is one in S3, too."""
-        request, name, version_id = self._call.request, self._name, self._version_id
+        call, name, version_id = self._call, self._name, self._version_id
         if version_id is None:
             if isinstance(outcome, DynafsError) and not _says_no_file(outcome):
                 raise outcome
-            subject_of(request).deleted.append(str(name))
+            subject.deleted.append(str(name))
             return Deleted() if isinstance(outcome, DynafsError) else Deleted(outcome.version_id, outcome.is_marker)
         if isinstance(outcome, DynafsError):
             # Without versioning no such version can have existed, so this is no retry.
             if isinstance(outcome, NotFound) and self._is_versioned:
                 return Deleted(version_id)
             raise outcome
-        note_purged(request, name.path, version_id, bypasses=self._bypasses)
+        assert isinstance(call, S3Call), "the fast path removes no versions"
+        note_purged(call.request, name.path, version_id, bypasses=self._bypasses)
         if not outcome.is_marker:
-            subject_of(request).deleted.append(str(name))
+            subject.deleted.append(str(name))
         return Deleted(version_id, outcome.is_marker)
 
 
@@ -197,7 +202,7 @@ class _Entry:
             self._fail(outcome)
             return
         try:
-            deleted = self._deletion.result_of(outcome)
+            deleted = self._deletion.result_of(outcome, subject_of(self._call.request))
         except DynafsError as error:
             self._fail(error)
             return

@@ -1,7 +1,7 @@
-"""Plain writes of S3 clients: a PutObject whose body stays in its record.
+"""Plain writes of S3 clients: a PutObject whose body stays in its record, and a DeleteObject that names no version.
 
-Rule: nothing is committed before the gateway has the contents. Until then a write that meets any obstacle is left to
-the general way, which begins again. From then on it gets its response here, so it is never done twice.
+Rule: nothing is committed before the gateway has the contents or the delete. Until then a write that meets any obstacle
+is left to the general way, which begins again. From then on it gets its response here, so it is never done twice.
 """
 
 import asyncio
@@ -9,7 +9,7 @@ import time
 from collections.abc import AsyncIterator
 from functools import partial
 
-from dynafs.errors import BodyIncomplete, DynafsError
+from dynafs.errors import BodyIncomplete, DynafsError, RequestInvalid
 from dynafs.http.access.audit import Sent, Subject
 from dynafs.http.access.callers import Caller
 from dynafs.http.connections.pace import Pace
@@ -22,35 +22,38 @@ from dynafs.http.plain.whole_files import WholeResponse
 from dynafs.http.s3.authentication import Authenticator
 from dynafs.http.s3.bodies import AnnouncedBody
 from dynafs.http.s3.call import S3Head
+from dynafs.http.s3.files.deletion import DeletionOperations
 from dynafs.http.s3.files.objects import ObjectOperations
-from dynafs.http.s3.header_names import KEY_HEADERS
-from dynafs.http.s3.minio import API_BUCKET
 from dynafs.http.s3.parsing import S3Request, parse_request
 from dynafs.http.s3.permissions import access_of
-from dynafs.http.s3.plain import S3Reads
+from dynafs.http.s3.plain import S3Reads, is_plain
 from dynafs.http.s3.router import OPERATIONS, S3Route, check_request, route_of
+from dynafs.http.s3.subresources.cors import Pages
 from dynafs.services import Services
 
 #: Until it is whole, a body is outside the budget for uploads. aiohttp reads further ahead than this.
 BODY_SIZE_BYTES_MAX = 64 << 10
 #: A write whose body takes longer is left to the general way, and so to the limits on slow clients.
 BODY_WAIT_S = 0.25
-_OPERATION = OPERATIONS["PUT", "object", ""]
-_ROUTE = S3Route("object", "", _OPERATION)
+_OPERATIONS = {method: OPERATIONS[method, "object", ""] for method in ("PUT", "DELETE")}
+_ROUTES = {method: S3Route("object", "", operation) for method, operation in _OPERATIONS.items()}
 _PLAIN_QUERY = frozenset({"x-id"})
 
 
 class _Attempt:
     """One plain write."""
 
-    __slots__ = ("caller", "connection", "is_handed_over", "size_bytes", "write")
+    __slots__ = ("caller", "connection", "is_handed_over", "page_fields", "size_bytes", "subject", "write")
 
-    def __init__(self, write: PlainWrite, connection: DirectConnection) -> None:
+    def __init__(self, write: PlainWrite, parsed: S3Request, connection: DirectConnection) -> None:
         self.write, self.connection = write, connection
+        self.subject = Subject(_OPERATIONS[write.method].name, parsed.bucket, parsed.key)
         self.caller: Caller | None = None
+        #: the CORS headers of the response
+        self.page_fields: dict[str, str] = {}
         #: of the body, as far as it has been read
         self.size_bytes = len(write.body)
-        #: whether the gateway has the contents
+        #: whether the gateway has the contents or the delete
         self.is_handed_over = False
 
     def contents(self, body: AnnouncedBody) -> AsyncIterator[bytes] | bytes:
@@ -65,24 +68,27 @@ class _Attempt:
             self.connection.invite_body()
         try:
             async with asyncio.timeout(BODY_WAIT_S):
-                rest, end = await self._rest()
+                whole, end = await self._whole()
         except TimeoutError:
             raise BodyIncomplete("the body broke off") from None
         self.connection.end_body(end)
-        self.size_bytes += len(rest)
-        if contents := self._hand_over(body, self.write.body + rest):
+        self.size_bytes = len(whole)
+        if contents := self._hand_over(body, whole):
             yield contents
 
-    async def _rest(self) -> tuple[bytes, int]:
-        """Return the rest of the body, and its size as it was sent."""
+    async def _whole(self) -> tuple[bytes, int]:
+        """Return the body, and how many bytes of it were sent after the piece with the head."""
+        first, rest = self.write.body, b""
         if (missing_bytes := self.write.missing_bytes) is not None:
-            return (await self.connection.following(missing_bytes))[:missing_bytes], missing_bytes
-        data = b""
-        while (found := chunked_body(data)) is None:
-            if len(data) > 2 * BODY_SIZE_BYTES_MAX:
+            return first + (await self.connection.following(missing_bytes))[:missing_bytes], missing_bytes
+        while (found := chunked_body(first + rest)) is None:
+            if len(first) + len(rest) > 2 * BODY_SIZE_BYTES_MAX:
                 raise BodyIncomplete("the body is longer than announced")
-            data = await self.connection.following(len(data) + 1)
-        return found
+            rest = await self.connection.following(len(rest) + 1)
+        body, end = found
+        if end < len(first):
+            raise BodyIncomplete("another request came in the same piece")
+        return body, end - len(first)
 
     def _hand_over(self, body: AnnouncedBody, data: bytes) -> bytes:
         contents = body.contents_of(data)
@@ -96,36 +102,36 @@ class _Attempt:
 
 
 class S3Writes:
-    """Stores the files of plain writes, without aiohttp's objects."""
+    """Stores and deletes the files of plain writes, without aiohttp's objects."""
 
     def __init__(self, services: Services, exchange: Exchange, authenticator: Authenticator, api: S3Reads) -> None:
         """api: makes responses."""
         self._services, self._exchange, self._authenticator, self._api = services, exchange, authenticator, api
         self._objects, self._domains = ObjectOperations(services), services.settings.s3.domains
+        self._deletions, self._pages = DeletionOperations(services), Pages(services)
         self._body_size_bytes_max = min(BODY_SIZE_BYTES_MAX, services.settings.cluster.inline_limit_bytes)
 
     def take(self, data: bytes) -> Respond | None:
-        """Return what responds to the plain write that begins with these bytes; None when they are anything else, and
-        while rates are limited."""
-        if self._exchange.rates.is_on:
-            return None
+        """Return what responds to the plain write that begins with these bytes; None when they are anything else."""
         write = plain_s3_write(data, self._api.head_size_bytes_max, self._body_size_bytes_max)
         if write is None or self._services.local_nodes.is_founding:
             return None
         try:
-            parsed = parse_request("PUT", write.path, write.headers, self._domains)
+            parsed = parse_request(write.method, write.path, write.headers, self._domains)
         except DynafsError:
             return None
-        return partial(self.respond, write, parsed) if _is_plain(parsed) else None
+        is_taken = route_of(parsed) == _ROUTES[write.method] and is_plain(parsed, _PLAIN_QUERY)
+        return partial(self.respond, write, parsed) if is_taken else None
 
     async def respond(self, write: PlainWrite, parsed: S3Request, connection: DirectConnection) -> WholeResponse | None:
-        """Store the file and return the response; None when the request has to go the general way. Nothing was stored
-        then."""
-        requests, attempt, heartbeat = self._exchange.requests, _Attempt(write, connection), PlainHeartbeat(connection)
+        """Carry out the write and return the response; None when the request has to go the general way. Nothing has
+        changed then."""
+        requests = self._exchange.requests
+        attempt, heartbeat = _Attempt(write, parsed, connection), PlainHeartbeat(connection)
         began_s, request_id = time.monotonic(), requests.next_id()
         error: DynafsError | None = None
         try:
-            status, fields, body = 200, await self._store(attempt, parsed), b""
+            (status, fields), body = await self._carry_out(attempt, parsed), b""
         except DynafsError as refusal:
             if attempt.can_be_left:
                 return None
@@ -139,7 +145,7 @@ class S3Writes:
         finally:
             heartbeat.stop()
         self._exchange.add_write(_sent(attempt, parsed, request_id), status, began_s, len(body), error)
-        fields = self._api.completed(fields, request_id)
+        fields = self._api.completed(fields, request_id) | attempt.page_fields
         # What is left of a body must not pass for the next request.
         if heartbeat.has_sent_interim or not attempt.is_handed_over or connection.is_ending:
             fields["Connection"] = "close"
@@ -148,32 +154,29 @@ class S3Writes:
         assert data is not None, "a field of a response of ours is not printable"
         return WholeResponse(data)
 
-    async def _store(self, attempt: _Attempt, parsed: S3Request) -> dict[str, str]:
-        """Store the file; return the fields of the response. Raises DynafsError."""
+    async def _carry_out(self, attempt: _Attempt, parsed: S3Request) -> tuple[int, dict[str, str]]:
+        """Store or delete the file; return the status and the fields of the response. Raises DynafsError."""
         services, write, connection = self._services, attempt.write, attempt.connection
+        if "Origin" in parsed.headers:
+            fields = await self._pages.fields_for(parsed.headers, parsed.method, parsed.bucket)
+            if not "".join(fields.values()).isprintable():
+                raise RequestInvalid("Origin", "its CORS rule has characters that only the general path sends")
+            attempt.page_fields = fields
         sender = await self._authenticator.find(parsed)
         attempt.caller = caller = sender.caller
         self._exchange.note_use(caller)
-        access = access_of(services, caller, connection, parsed, _OPERATION.name)
-        await check_request(access, _ROUTE, parsed)
+        access = access_of(services, caller, connection, parsed, attempt.subject.operation)
+        await check_request(access, _ROUTES[write.method], parsed)
+        if write.method == "DELETE":
+            attempt.is_handed_over = True
+            return 204, await self._deletions.delete_one(S3Head(parsed, sender, access), attempt.subject)
         put = await self._objects.asked_put(S3Head(parsed, sender, access))
         length = None if write.missing_bytes is None else len(write.body) + write.missing_bytes
         body = AnnouncedBody(length, parsed.headers, sender.payload, put.metadata)
         pace = Pace(caller.share(connection.address), services.settings.http)
-        return await self._objects.store(put, body, pace, attempt.contents(body))
-
-
-def _is_plain(parsed: S3Request) -> bool:
-    """Return whether a request is a PutObject that needs nothing of its connection, as SSE-C does."""
-    return (
-        route_of(parsed) == _ROUTE
-        and parsed.query.keys() <= _PLAIN_QUERY
-        and parsed.names.amazon.isdisjoint(KEY_HEADERS)
-        and parsed.bucket != API_BUCKET
-    )
+        return 200, await self._objects.store(put, body, pace, attempt.contents(body))
 
 
 def _sent(attempt: _Attempt, parsed: S3Request, request_id: str) -> Sent:
-    subject = Subject(_OPERATION.name, parsed.bucket, parsed.key)
-    address = attempt.connection.address
+    address, subject = attempt.connection.address, attempt.subject
     return Sent(request_id, attempt.caller, address, parsed.method, parsed.path, attempt.size_bytes, subject=subject)

@@ -1,0 +1,86 @@
+"""The header section of a plain request, and the headers that send a request to the general path. Pure.
+
+Problem: browsers, proxies, tracers and SDKs add headers without end, so no list of harmless ones is ever complete.
+
+Rule: both paths pass all headers to the same code for signatures, policies, origins and addresses. Only those that the
+general path alone reads are listed, and a request with one of them is left to it.
+
+Tested: `tests/s3/test_both_paths.py` records what each path reads, and fails when a list lacks a name.
+"""
+
+import re
+from collections.abc import Iterable
+from functools import lru_cache
+
+import msgspec
+from multidict import CIMultiDict, CIMultiDictProxy
+
+from dynafs.config import HttpSettings
+from dynafs.http.fields import PRECONDITION_FIELDS
+
+#: Of a head that is taken here, unless the limits of the settings are lower.
+HEAD_SIZE_BYTES_MAX = 4096
+#: Half of what aiohttp's parser takes.
+FIELDS_MAX = 64
+#: Header sections that each parser keeps, and the size of one.
+SECTIONS_MAX, KEPT_SIZE_BYTES_MAX = 512, 1024
+#: Lists of names that each parser keeps.
+NAME_LISTS_MAX = 64
+#: Header lines whose values are printable and have no space at either end, and the empty line.
+_SECTION = re.compile(rb"(?:[A-Za-z0-9_.-]+: (?:[!-~][ -~]*(?<! ))?\r\n)+\r\n")
+_FIELD = re.compile(r"([^:]+): ([^\r]*)\r\n")
+#: aiohttp's parser acts on these.
+_OF_PARSER = frozenset({"proxy-connection", "sec-websocket-key1", "upgrade"})
+#: They say how and when a body is sent.
+FRAMING_FIELDS = frozenset({"expect", "transfer-encoding"})
+#: Each proxy on the way may add a line.
+_REPEATABLE = frozenset({"forwarded", "via", "x-forwarded-for"})
+
+
+def head_size_bytes_max(settings: HttpSettings) -> int:
+    """Return the size up to which a head is within all limits."""
+    return min(HEAD_SIZE_BYTES_MAX, settings.header_size_bytes_max, settings.headers_total_size_bytes_max)
+
+
+class Section(msgspec.Struct, frozen=True):
+    """The headers of a plain request."""
+
+    headers: CIMultiDictProxy[str]
+    has_preconditions: bool
+
+
+class _Names(msgspec.Struct, frozen=True):
+    """What the names of a section say."""
+
+    are_plain: bool
+    has_preconditions: bool
+
+
+class SectionParser:
+    """Parses the header sections of one kind of plain request."""
+
+    def __init__(self, left: Iterable[str] = (), left_prefixes: Iterable[str] = ()) -> None:
+        """left, left_prefixes: of the headers that only the general path reads."""
+        self._left = _OF_PARSER.union(map(str.lower, left))
+        self._left_prefixes = tuple(map(str.lower, left_prefixes))
+        self._sorted = lru_cache(maxsize=NAME_LISTS_MAX)(self._sort)
+        #: `parse` for lines of up to KEPT_SIZE_BYTES_MAX that a client is likely to repeat byte for byte
+        self.parse_repeated = lru_cache(maxsize=SECTIONS_MAX)(self.parse)
+
+    def parse(self, lines: bytes) -> Section | None:
+        """Return what header lines and the empty line behind them say; None unless they are plain."""
+        if not _SECTION.fullmatch(lines):
+            return None
+        pairs = _FIELD.findall(lines.decode())
+        names = self._sorted(next(zip(*pairs, strict=True)))
+        headers: CIMultiDictProxy[str] = CIMultiDictProxy(CIMultiDict(pairs))
+        if not names.are_plain or ("Connection" in headers and headers["Connection"].lower() != "keep-alive"):
+            return None
+        return Section(headers, names.has_preconditions)
+
+    def _sort(self, sent: tuple[str, ...]) -> _Names:
+        names = [name.lower() for name in sent]
+        single = [name for name in names if name not in _REPEATABLE]
+        is_left = any(name in self._left or name.startswith(self._left_prefixes) for name in names)
+        is_well_formed = "host" in names and len(names) <= FIELDS_MAX and len(set(single)) == len(single)
+        return _Names(is_well_formed and not is_left, not PRECONDITION_FIELDS.isdisjoint(names))
