@@ -1,5 +1,6 @@
 """The texts and keys of Amazon's signature version 4, for those who check signatures and those who make them."""
 
+import hmac
 import re
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
@@ -49,7 +50,15 @@ def string_to_sign(scope: Scope, canonical: str) -> str:
 
 def sign(key: bytes, text: str) -> str:
     """Return a signature of version 4."""
-    return mac_of(key, text.encode()).hex()
+    mac = _keyed(key).copy()
+    mac.update(text.encode())
+    return mac.hexdigest()
+
+
+@lru_cache(maxsize=1024)
+def _keyed(key: bytes) -> hmac.HMAC:
+    """OpenSSL takes longer to set up a key than to sign a request."""
+    return hmac.new(key, digestmod="sha256")
 
 
 @lru_cache(maxsize=1024)

@@ -34,7 +34,7 @@ def parse_ranges(header: str | None, size_bytes: int) -> list[ByteRange] | None:
     Overlapping and adjacent ranges are merged. Raises RangeNotSatisfiable if no range touches the file.
     """
     usual = _USUAL.fullmatch(header or "")
-    if usual and (start := int(usual[1])) <= (end := int(usual[2])) < size_bytes:
+    if usual and (start := int(usual[1])) <= (end := min(int(usual[2]), size_bytes - 1)):
         return [ByteRange(start, end + 1)]
     if not header or header[: len(_UNIT)].lower() != _UNIT:
         return None

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from dynafs.storage.disk import Index
 
-#: Rows that are kept, and the size up to which one is: 4 MiB together.
+#: Rows that are kept, and the size up to which one is: 4 MiB together. Of the larger ones, only the last is kept.
 ROWS_MAX, ROW_SIZE_BYTES_MAX = 256, 16 << 10
 
 
@@ -14,6 +14,7 @@ class RecentRows:
     def __init__(self, index: Index) -> None:
         self._index, self._opening = index, index.opening
         self._rows: dict[bytes, bytes] = {}
+        self._large_key = b""
 
     def get(self, key: bytes) -> bytes | None:
         """Return the row of a key, None if it is not kept. A reopened index may have lost rows."""
@@ -23,10 +24,12 @@ class RecentRows:
         """Keep a row, instead of the oldest one if there are too many."""
         if self._opening != self._index.opening:
             self._rows, self._opening = {}, self._index.opening
-        if len(data) <= ROW_SIZE_BYTES_MAX:
-            self._rows[key] = data
-            if len(self._rows) > ROWS_MAX:
-                del self._rows[next(iter(self._rows))]
+        if len(data) > ROW_SIZE_BYTES_MAX:
+            self._rows.pop(self._large_key, None)
+            self._large_key = key
+        self._rows[key] = data
+        if len(self._rows) > ROWS_MAX:
+            del self._rows[next(iter(self._rows))]
 
     def drop(self, key: bytes) -> None:
         """Forget a row."""

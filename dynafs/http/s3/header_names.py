@@ -68,19 +68,23 @@ HOLDERS_KEY = (CUSTOMER.key, CUSTOMER.md5)
 
 
 class HeaderNames(NamedTuple):
-    """Names in lower case, each once. amazon: those that begin with x-amz-. total: number of distinct names."""
+    """Names in lower case, each once. amazon: those that begin with x-amz-. total: number of distinct names.
+    has_features: one of the options is Amazon's, and no user metadata."""
 
     options: tuple[str, ...]
     amazon: frozenset[str]
     total: int
+    has_features: bool
 
 
 @lru_cache(maxsize=CACHED_MAX)
 def sort_names(names: tuple[str, ...]) -> HeaderNames:
     """Return the kinds of headers that a request has."""
     lower = dict.fromkeys(map(str.lower, names))
+    options = tuple(name for name in lower if name not in ROUTINE)
     return HeaderNames(
-        tuple(name for name in lower if name not in ROUTINE),
+        options,
         frozenset(name for name in lower if name.startswith("x-amz-")),
         len(lower),
+        any(name.startswith("x-amz-") and not name.startswith("x-amz-meta-") for name in options),
     )

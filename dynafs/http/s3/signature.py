@@ -7,7 +7,7 @@ changes what a request does.
 
 import hmac
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from functools import lru_cache
@@ -43,6 +43,7 @@ EMPTY_SHA256 = sha256(b"").hexdigest()
 _ENCODINGS = ("identity", "gzip", "")
 #: Headers that need no signature: the hash is signed in another place, and CloudFront adds an id.
 _HARMLESS = ("x-amz-content-sha256", "x-amz-cf-id")
+_LAST_SIGNATURE = re.compile(", ?Signature=([0-9a-f]{64})")
 _SPACES = re.compile(" +")
 #: What other signers turn into one space: most of them tabs too, and botocore and minio-go all spaces of Unicode.
 _MORE_SPACES = (re.compile("[ \t]+"), re.compile(r"(?<=\S)\s+(?=\S)"))
@@ -107,21 +108,22 @@ def _canonical_value(headers: Headers, name: str) -> str:
 
 def header_claim(headers: Headers, service: str = "s3") -> SignatureV4:
     """Return the claim in an Authorization header of version 4. Raises S3Error."""
-    scheme, _, rest = headers.get("Authorization", "").partition(" ")
-    repeated, _, last = rest.rpartition(",")
-    name, _, value = last.strip().partition("=")
-    fields = {**_assignments(repeated), name: value}
+    authorization = headers.get("Authorization", "")
+    time = headers.get("X-Amz-Date") or _time_of(headers.get("Date", ""))
+    if (last := _LAST_SIGNATURE.fullmatch(authorization, authorization.rfind(","))) is None:
+        return _header_claim(authorization, time, service)
+    return msgspec.structs.replace(_header_claim(authorization[: last.start(1)], time, service), signature=last[1])
+
+
+@lru_cache(maxsize=256)
+def _header_claim(authorization: str, time: str, service: str) -> SignatureV4:
+    """Without the value of its signature, the header is often the same in all requests of a key in one second."""
+    scheme, _, rest = authorization.partition(" ")
+    fields = dict(part.strip().partition("=")[::2] for part in rest.split(","))
     if scheme != ALGORITHM or not {"Credential", "SignedHeaders", "Signature"} <= fields.keys():
         raise S3Error("AuthorizationHeaderMalformed", f"use {ALGORITHM} with Credential, SignedHeaders and Signature")
-    time = headers.get("X-Amz-Date") or _time_of(headers.get("Date", ""))
     key_id, scope = credential_in(fields["Credential"], time, "AuthorizationHeaderMalformed", service)
     return SignatureV4(key_id, scope, _names(fields["SignedHeaders"]), fields["Signature"])
-
-
-@lru_cache(maxsize=1024)
-def _assignments(text: str) -> Mapping[str, str]:
-    """Return {name: value} of what precedes the signature in an Authorization header, often the same for a day."""
-    return dict(part.strip().partition("=")[::2] for part in text.split(","))
 
 
 def query_claim(request: S3Request, service: str = "s3") -> SignatureV4:
@@ -150,7 +152,13 @@ def _link_claim(pairs: Pairs, service: str, *, has_signature: bool) -> Signature
 
 def signed_headers(claim: SignatureV4, request: S3Request) -> dict[str, str]:
     """Return the headers that a signature covers, as they have arrived; a missing one is empty."""
-    return {name: _canonical_value(request.headers, name) for name in claim.signed}
+    headers = request.headers
+    if request.names.total == len(headers):
+        # The usual case: each has one line, without a run of spaces.
+        values = [headers.get(name, "").strip(" \t") for name in claim.signed]
+        if "  " not in "".join(values):
+            return dict(zip(claim.signed, values, strict=True))
+    return {name: _canonical_value(headers, name) for name in claim.signed}
 
 
 def is_signed(claim: SignatureV4, secret: str, request: S3Request, payload: str) -> bool:

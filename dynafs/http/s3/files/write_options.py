@@ -2,6 +2,7 @@
 
 from dynafs.files.history.locks import NO_LOCK, Lock
 from dynafs.gateway import Encryption
+from dynafs.http.fields import Headers
 from dynafs.http.s3.call import S3Head, attributes_of
 from dynafs.http.s3.sse import asked_encryption
 from dynafs.http.s3.subresources.acl import acl_field, given_acl
@@ -16,10 +17,18 @@ async def put_options(services: Services, call: S3Head) -> tuple[dict[str, str],
     """Return the metadata, lock and encryption of the new file. Raises DynafsError for an invalid or forbidden one."""
     if not call.parsed.names.options:
         return {}, NO_LOCK, None
-    name, options = call.name, call.parsed.options
+    options = call.parsed.options
+    if not call.parsed.names.has_features:
+        return _metadata_in(options), NO_LOCK, None
+    name = call.name
     check_write(options)
     encryption = await asked_encryption(services, name.bucket, options, call.customer_key)
     acl = acl_field(await given_acl(call.access, name, options))
-    lock, attributes = await given_lock(call.access, name, options), attributes_of(options)
-    metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **given_field(options), **acl}
+    lock = await given_lock(call.access, name, options)
+    metadata = {**_metadata_in(options), **given_field(options), **acl}
     return metadata | await redirect_field(services, options), lock, encryption
+
+
+def _metadata_in(options: Headers) -> dict[str, str]:
+    attributes = attributes_of(options)
+    return {**(attributes.metadata or {}), **(attributes.header_fields or {})}
