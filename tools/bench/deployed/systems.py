@@ -46,7 +46,7 @@ class Dynafs(Store):
         return HOSTS[0], [DYNAFS_S3_PORT + offset for offset in self._offsets]
 
     def _found(self) -> None:
-        self._serve(0)
+        self._serve(0, "--set", "cluster.founding_wait_s=0")
         self._wait_for(0, "/readyz")
         others = range(1, self.site.nodes)
         for node in others:
