@@ -26,6 +26,7 @@ from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.networks import add_machine
 from tests.support.other_stores import aws_profiles, garage, garage_server, minio, minio_server
 from tests.support.ports import free_port
+from tests.support.tls_switch import TLS, TLS_HELP
 
 __all__ = [
     "SECRET", "LocalCluster", "add_machine", "aws_profiles", "box", "free_port", "garage", "garage_server", "minio",
@@ -50,6 +51,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--shard", type=shard_of, metavar="I/N", help="Run the I-th of N parts that take equally long.")
     parser.addoption("--record", action="store_true", help="Write the durations of the tests that run.")
     parser.addoption("--stalls", action="store_true", help="Delay disks, peers and jobs at random, to expose races.")
+    parser.addoption("--tls", action="store_true", help=TLS_HELP)
 
 
 def shard_of(text: str) -> tuple[int, int]:
@@ -66,6 +68,7 @@ def is_everyday_run(config: pytest.Config) -> bool:
 def pytest_configure(config: pytest.Config) -> None:
     keep_freed_memory()
     shared_work.install()
+    TLS.set(is_on=config.getoption("tls"))
     if config.getoption("stalls"):
         os.environ[stalls.VARIABLE] = "1"
         stalls.install()

@@ -1,6 +1,7 @@
 """Requests byte for byte, for what client libraries do not send or do not show."""
 
 import asyncio
+from contextlib import suppress
 from typing import NamedTuple
 
 from tests.support.waiting import WAIT_S_MAX
@@ -42,3 +43,9 @@ async def ask(
     status, *found = head.split(b"\r\n")
     pairs = [line.partition(b": ") for line in found]
     return Answer(int(status.split()[1]), [(name.decode().lower(), value) for name, _, value in pairs], rest)
+
+
+def hang_up(writer: asyncio.StreamWriter) -> None:
+    """End a connection at once. With TLS, `close` would wait for the node."""
+    with suppress(AttributeError):  # Python 3.11.2 cannot abort a TLS connection that has ended
+        writer.transport.abort()

@@ -16,7 +16,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dynafs.http.connections.connection_limits import ConnectionLimits, counted_address
+from tests.http.raw_http import hang_up
 from tests.support.ports import free_port
+from tests.support.tls_switch import TLS
 from tests.support.waiting import WAIT_S_MAX, until
 
 HEAD = b"GET /healthz HTTP/1.1\r\nHost: 127.0.0.1\r\n"
@@ -34,7 +36,7 @@ async def _end_connections() -> AsyncIterator[None]:
     before = resource.getrlimit(resource.RLIMIT_NOFILE)
     yield
     for one in _made:
-        one.writer.transport.abort()
+        hang_up(one.writer)
     await asyncio.sleep(0)
     _made.clear()
     resource.setrlimit(resource.RLIMIT_NOFILE, before)
@@ -48,7 +50,7 @@ class Stranger:
 
     @classmethod
     async def connect(cls, port: int, data: bytes = b"") -> "Stranger":
-        stranger = cls(*await asyncio.open_connection("127.0.0.1", port))
+        stranger = cls(*await asyncio.open_connection("127.0.0.1", port, ssl=TLS.context))
         _made.append(stranger)
         stranger.writer.write(data)
         await stranger.writer.drain()
@@ -86,13 +88,7 @@ async def test_idle_strangers_give_way(make_cluster, events: list) -> None:
     assert [e["limit"] for e in events if e["event"] == "connections.limited"] == ["made_room"]
 
 
-async def test_connections_with_requests_stay_and_a_further_one_gets_503(make_cluster, session: ClientSession) -> None:
-    """Uploads under way are not cut for a new connection, which is refused in words; their places are given back."""
-    cluster = make_cluster(http={"connections_max": 4}, count=1, n=1, r=1, w=1)
-    await cluster.launch("n1")
-    port, limits = cluster.http_ports["n1"], cluster.nodes["n1"].http.limits
-    uploads = [await Stranger.connect(port, PUT_BEGUN) for _ in range(4)]
-    await until(lambda: limits.count == 4 and not limits.total.fresh)
+async def check_refusals(port: int) -> None:
     for _ in range(20):
         one = await Stranger.connect(port, GET)
         answer = await one.answer()
@@ -105,6 +101,21 @@ async def test_connections_with_requests_stay_and_a_further_one_gets_503(make_cl
     descriptors = len(os.listdir("/proc/self/fd"))
     crowd = [await Stranger.connect(port) for _ in range(200)]
     assert len(os.listdir("/proc/self/fd")) <= descriptors + len(crowd) + 64
+
+
+async def test_connections_with_requests_stay_and_a_further_one_gets_503(make_cluster, session: ClientSession) -> None:
+    """Uploads under way are not cut for a new connection, which is refused in words; their places are given back."""
+    cluster = make_cluster(http={"connections_max": 4}, count=1, n=1, r=1, w=1)
+    await cluster.launch("n1")
+    port, limits = cluster.http_ports["n1"], cluster.nodes["n1"].http.limits
+    uploads = [await Stranger.connect(port, PUT_BEGUN) for _ in range(4)]
+    await until(lambda: limits.count == 4 and not limits.total.fresh)
+    if TLS.context:
+        # A response would cost a handshake.
+        with pytest.raises(ConnectionError):
+            await Stranger.connect(port, GET)
+    else:
+        await check_refusals(port)
     for upload in uploads:
         upload.writer.write(b"defghi")
         assert (await upload.answer()).startswith(b"HTTP/1.1 201")
@@ -260,7 +271,7 @@ def write_settings(path: Path, port: int, more: str = "") -> Path:
 def serve(settings: Path, descriptors: tuple[int, int]) -> subprocess.Popen:
     """Start a node with limits (soft, hard) of its descriptors."""
     return subprocess.Popen(
-        [sys.executable, "-m", "dynafs", "serve", "--config", str(settings)],
+        [sys.executable, "-m", "dynafs", "serve", "--config", str(settings), *TLS.arguments()],
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
@@ -289,7 +300,7 @@ async def test_strangers_never_take_the_descriptors_of_the_store(tmp_path: Path)
         async with asyncio.timeout(150), ClientSession(connector=TCPConnector(force_close=True)) as session:
             while True:
                 try:
-                    async with session.get(f"http://127.0.0.1:{port}/readyz") as response:
+                    async with session.get(f"{TLS.scheme}://127.0.0.1:{port}/readyz") as response:
                         if response.status == 200:
                             break
                 except (OSError, ClientError):
@@ -297,14 +308,16 @@ async def test_strangers_never_take_the_descriptors_of_the_store(tmp_path: Path)
             for i in range(1500):
                 await Stranger.connect(port, (b"", HEAD, PUT_BEGUN)[i % 3] if i < 900 else b"")
             # Connections are accepted in order, so the node has dealt with all of them when it answers this one.
-            async with session.get(f"http://127.0.0.1:{port}/healthz") as response:
+            async with session.get(f"{TLS.scheme}://127.0.0.1:{port}/healthz") as response:
                 assert response.status == 200
             count = len(os.listdir(f"/proc/{node.pid}/fd"))
             assert 500 < count < 600 + 128
             for i in range(20):
-                async with session.put(f"http://127.0.0.1:{port}/v1/files/d/{i}", data=bytes(100_000)) as response:
+                async with session.put(
+                    f"{TLS.scheme}://127.0.0.1:{port}/v1/files/d/{i}", data=bytes(100_000)
+                ) as response:
                     assert response.status == 201, await response.text()
-                async with session.get(f"http://127.0.0.1:{port}/v1/files/d/{i}") as response:
+                async with session.get(f"{TLS.scheme}://127.0.0.1:{port}/v1/files/d/{i}") as response:
                     assert len(await response.read()) == 100_000
     finally:
         node.send_signal(signal.SIGTERM)

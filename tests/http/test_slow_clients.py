@@ -3,6 +3,7 @@
 import asyncio
 import json
 import socket
+import time
 
 import pytest
 from aiohttp import ClientSession, TCPConnector
@@ -12,6 +13,8 @@ from dynafs.config import HttpSettings
 from dynafs.errors import BodyIncomplete, BodyTooSlow
 from dynafs.http.connections.pace import Pace
 from dynafs.sim.environment.loop import run_virtually
+from tests.http.raw_http import hang_up
+from tests.support.tls_switch import TLS
 from tests.support.waiting import WAIT_S_MAX, until
 
 MIB = 1 << 20
@@ -25,7 +28,9 @@ FORM_HEAD = (
 
 async def open_from(address: str, port: int, data: bytes, limit: int = MIB):
     """Connect from a loopback address, send bytes, and read nothing."""
-    reader, writer = await asyncio.open_connection("127.0.0.1", port, local_addr=(address, 0), limit=limit)
+    reader, writer = await asyncio.open_connection(
+        "127.0.0.1", port, local_addr=(address, 0), limit=limit, ssl=TLS.context
+    )
     writer.write(data)
     await writer.drain()
     return reader, writer
@@ -56,7 +61,7 @@ async def test_body_below_the_least_rate_is_refused(make_cluster, head: bytes) -
     assert b"\r\nConnection: close\r\n" in answer
     assert b"body_too_slow" in answer
     sending.cancel()
-    writer.close()
+    hang_up(writer)
     await until(lambda: not cluster.nodes["n1"].services.seats.held_bytes)
 
 
@@ -90,7 +95,7 @@ async def test_unread_download_is_cut_with_one_event(make_cluster, session: Clie
     assert reply == [("download.aborted", "client_stalled")]
     with pytest.raises((ConnectionError, asyncio.IncompleteReadError)):
         await reader.readexactly(size_bytes)
-    writer.close()
+    hang_up(writer)
 
 
 @pytest.mark.parametrize(("size_bytes", "count"), [(3 * MIB, 1), (64 << 10, 30)], ids=["download", "small responses"])
@@ -101,17 +106,21 @@ async def test_slow_reader_gets_everything(make_cluster, session: ClientSession,
     await cluster.start("n2")
     async with session.put(cluster.file_url("d/x", "n2"), data=bytes(size_bytes)) as response:
         assert response.status == 201
-    loop, received_bytes = asyncio.get_running_loop(), 0
-    with socket.socket() as client:
-        client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-        client.setblocking(False)
-        await loop.sock_connect(client, ("127.0.0.1", cluster.http_ports["n1"]))
-        await loop.sock_sendall(client, b"GET /v1/files/d/x HTTP/1.1\r\nHost: localhost\r\n\r\n" * count)
-        pauses_s = iter([0.05] * 45)
-        while received_bytes < size_bytes * count and (piece := await loop.sock_recv(client, MIB)):
-            received_bytes += piece.count(0)
-            await asyncio.sleep(next(pauses_s, 0))
-    assert received_bytes == size_bytes * count
+
+    def read_slowly() -> int:
+        connection, received_bytes = socket.socket(), 0
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        connection.settimeout(WAIT_S_MAX)
+        connection.connect(("127.0.0.1", cluster.http_ports["n1"]))
+        with TLS.wrap(connection) as client:
+            client.sendall(b"GET /v1/files/d/x HTTP/1.1\r\nHost: localhost\r\n\r\n" * count)
+            pauses_s = iter([0.05] * 45)
+            while received_bytes < size_bytes * count and (piece := client.recv(MIB)):
+                received_bytes += piece.count(0)
+                time.sleep(next(pauses_s, 0))
+        return received_bytes
+
+    assert await asyncio.to_thread(read_slowly) == size_bytes * count
 
 
 async def test_one_byte_uploads_do_not_stop_others(make_cluster) -> None:
@@ -128,7 +137,7 @@ async def test_one_byte_uploads_do_not_stop_others(make_cluster) -> None:
         async with session.put(cluster.file_url("d/x"), data=bytes(3 * MIB)) as response:
             assert response.status == 201
         for _, writer in strangers:
-            writer.close()
+            hang_up(writer)
         await until(lambda: not seats.held_bytes)
 
 
@@ -147,7 +156,7 @@ async def test_uploads_beyond_the_budget_wait_and_then_get_503(make_cluster, mon
         async with session.put(cluster.file_url("d/third"), data=bytes(100)) as response:
             assert (response.status, (await response.json())["error"]["code"]) == (503, "overloaded")
             assert int(response.headers["Retry-After"]) >= 1
-        writer.close()
+        hang_up(writer)
         await until(lambda: not seats.held_bytes)
         async with session.put(cluster.file_url("d/third"), data=bytes(100)) as response:
             assert response.status == 201
@@ -169,7 +178,7 @@ async def test_stalled_upload_gives_way_to_another_address(make_cluster) -> None
     for task in left:
         task.cancel()
     for _, writer in strangers:
-        writer.close()
+        hang_up(writer)
 
 
 async def test_stalled_downloads_give_way_to_another_address(make_cluster, session: ClientSession) -> None:
@@ -188,7 +197,7 @@ async def test_stalled_downloads_give_way_to_another_address(make_cluster, sessi
     async with session.get(cluster.file_url("huge/f")) as response:
         assert (response.status, len(await response.read())) == (200, 33 * MIB)
     for _, writer in strangers:
-        writer.close()
+        hang_up(writer)
     await until(lambda: not downloads.held_bytes)
 
 

@@ -21,6 +21,7 @@ from tests.memory.buffers import no_buffer_survives
 from tests.support.encryption import ENCRYPTION
 from tests.support.local_cluster import LocalCluster
 from tests.support.ports import free_port
+from tests.support.tls_switch import TLS
 from tests.support.waiting import WAIT_S_MAX, until
 from tools.bench.s3_requests import Signer
 
@@ -78,9 +79,9 @@ class Scene:
     """A cluster with the bucket `demo`. All requests go to n1."""
 
     def __init__(self, path, count, has_tls, settings):
-        self._s3_port, self._tls = free_port(), None
+        self._s3_port, self._tls = free_port(), TLS.context
         http_settings = {"token": TOKEN, **settings.pop("http", {})}
-        if has_tls:
+        if has_tls and not self._tls:
             files = prepare_certificate(path)
             http_settings |= {"tls_certificate": str(files.certificate), "tls_key": str(files.key)}
             self._tls = ssl.create_default_context(cafile=files.authority)
@@ -150,7 +151,7 @@ class Scene:
             connection = self._tls.wrap_socket(connection, server_hostname="localhost")
         with connection, closing(http.client.HTTPResponse(connection)) as response:
             whole = b"".join((head, request.before, memoryview(DATA)[: request.size_bytes], request.after))
-            with suppress(ConnectionError):  # the response may come first
+            with suppress(ConnectionError, ssl.SSLEOFError):  # the response may come first
                 connection.sendall(memoryview(whole)[: len(whole) - unsent_bytes])
             if leaves:
                 return 0, b""

@@ -28,6 +28,7 @@ from tests.memory.scene import (
 )
 from tests.support.coding import turn_code_on
 from tests.support.encryption import turn_encryption_on
+from tests.support.tls_switch import TLS
 from tests.support.waiting import until
 
 JSON = {"content-type": "application/json"}
@@ -127,7 +128,7 @@ async def test_quorum_is_lost(make_scene):
     [("cut", "sealed"), ("flip", "plain"), ("flip", "sealed"), ("flip", "coded"), ("silence", "plain")],
 )
 async def test_peers_fail_in_the_middle_of_a_transfer(make_scene, links, fault, kind):
-    scene = await make_scene(3, links=links, peers={"seal": "always" if kind == "sealed" else "never"})
+    scene = await make_scene(3, links=links, peers={"seal": "always" if kind == "sealed" or TLS.context else "never"})
     if kind == "coded":
         await turn_code_on(scene.cluster)
     # A full node has no chunks of its own, so it needs its peers for reads, too.

@@ -27,6 +27,7 @@ from dynafs.node import Node
 from tests.support.patience import ShortWaits
 from tests.support.ports import free_port
 from tests.support.store_rows import StoreRows
+from tests.support.tls_switch import TLS
 from tests.support.waiting import until
 
 #: Differs between processes: nodes keep gossiping to the port of a stopped peer, which another test's node may get.
@@ -77,7 +78,7 @@ class LocalCluster:
                 request_s=request_s, shutdown_s=0.5, reconnect_max_s=0.2, hedge_min_ms=200, ping_timeout_s=20.0
             ),
         )
-        for section, values in {**self.changes, **changes}.items():
+        for section, values in (*TLS.settings().items(), *{**self.changes, **changes}.items()):
             part = msgspec.structs.replace(getattr(settings, section), **values)
             settings = msgspec.structs.replace(settings, **{section: part})
         check_settings(settings)
@@ -126,7 +127,7 @@ class LocalCluster:
         return StoreRows(self.nodes[name].store)
 
     def url(self, name: str = "n1") -> str:
-        return f"http://127.0.0.1:{self.http_ports[name]}"
+        return f"{TLS.scheme}://127.0.0.1:{self.http_ports[name]}"
 
     def file_url(self, path: str, name: str = "n1") -> str:
         return f"{self.url(name)}/v1/files/{path}"

@@ -18,6 +18,7 @@ from dynafs.cli.nodes.dev_settings import PEER_PORT_OFFSET, S3_PORT_OFFSET, prep
 from tests.support import patience
 from tests.support.commands import ROOT, ForkedProcess, start_command
 from tests.support.ports import free_port
+from tests.support.tls_switch import TLS
 
 START_S_MAX = 60
 STOP_S_MAX = 60
@@ -63,10 +64,10 @@ class ProcessCluster:
                 file.write(f"\n[{section}]\n" + "".join(f"{name} = {value}\n" for name, value in values.items()))
 
     def url(self, name: str) -> str:
-        return f"http://127.0.0.1:{self.port + int(name[1:]) - 1}"
+        return f"{TLS.scheme}://127.0.0.1:{self.port + int(name[1:]) - 1}"
 
     def s3_url(self, name: str) -> str:
-        return f"http://127.0.0.1:{s3_port(int(name[1:]), self.port)}"
+        return f"{TLS.scheme}://127.0.0.1:{s3_port(int(name[1:]), self.port)}"
 
     def peer_port(self, name: str) -> int:
         return self.port + PEER_PORT_OFFSET + int(name[1:])
@@ -94,6 +95,7 @@ class ProcessCluster:
                     "serve",
                     "--config",
                     self.configs[name],
+                    *TLS.arguments(),
                     stdout=log,
                     stderr=log,
                     variables=self._variables | self.environment.get(name, {}),

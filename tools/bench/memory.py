@@ -11,6 +11,7 @@ import argparse
 import asyncio
 import http.client
 import os
+import ssl
 import sys
 import tempfile
 import time
@@ -24,6 +25,7 @@ from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from dynafs.access.signature_v4 import UNSIGNED
+from tests.support.tls_switch import TLS, TLS_HELP
 from tools.bench.machine import peak_resident_bytes
 from tools.bench.peers.stores import DynafsStore, running
 from tools.bench.s3_requests import BUCKET
@@ -80,11 +82,13 @@ def _attempt(store: DynafsStore, case: Case, number: int) -> int:
         headers["content-length"] = str(case.size_mib * MIB)
     host, leaves = urlsplit(url).netloc, LEFT in case.statuses
     with closing(http.client.HTTPConnection(host, timeout=300)) as connection, suppress(OSError):
-        connection.request(case.method, url.removeprefix(f"http://{host}"), headers=headers)
+        connection.connect()
+        connection.sock = TLS.wrap(connection.sock)
+        connection.request(case.method, url.removeprefix(f"{TLS.scheme}://{host}"), headers=headers)
         if case.method == "GET":
             response = connection.getresponse()
             return LEFT if len(response.read(case.size_mib * MIB)) == case.size_mib * MIB else response.status
-        with suppress(ConnectionError):  # a refusal may come before the end of the body
+        with suppress(ConnectionError, ssl.SSLEOFError):  # a refusal may come before the end of the body
             _send_body(connection, case.size_mib * MIB - (1 if leaves else 0))
             if leaves:
                 return LEFT
@@ -153,7 +157,9 @@ def main() -> int:
     parser.add_argument("--limit-mib", type=int, default=400)
     parser.add_argument("--source", type=Path, default=ROOT, help="the checkout that the nodes run")
     parser.add_argument("--data", type=Path, default=ROOT / ".dynafs")
+    parser.add_argument("--tls", action="store_true", help=TLS_HELP)
     chosen = parser.parse_args()
+    TLS.set(is_on=chosen.tls)
     if unknown := [name for name in chosen.cases if name not in CASES]:
         parser.error(f"no case is named {unknown[0]}; choose from {', '.join(CASES)}")
     if min(chosen.uploads, chosen.size_mib, chosen.failed_mib, chosen.clients) < 1:

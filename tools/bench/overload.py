@@ -18,6 +18,7 @@ import urllib.request
 from pathlib import Path
 from typing import NamedTuple
 
+from tests.support.tls_switch import TLS, TLS_HELP
 from tools.bench.machine import SLOW_PYTHON, heading, is_optimised_build, touch_memory
 from tools.bench.peers.load import Load
 from tools.bench.peers.options import Options
@@ -49,7 +50,9 @@ def main() -> int:
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=int, default=5)
+    parser.add_argument("--tls", action="store_true", help=TLS_HELP)
     chosen = parser.parse_args()
+    TLS.set(is_on=chosen.tls)
     cases = chosen.cases.split(",")
     if unknown := set(cases) - set(LOADS):
         parser.error(f"--cases: {', '.join(sorted(unknown))} unknown; choose from {', '.join(LOADS)}")

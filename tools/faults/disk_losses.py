@@ -115,7 +115,7 @@ async def rot(stage: Stage) -> None:
     async with stage.cluster(3) as (cluster, client):
         await cluster.start()
         for number in range(60):
-            await client.put(f"demo/f{number}", client.rng.choice([100_000, MIB, 3 * MIB]), cluster.names)
+            await client.put(f"demo/f{number}", client.rng.choice([100_000, MIB, 3 * MIB, 9 * MIB]), cluster.names)
         _flip(cluster, "n2", 40, client.rng)
         outcomes = [await client.read_all(cluster.names) for _ in range(3)]
         check(f"no wrong byte is served: {outcomes}", all(set(one) == {"right"} for one in outcomes))

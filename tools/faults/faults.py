@@ -17,6 +17,7 @@ import sys
 import tempfile
 from pathlib import Path
 
+from tests.support.tls_switch import TLS, TLS_HELP
 from tools.faults.disk_limits import full, power, space
 from tools.faults.disk_losses import refill, rot, wipe
 from tools.faults.node_faults import clocks, kill, slow
@@ -34,7 +35,9 @@ def main() -> None:
     parser.add_argument("--files", type=int, default=1500, help="files that `space` makes and deletes")
     parser.add_argument("--overwrites", type=int, default=12, help="times that `space` overwrites 256 MiB")
     parser.add_argument("names", nargs="*", choices=[*CHECKS, []], metavar="NAME")
+    parser.add_argument("--tls", action="store_true", help=TLS_HELP)
     chosen = parser.parse_args()
+    TLS.set(is_on=chosen.tls)
     ctypes.CDLL(None).prctl(36, 1)  # PR_SET_CHILD_SUBREAPER: no process of a node outlives this run
     print_step(f"seed {chosen.seed}")
     root = chosen.keep or Path(tempfile.mkdtemp(prefix="dynafs-faults-"))

@@ -32,6 +32,7 @@ from pathlib import Path
 import aiohttp
 
 from tests.support.processes import QUICK_HEALING, ProcessCluster
+from tests.support.tls_switch import TLS, TLS_HELP
 from tools.faults.progress import check, print_step
 from tools.faults.status_watch import WatchedCluster
 
@@ -118,6 +119,7 @@ class Strangers:
                 "127.0.0.1",
                 port,
                 local_addr=(STRANGER, 0),
+                ssl=TLS.context,
             )
             self.held.add(one)
 
@@ -247,7 +249,9 @@ def main() -> int:
     parser.add_argument("--connections", type=int, default=2000)
     parser.add_argument("--seconds", type=float, default=10.0)
     parser.add_argument("--keep", type=Path)
+    parser.add_argument("--tls", action="store_true", help=TLS_HELP)
     options = parser.parse_args()
+    TLS.set(is_on=options.tls)
     if unknown := set(options.kinds) - set(KINDS):
         parser.error(f"unknown: {', '.join(sorted(unknown))}")
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]

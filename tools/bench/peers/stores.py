@@ -17,6 +17,7 @@ from dynafs.cli.nodes.dev_settings import read_plan
 from dynafs.client import DynafsClient
 from dynafs.ring.fragments import CODE
 from tests.support.processes import ProcessCluster
+from tests.support.tls_switch import TLS
 from tools.bench import garage_cluster, minio_cluster
 from tools.bench.machine import cpu_s
 from tools.bench.peers.load import Load, send, write_once
@@ -104,7 +105,7 @@ class DynafsStore(Store):
 
     async def start(self) -> None:
         await self.cluster.start(source=self.source)
-        await s3_lines(self.folder, None)  # creates the access key
+        await s3_lines(self.folder, TLS.authority)  # creates the access key
         if self.is_coded:
             await self.turn_code_on()
 
