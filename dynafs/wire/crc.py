@@ -18,8 +18,9 @@ def joined_crc(first_crc: int, second_crc: int, second_size_bytes: int, polynomi
 def _power_of_x(exponent: int, polynomial: int) -> int:
     if exponent < polynomial.bit_length():
         return 1 << (polynomial.bit_length() - 1 - exponent)
-    half = exponent // 2
-    return _product(_power_of_x(half, polynomial), _power_of_x(exponent - half, polynomial), polynomial)
+    # All sizes share the powers of two, so those stay in the cache.
+    part = 1 << (exponent - 1).bit_length() - 1
+    return _product(_power_of_x(part, polynomial), _power_of_x(exponent - part, polynomial), polynomial)
 
 
 def _product(left: int, right: int, polynomial: int) -> int:
