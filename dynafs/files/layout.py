@@ -30,6 +30,13 @@ def read_size_bytes(chunk_size_bytes: int) -> int:
     return SLICE_SIZE_BYTES if is_sliced else chunk_size_bytes
 
 
+def _step_bytes(chunk_size_bytes: int) -> int:
+    """Return the distance between the reads of a chunk: as many whole quarters as fit. If it is coded, each of its
+    fragments is then fetched once."""
+    read_bytes, quarter_bytes = read_size_bytes(chunk_size_bytes), -(-chunk_size_bytes // SLICES_MAX)
+    return read_bytes if read_bytes == chunk_size_bytes else read_bytes - read_bytes % quarter_bytes
+
+
 class Span(NamedTuple):
     """A part of one chunk: bytes start to stop (exclusive) of chunk `number`. size_bytes: size of the whole chunk."""
 
@@ -41,7 +48,7 @@ class Span(NamedTuple):
     @property
     def read(self) -> tuple[int, int]:
         """The read of a download in which it begins: the numbers of the chunk and of its slice."""
-        return self.number, self.start // read_size_bytes(self.size_bytes)
+        return self.number, self.start // _step_bytes(self.size_bytes)
 
     @property
     def is_whole(self) -> bool:
@@ -103,8 +110,8 @@ class Layout:
             size = min(self.chunk_size_bytes, part_size - index * self.chunk_size_bytes)
             taken = min(size - skipped, stop - position)
             if is_sliced and size > SLICE_SIZE_BYTES and not (keeps_whole and taken == size):
-                read_bytes = read_size_bytes(size)
-                taken = min(taken, read_bytes - skipped % read_bytes)
+                step_bytes = _step_bytes(size)
+                taken = min(taken, step_bytes - skipped % step_bytes)
             yield Span(self._numbers[run] + part * self._chunks_in(part_size) + index, skipped, skipped + taken, size)
             position += taken
 

@@ -10,6 +10,7 @@ from dynafs.errors import RangeNotSatisfiable
 from dynafs.files.layout import Layout, join_layouts
 from dynafs.files.manifest import PAGE_CHUNKS, plan_pages, split_ids
 from dynafs.files.ranges import RANGE_COUNT_MAX, parse_ranges
+from dynafs.wire.fragments import FragmentOrigin, quarters
 
 
 @pytest.mark.parametrize(
@@ -137,3 +138,11 @@ def test_pages_list_every_chunk_in_order(count: int) -> None:
     assert (not pages) == (count <= PAGE_CHUNKS)
     if pages:
         assert [one for page in pages for one in split_ids(page)] == ids
+
+
+@pytest.mark.parametrize("size_bytes", [(1 << 20) + 1, 1_500_000, 2 << 20, 2_500_001, (4 << 20) - 1, 4 << 20])
+def test_download_of_a_coded_chunk_asks_for_each_fragment_once(size_bytes):
+    reads = [span for ((_, span),) in Layout(4 << 20, [(1, size_bytes)]).shared_spans([(0, size_bytes)])]
+    origin = FragmentOrigin(bytes(32), size_bytes)
+    assert len([part for one in reads for part in quarters(origin, one.start, one.stop)]) == 4
+    assert max(one.stop - one.start for one in reads) <= 1 << 20
