@@ -312,6 +312,8 @@ class BulkLane:
         if link.is_distant:
             # Over a long way without loss, two would take turns to idle, and TCP would start slowly each time.
             most = link.width
+        elif gathering := [one for one in ready if one.is_gathering]:
+            return gathering[0]
         if link.is_long:
             del ready[most:]
             self._spreader.watch()

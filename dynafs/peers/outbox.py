@@ -60,6 +60,11 @@ class Outbox:
         """All bytes that the peer has confirmed."""
         return self._confirmed_bytes
 
+    @property
+    def window_bytes(self) -> int:
+        """The size of the send window."""
+        return self._window.size_bytes
+
     def untouched(self, request_id: int) -> Outgoing | None:
         """Return a transfer of which no byte has left."""
         return None if request_id in self._begun else self.transfers.frames.get(request_id)

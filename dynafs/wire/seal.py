@@ -19,15 +19,18 @@ from dynafs.wire.noise import TAG_SIZE_BYTES, Cipher, Data
 
 _LENGTH = Struct(">I")
 OVERHEAD_SIZE_BYTES = _LENGTH.size + TAG_SIZE_BYTES
-#: Small enough to stay in a processor's cache while it is opened, large enough for its own cost not to matter.
-RECORD_SIZE_BYTES_MAX = 64 << 10
+#: What every node accepts, and what those with `features.LARGE_RECORDS` do. After each one, a thread must get the GIL
+#: back; a large one still stays in a processor's cache while it is opened.
+RECORD_SIZE_BYTES_MAX, LARGE_RECORD_SIZE_BYTES_MAX = 64 << 10, 256 << 10
 #: Pieces up to this size are copied together into one record; larger ones are encrypted from where they are.
 JOINED_SIZE_BYTES_MAX = 16 << 10
 #: Sealed at once: a few tenths of a millisecond.
 BATCH_SIZE_BYTES_MAX = 1 << 20
-#: The larger buffer holds whole records, so that a stream of full ones leaves no rest to move to its front.
+#: A read between frames is short, since a thread may take over. Others take a large record and what follows it.
+FIRST_READ_SIZE_BYTES, READ_SIZE_BYTES = 64 << 10, LARGE_RECORD_SIZE_BYTES_MAX + (4 << 10)
+#: In the larger buffer, a record that begins in a first read need not be moved.
 RECEIVE_BUFFER_SIZE_BYTES_MIN = 16 << 10
-RECEIVE_BUFFER_SIZE_BYTES_MAX = 4 * (RECORD_SIZE_BYTES_MAX + OVERHEAD_SIZE_BYTES)
+RECEIVE_BUFFER_SIZE_BYTES_MAX = FIRST_READ_SIZE_BYTES + READ_SIZE_BYTES
 
 
 class Sealer:
@@ -40,24 +43,24 @@ class Sealer:
         #: contents of the next records
         self._waiting: deque[Data] = deque()
 
-    def add(self, pieces: Sequence[Data]) -> None:
+    def add(self, pieces: Sequence[Data], record_bytes: int = RECORD_SIZE_BYTES_MAX) -> None:
         """Queue bytes behind those that wait. They must not change until they are sealed."""
         if sum(map(len, pieces)) <= JOINED_SIZE_BYTES_MAX:
             self._waiting.append(b"".join(pieces))
         else:
-            self._waiting.extend(_contents(pieces))
+            self._waiting.extend(_contents(pieces, record_bytes))
 
-    def take(self) -> bytes | bytearray:
-        """Return the next records; empty when nothing waits."""
+    def take(self, size_bytes_max: int = BATCH_SIZE_BYTES_MAX) -> bytes | bytearray:
+        """Return the next records; empty when nothing waits. size_bytes_max: no less than a record."""
         if len(self._waiting) == 1 and len(self._waiting[0]) <= JOINED_SIZE_BYTES_MAX:
             content = self._waiting.popleft()
             length = _LENGTH.pack(len(content))
             return length + self._cipher.encrypt(content, length)
-        return self._take_batch()
+        return self._take_batch(size_bytes_max) if self._waiting else b""
 
-    def _take_batch(self) -> bytearray:
+    def _take_batch(self, size_bytes_max: int) -> bytearray:
         taken, size_bytes = [], 0
-        while self._waiting and size_bytes + len(self._waiting[0]) <= BATCH_SIZE_BYTES_MAX:
+        while self._waiting and size_bytes + len(self._waiting[0]) <= size_bytes_max:
             content = self._waiting.popleft()
             taken.append(content)
             size_bytes += len(content)
@@ -72,7 +75,7 @@ class Sealer:
         return sealed
 
 
-def _contents(pieces: Sequence[Data]) -> Iterator[Data]:
+def _contents(pieces: Sequence[Data], record_bytes: int) -> Iterator[Data]:
     """Cut bytes into the contents of records."""
     small: list[Data] = []
     size_bytes = 0
@@ -83,8 +86,8 @@ def _contents(pieces: Sequence[Data]) -> Iterator[Data]:
             small, size_bytes = [], 0
         if len(piece) > JOINED_SIZE_BYTES_MAX:
             view = memoryview(piece)
-            for start in range(0, len(view), RECORD_SIZE_BYTES_MAX):
-                yield view[start : start + RECORD_SIZE_BYTES_MAX]
+            for start in range(0, len(view), record_bytes):
+                yield view[start : start + record_bytes]
         else:
             small.append(piece)
             size_bytes += len(piece)
@@ -117,16 +120,17 @@ class SealedDecoder:
 
     @property
     def missing_bytes(self) -> int:
-        """How many bytes are sure to come before that body is whole. The overhead of its records is not counted."""
-        return max(self._frames.missing_bytes - (self._end - self._start), 0)
+        """As in FrameDecoder."""
+        return self._frames.missing_bytes
 
     def get_buffer(self) -> memoryview:
         """Return memory for the next received bytes; never empty."""
         if self._start == self._end:
             self._start = self._end = 0
-        elif self._end == len(self._buffer):
+            return self._view[: READ_SIZE_BYTES if self._frames.missing_bytes else FIRST_READ_SIZE_BYTES]
+        if self._end == len(self._buffer) or self._start > FIRST_READ_SIZE_BYTES:
             self._make_room()
-        return self._view[self._end :]
+        return self._view[self._end : self._start + READ_SIZE_BYTES]
 
     def _make_room(self) -> None:
         """Move what is not opened yet to the front; of a larger buffer when this one was filled for the first time."""
@@ -145,7 +149,7 @@ class SealedDecoder:
         start = self._start
         while self._end - start >= OVERHEAD_SIZE_BYTES:
             (content_size_bytes,) = _LENGTH.unpack_from(self._buffer, start)
-            if content_size_bytes > RECORD_SIZE_BYTES_MAX:
+            if content_size_bytes > LARGE_RECORD_SIZE_BYTES_MAX:
                 raise RemoteProtocolError(f"a sealed record of {content_size_bytes} bytes is over the limit")
             content = start + _LENGTH.size
             end = content + content_size_bytes + TAG_SIZE_BYTES

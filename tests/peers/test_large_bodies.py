@@ -7,11 +7,13 @@ import threading
 import pytest
 
 from dynafs.errors import PeerUnreachable
-from dynafs.peers import large_bodies
+from dynafs.peers import large_bodies, send_window
 from dynafs.ports import Answer
 from dynafs.threads.sockets import lend
+from dynafs.wire.fragments import TRAILER_SIZE_BYTES
 from dynafs.wire.messages.records import ReadRecord, RecordReply
-from tests.support.pairs import BIG, SealedPair
+from dynafs.wire.noise import Cipher
+from tests.support.pairs import BIG, SealedPair, credentials
 from tests.support.waiting import WAIT_S_MAX, until
 
 SENDING, RECEIVING = "_seal_and_send", "_receive_and_open"
@@ -42,15 +44,15 @@ class Ends:
         self.served.append(body)
         return Answer(RecordReply(request.key))
 
-    def lend(self, descriptor, job, *arguments):
+    def lend(self, descriptor, job, *arguments, **named):
         def held(socket, *arguments):
             self.go_on.wait(WAIT_S_MAX)
             return job(self.change(socket), *arguments)
 
         if job.__name__ != self.held_kind:
-            return lend(descriptor, job, *arguments)
+            return lend(descriptor, job, *arguments, **named)
         self.held_kind, self.is_held = "", True
-        return lend(descriptor, held, *arguments)
+        return lend(descriptor, held, *arguments, **named)
 
     def call(self, body):
         return self.calling.call(ReadRecord(b"key"), body, WAIT_S_MAX)
@@ -148,10 +150,69 @@ async def test_listener_that_stops_reading_meanwhile_stays_stopped(ends):
     ends.listening.set_reading(on=True)
     await asyncio.sleep(0.02)
     ends.listening.set_reading(on=False)
+    following = ends.call(BIG)
     ends.go_on.set()
     await asyncio.sleep(0.1)
-    assert not ends.served
+    assert len(ends.served) <= 1
     ends.listening.set_reading(on=True)
-    await call
-    is_whole = ends.served == [BIG]
+    await asyncio.gather(call, following)
+    is_whole = ends.served == [BIG, BIG]
     assert is_whole
+
+
+async def test_receipt_takes_nothing_back_while_a_thread_has_a_whole_body(ends, monkeypatch):
+    """The caller would end the connection."""
+    receive, loop, wholes = large_bodies._receive_and_open, asyncio.get_running_loop(), []
+
+    def receive_and_confirm(*arguments):
+        received = receive(*arguments)
+        wholes.extend(received.frames)
+        loop.call_soon_threadsafe(ends.listening.send_receipt)
+        return received
+
+    def confirm_and_lend(descriptor, job, *arguments, **named):
+        if job is not receive:
+            return lend(descriptor, job, *arguments, **named)
+        if not arguments[0].unfinished[1]:
+            return None
+        ends.listening.send_receipt()
+        return lend(descriptor, receive_and_confirm, *arguments, **named)
+
+    monkeypatch.setattr(large_bodies, "lend", confirm_and_lend)
+    async with asyncio.timeout(WAIT_S_MAX):
+        while not wholes:
+            await ends.call(BIG)
+
+
+async def test_two_fragments_for_a_node_share_a_connection(ends):
+    def call(body):
+        return ends.pair.pool.call("b", ReadRecord(b"key"), body, timeout_s=WAIT_S_MAX, is_bulk=True)
+
+    fragment = BIG[: (1 << 20) + TRAILER_SIZE_BYTES]
+    await asyncio.gather(call(fragment), call(fragment))
+    assert len(ends.pair.listener.connections) == 2
+    await asyncio.gather(call(BIG), call(BIG))
+    await until(lambda: len(ends.pair.listener.connections) == 3)
+
+
+@pytest.mark.parametrize(
+    ("wire_version", "window_kib", "record_kib"), [(8, 8192, 64), (9, 1024, 64), (9, 8192, 256)], ids=str
+)
+async def test_records_are_large_only_for_a_new_peer_on_a_fast_link(wire_version, window_kib, record_kib, monkeypatch):
+    sizes, decrypt = [], Cipher.decrypt_into
+
+    def measure(cipher, data, associated, target):
+        sizes.append(len(target))
+        decrypt(cipher, data, associated, target)
+
+    monkeypatch.setattr(Cipher, "decrypt_into", measure)
+    for limit in ("WINDOW_BYTES_FIRST", "WINDOW_BYTES_MAX"):
+        monkeypatch.setattr(send_window, limit, window_kib << 10)
+    pair = SealedPair(credentials("b", wire_version=wire_version, seal="always"))
+    await pair.open()
+    try:
+        await pair.wait_up()
+        await pair.pool.call("b", ReadRecord(b"key"), BIG[: 1 << 20], timeout_s=WAIT_S_MAX, is_bulk=True)
+    finally:
+        await pair.close()
+    assert max(sizes) == record_kib << 10

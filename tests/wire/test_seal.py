@@ -9,6 +9,7 @@ from dynafs.wire.frames import Frame, FrameKind, encode_frame
 from dynafs.wire.noise import Cipher
 from dynafs.wire.seal import (
     BATCH_SIZE_BYTES_MAX,
+    LARGE_RECORD_SIZE_BYTES_MAX,
     OVERHEAD_SIZE_BYTES,
     RECORD_SIZE_BYTES_MAX,
     SealedDecoder,
@@ -19,10 +20,11 @@ KEY = bytes(range(32))
 FRAMES = st.lists(
     st.tuples(
         st.sampled_from(FrameKind), st.integers(0, 2**32 - 1), st.binary(max_size=200),
-        st.one_of(st.binary(max_size=100), st.integers(10_000, 200_000).map(bytes)),
+        st.one_of(st.binary(max_size=100), st.integers(10_000, 700_000).map(bytes)),
     ),
     max_size=6,
 )  # fmt: skip
+RECORD_SIZES = st.sampled_from([RECORD_SIZE_BYTES_MAX, 100_001, LARGE_RECORD_SIZE_BYTES_MAX])
 
 
 def pieces(frames: list[tuple]) -> list[bytes]:
@@ -30,9 +32,9 @@ def pieces(frames: list[tuple]) -> list[bytes]:
     return [one for kind, rid, head, body in frames for one in (encode_frame(kind, rid, head, len(body)), body) if one]
 
 
-def sealed(frames: list[tuple]) -> bytes:
+def sealed(frames: list[tuple], record_bytes: int = RECORD_SIZE_BYTES_MAX) -> bytes:
     sealer = Sealer(Cipher(KEY))
-    sealer.add(pieces(frames))
+    sealer.add(pieces(frames), record_bytes)
     return b"".join(iter(sealer.take, b""))
 
 
@@ -50,10 +52,12 @@ def feed(decoder: SealedDecoder, data: bytes, cuts: list[int]) -> list[Frame]:
     return found
 
 
-@given(FRAMES, st.lists(st.integers(1, 70_000), max_size=20), st.integers(0, 2000))
-def test_frames_arrive_whatever_the_slicing(frames: list[tuple], cuts: list[int], early: int) -> None:
+@given(FRAMES, st.lists(st.integers(1, 70_000), max_size=20), st.integers(0, 2000), RECORD_SIZES)
+def test_frames_arrive_whatever_the_slicing(
+    frames: list[tuple], cuts: list[int], early: int, record_bytes: int
+) -> None:
     """Also when some of the bytes came with the handshake."""
-    data = sealed(frames)
+    data = sealed(frames, record_bytes)
     decoder = SealedDecoder(Cipher(KEY), data[:early])
     found = decoder.buffer_updated(0) + feed(decoder, data[early:], cuts)
     assert found == [Frame(*frame) for frame in frames]
@@ -114,7 +118,7 @@ def test_records_out_of_order_are_refused(order: tuple[int, ...]) -> None:
 def test_record_over_the_limit_is_refused_before_it_is_there() -> None:
     decoder = SealedDecoder(Cipher(KEY), b"")
     with pytest.raises(RemoteProtocolError, match="over the limit"):
-        feed(decoder, (RECORD_SIZE_BYTES_MAX + 1).to_bytes(4, "big") + bytes(OVERHEAD_SIZE_BYTES), [])
+        feed(decoder, (LARGE_RECORD_SIZE_BYTES_MAX + 1).to_bytes(4, "big") + bytes(OVERHEAD_SIZE_BYTES), [])
 
 
 def test_large_bodies_are_sealed_a_bounded_part_at_a_time() -> None:
