@@ -10,10 +10,12 @@ more than 5 % of the requests were hedged, or a request failed.
 
 import argparse
 import asyncio
+import math
 import re
 import statistics
 import sys
 import tempfile
+import time
 import urllib.request
 from pathlib import Path
 from typing import NamedTuple
@@ -30,6 +32,10 @@ ROOT = Path(__file__).resolve().parents[2]
 CONNECTIONS = (5, 10, 20, 40)
 OVERLOAD = 4
 GOODPUT_MIN, HEDGED_MAX = 0.85, 0.05
+#: The time allowed for each connection to open with TLS. Goodput leaves it out, or it would fall with their number.
+HANDSHAKE_S = 0.01
+HEDGES = 'dynafs_hedges_total{outcome="sent"}'
+SERVED = r'dynafs_http_requests_total{method="\w+",status="2\d\d"}'
 
 
 class Figures(NamedTuple):
@@ -94,21 +100,43 @@ async def _medians(
 
 
 async def _run(store: NativeStore, load: Load, seconds: int, urls: list[list[str]]) -> Figures:
-    before = _hedges(store)
-    turn = await measure_load(store, seconds, load, urls)
-    hedged = (_hedges(store) - before) / max(turn["rate"] * seconds + turn["failed"], 1)
     connections = load.connections * len(urls)
-    return Figures(connections, turn["rate"], turn["p99_ms"], turn["cpu_ms"], hedged, int(turn["failed"]))
+    opening_s = math.ceil(connections * HANDSHAKE_S) if TLS.context else 0
+    seconds += opening_s
+    hedges, served = _total(store, HEDGES), _total(store, SERVED)
+    turn, (early, early_s) = await asyncio.gather(
+        measure_load(store, seconds, load, urls), _served_within(store, opening_s, served)
+    )
+    if early_s >= seconds:
+        sys.exit(f"{connections} connections were still opening after {seconds} s; raise --seconds")
+    requests = turn["rate"] * seconds
+    hedged = (_total(store, HEDGES) - hedges) / max(requests + turn["failed"], 1)
+    goodput = max(requests - early, 0) / (seconds - early_s)
+    return Figures(connections, goodput, turn["p99_ms"], turn["cpu_ms"], hedged, int(turn["failed"]))
 
 
-def _hedges(store: NativeStore) -> float:
-    """Return the number of hedged reads of all nodes so far."""
-    total = 0.0
-    for url in store.native_urls:
-        with urllib.request.urlopen(f"{url}/metrics", timeout=60) as answer:
-            found = re.search(r'^dynafs_hedges_total{outcome="sent"} (\S+)', answer.read().decode(), re.MULTILINE)
-        total += float(found[1]) if found else 0.0
-    return total
+async def _served_within(store: NativeStore, seconds: int, before: float) -> tuple[float, float]:
+    """Wait; return the number of requests that were served meanwhile, and the time until they were counted."""
+    if not seconds:
+        return 0, 0
+    began_s = time.monotonic()
+    await asyncio.sleep(seconds)
+
+    def count(url: str) -> tuple[float, float]:
+        return _counted(url, SERVED), time.monotonic() - began_s
+
+    found = await asyncio.gather(*(asyncio.to_thread(count, url) for url in store.native_urls))
+    return sum(served for served, _ in found) - before, statistics.mean(after_s for _, after_s in found)
+
+
+def _total(store: NativeStore, series: str) -> float:
+    return sum(_counted(url, series) for url in store.native_urls)
+
+
+def _counted(url: str, series: str) -> float:
+    """Return the sum of a node's series that match a pattern."""
+    with urllib.request.urlopen(f"{url}/metrics", timeout=60, context=TLS.context) as answer:
+        return sum(map(float, re.findall(rf"^{series} (\S+)", answer.read().decode(), re.MULTILINE)))
 
 
 def _table(found: dict[str, list[Figures]]) -> str:

@@ -95,9 +95,12 @@ class Strangers:
 
     async def come(self) -> None:
         self.task = asyncio.create_task(self.hold())
-        # All accepted connections open within this time; a node may refuse the others.
-        with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self.are_there.wait(), COME_S_MAX)
+        # TLS handshakes take their time. Once the number stops growing, a node refuses or closes the others.
+        before = -1
+        while not self.are_there.is_set() and len(self.held) > before:
+            before = len(self.held)
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(self.are_there.wait(), COME_S_MAX)
 
     async def hold(self) -> None:
         while True:
