@@ -8,14 +8,14 @@ from functools import partial
 from typing import NamedTuple, Protocol
 
 from dynafs.admission.reservation import Client, Reservation
-from dynafs.contents.cached_runs import CachedRuns
+from dynafs.contents.cached_runs import CachedRuns, load_in_time
 from dynafs.contents.lookahead import Lookahead
 from dynafs.contents.pins import Pin
 from dynafs.coordinator.prefetch import Prefetcher
 from dynafs.files import FileName, Version
 from dynafs.files.layout import SLICE_SIZE_BYTES, Span, read_size_bytes
 from dynafs.files.manifest import PAGE_CHUNKS
-from dynafs.ports import CachedRange
+from dynafs.ports.rows import CachedRange, ColdRange
 
 #: A client that needs longer for one chunk gets no further chunks fetched ahead.
 SLOW_S = 1.0
@@ -46,7 +46,7 @@ class ChunkSource(Protocol):
         ...
 
     def cached_range(self, chunk_id: bytes, start: int, stop: int) -> CachedRange | None:
-        """Return a range of a chunk for a thread to read, if this node has it in the page cache."""
+        """Return a range of a chunk for a thread to read, if this node has it."""
         ...
 
     async def take(self, size_bytes: int, client: Client | None = None, *, has_begun: bool = False) -> Reservation:
@@ -180,9 +180,11 @@ class Download:
         """Send runs for as long as there are any. reservation: covers the slice that a slow client leaves unread."""
         try:
             while self._next_spans is not None and not reservation.should_yield and (run := self._next_run()):
+                self._has_waited |= isinstance(run[0], ColdRange)
                 self._look_ahead(self._next_spans[0][1].number)
+                is_ready = not isinstance(run[0], ColdRange) or await load_in_time(run[0])
                 reservation.restart()
-                if not (size_bytes := await send(run)):
+                if not is_ready or not (size_bytes := await send(run)):
                     assert self._runs is not None
                     self._runs.give_up(self._next_start)
                     return

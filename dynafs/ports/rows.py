@@ -1,6 +1,6 @@
 """What a store returns: pages of records, references, hints and chunks."""
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
 import msgspec
@@ -152,6 +152,12 @@ class CachedRange(NamedTuple):
     read: Callable[[int, int], memoryview | None]
     start: int
     stop: int
+
+
+class ColdRange(CachedRange):
+    """Such a range that has yet to be loaded from the disk. load: returns when its prefetch, if any, is done."""
+
+    load: Callable[[], Awaitable[None]]
 
 
 class LostFile(NamedTuple):

@@ -236,7 +236,7 @@ class Chunks(Protocol):
         ...
 
     def cached_range(self, chunk_id: bytes, start: int, stop: int) -> CachedRange | None:
-        """Return a range for a thread to read, if `read_range_now` would probably return it. Raises StoreError."""
+        """Return a range for a thread to read, if the chunk is here, plain and quick to verify. Raises StoreError."""
         ...
 
     async def prefetch(self, ranges: Sequence[PieceRange]) -> None:

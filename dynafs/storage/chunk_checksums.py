@@ -84,6 +84,11 @@ def sums_to_store(body: Body) -> BlockSums | None:
     return BlockSums.of(body, SLICE_SIZE_BYTES // BLOCK_COUNT) if len(body) > SLICE_SIZE_BYTES else None
 
 
+def sums_to_keep(body: Body) -> BlockSums:
+    """Return the checksums of a plain chunk for `ChunkChecksums`."""
+    return BlockSums.of(body, max(-(-len(body) // BLOCK_COUNT), 1))
+
+
 def store_sums(batch: Batch, chunk_id: bytes, sums: BlockSums) -> None:
     """Add the checksums of a chunk to the index."""
     batch.put("node", BLOCKS + chunk_id, _SIZES.pack(sums.size_bytes, sums.block_bytes) + sums.sums)
@@ -123,6 +128,10 @@ class ChunkChecksums:
 
     def add(self, chunk_id: bytes, body: bytearray) -> None:
         """Keep the checksums of a body that matches the id."""
-        self._known[chunk_id] = BlockSums.of(body, max(-(-len(body) // BLOCK_COUNT), 1))
+        self.keep(chunk_id, sums_to_keep(body))
+
+    def keep(self, chunk_id: bytes, sums: BlockSums) -> None:
+        """Like `add`, with the result of `sums_to_keep`."""
+        self._known[chunk_id] = sums
         if len(self._known) > KNOWN_MAX:
             self._known.popitem(last=False)

@@ -9,13 +9,14 @@ from weakref import WeakValueDictionary
 from dynafs.errors import ChunkCorrupt, ChunkMissing, StoreError
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
-from dynafs.ports import CachedRange
+from dynafs.ports.rows import CachedRange, ColdRange
 from dynafs.storage.chunk_batch import ChunkWrite, Move, MoveChunks, Quarantine
 from dynafs.storage.chunk_checksums import (
     BlockSums,
     ChunkChecksums,
     is_large,
     stored_sums,
+    sums_to_keep,
     sums_to_store,
 )
 from dynafs.storage.disk import ChunkPlace, Disk, NotCached
@@ -29,6 +30,8 @@ log = get_logger()
 
 #: A bad sector can block a thread for many seconds. After a slow read, a quarantined copy is left alone for a while.
 REREAD_SLOW_S, REREAD_PAUSE_S = 1.0, 10.0
+#: A read that misses the page cache still allocates the pages and starts the disk. From this size on, ask first.
+PROBED_SIZE_BYTES_MIN = 256 << 10
 
 
 class ChunkReader:
@@ -75,29 +78,46 @@ class ChunkReader:
 
     def read_range_now(self, chunk_id: bytes, start: int, stop: int) -> memoryview | None:
         """Return verified bytes of a chunk without reading all of it; None if that is not possible."""
-        found = self._verifiable_now(chunk_id)
-        return None if found is None else self._read_cached_blocks(*found, start, stop)
+        # Even a read that does not wait sends the disk there, and for this range alone.
+        place = None if self._loader.is_pending(chunk_id) else self._plain_place_now(chunk_id)
+        if place is None or (sums := self._sums_now(chunk_id, place)) is None:
+            return None
+        if stop - start >= PROBED_SIZE_BYTES_MIN and not self._segments.is_cached(_part_of(place, start, stop)):
+            return None
+        return self._read_cached_blocks(place, sums, start, stop)
 
     def cached_range(self, chunk_id: bytes, start: int, stop: int) -> CachedRange | None:
         """See the port."""
-        if (found := self._verifiable_now(chunk_id)) is None:
+        if (place := self._plain_place_now(chunk_id)) is None:
             return None
-        if not self._segments.is_cached(_part_of(found[0], start, stop)):
+        if (sums := self._sums_now(chunk_id, place)) is not None:
+            read = partial(self._read_cached_blocks, place, sums)
+        elif is_large(place):
             return None
-        return CachedRange(partial(self._read_cached_blocks, *found), start, stop)
+        else:
+            read = partial(self._hash_cached, chunk_id, place)
+        part = _part_of(place, start, stop)
+        if not self._loader.is_pending(chunk_id) and self._segments.is_cached(part):
+            return CachedRange(read, start, stop)
+        cold = ColdRange(read, start, stop)
+        cold.load = partial(self._loader.load_now, chunk_id)
+        return cold
 
-    def _verifiable_now(self, chunk_id: bytes) -> tuple[ChunkPlace, BlockSums] | None:
-        """Return the place and the checksums of a plain chunk, if both are at hand."""
-        if self._loader.is_pending(chunk_id):
-            # Even a read that does not wait sends the disk there, and for this range alone.
-            return None
+    def _plain_place_now(self, chunk_id: bytes) -> ChunkPlace | None:
+        """Return the place of a chunk that is not compressed, if it is at hand."""
         try:
             place = self._index.chunk(chunk_id, cached_only=True)
         except NotCached:
             return None
-        if place is None or place.is_compressed or (sums := self._sums_now(chunk_id, place)) is None:
+        return None if place is None or place.is_compressed else place
+
+    def _hash_cached(self, chunk_id: bytes, place: ChunkPlace, start: int, stop: int) -> memoryview | None:
+        """Return a range of a small chunk that has no checksums yet, and leave some. Any thread may call it."""
+        body = self._read_cached(place)
+        if body is None or checked_id(chunk_id, body) != chunk_id:
             return None
-        return place, sums
+        self._loop.call_soon_threadsafe(self._checksums.keep, chunk_id, sums_to_keep(body))
+        return memoryview(body)[start:stop]
 
     def _read_cached_blocks(self, place: ChunkPlace, sums: BlockSums, start: int, stop: int) -> memoryview | None:
         def read(begin: int, end: int) -> bytearray | None:

@@ -113,6 +113,10 @@ class SegmentFile(Protocol):
         """Start to load a range into the page cache."""
         ...
 
+    def read_through(self, offset: int, size_bytes: int) -> None:
+        """Load a range into the page cache, and wait for that."""
+        ...
+
     def read_into(self, room: memoryview, offset: int, *, cached_only: bool = False) -> int:
         """Fill `room` from an offset and return the number of bytes, 0 at the end. With cached_only, raise
         BlockingIOError if the data is not in the page cache."""

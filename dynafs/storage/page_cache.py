@@ -56,6 +56,15 @@ def start_reading(fd: int, offset: int, size_bytes: int) -> None:
             os.posix_fadvise(fd, offset + skipped, step, os.POSIX_FADV_WILLNEED)
 
 
+def read_through(fd: int, offset: int, size_bytes: int) -> None:
+    """Load a range as a read would, but copy it nowhere. Blocks, and raises OSError."""
+    sink = os.open(os.devnull, os.O_WRONLY)
+    try:
+        os.sendfile(sink, fd, offset, size_bytes)
+    finally:
+        os.close(sink)
+
+
 def start_writeback(fd: int) -> None:
     """Queue the dirty pages of a file at the device. It does not wait, so errors are left for the sync to report."""
     if not hasattr(_libc, "sync_file_range"):

@@ -26,7 +26,7 @@ from dynafs.storage.directory import BALLAST_FILE, DataDirectory, sync_directory
 from dynafs.storage.disk import segment_name
 from dynafs.storage.index.rocks_index import RocksIndex
 from dynafs.storage.listing import files_in
-from dynafs.storage.page_cache import has_page, open_without_atime, start_reading, start_writeback
+from dynafs.storage.page_cache import has_page, open_without_atime, read_through, start_reading, start_writeback
 from dynafs.storage.posix_root import PosixRoot, hold_index
 
 T = TypeVar("T")
@@ -106,6 +106,10 @@ class PosixFile:
     def start_reading(self, offset: int, size_bytes: int) -> None:
         """Start to load a range into the page cache."""
         start_reading(self._fd, offset, size_bytes)
+
+    def read_through(self, offset: int, size_bytes: int) -> None:
+        """Load a range into the page cache, and wait for that."""
+        read_through(self._fd, offset, size_bytes)
 
     def read_into(self, room: memoryview, offset: int, *, cached_only: bool = False) -> int:
         """Fill `room` from an offset. Raises BlockingIOError if cached_only is set and the data is not in the page

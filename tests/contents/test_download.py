@@ -14,7 +14,7 @@ from dynafs.contents.download import SLOW_S, Download
 from dynafs.files import FileName, Manifest, Version, VersionKind
 from dynafs.files.layout import Span
 from dynafs.files.ranges import ByteRange, merge_ranges
-from dynafs.ports import CachedRange
+from dynafs.ports.rows import CachedRange, ColdRange
 from dynafs.sim.environment.loop import run_virtually
 
 CHUNK = 8
@@ -222,5 +222,34 @@ def test_chunks_that_only_look_cached_are_fetched_ahead(monkeypatch) -> None:
         download = Download(source, NAME, source.version, [(0, 6 * CHUNK)])
         await download.begin()
         assert [source.budget.held_bytes // CHUNK async for _ in download.pieces(send_nothing)] == [1, 3, 3, 3, 2, 1]
+
+    run_virtually(main())
+
+
+@pytest.mark.parametrize(("load_s", "reads"), [(0.01, [0]), (3600, [0, 1, 2, 3, 4, 5])], ids=["quick", "hung"])
+def test_cold_chunks_go_in_runs_unless_their_disk_is_late(monkeypatch, load_s, reads) -> None:
+    monkeypatch.setattr("dynafs.contents.download.SLICE_SIZE_BYTES", CHUNK)
+
+    class ColdChunks(Chunks):
+        in_page_cache = range(6)
+
+        def cached_range(self, *arguments):
+            cold = ColdRange(*super().cached_range(*arguments))
+            cold.load = lambda: asyncio.sleep(load_s)
+            return cold
+
+    async def main() -> None:
+        source, got = ColdChunks(bytes(range(6 * CHUNK))), bytearray()
+
+        async def send(run):
+            got.extend(data := b"".join(one.read(one.start, one.stop) for one in run))
+            return len(data)
+
+        download = Download(source, NAME, source.version, [(3, 6 * CHUNK - 1)])
+        async with asyncio.timeout(0.2):
+            await download.begin()
+            async for _, data in download.pieces(send):
+                got += data
+        assert (got, source.reads, source.budget.held_bytes) == (source.contents[3:-1], reads, 0)
 
     run_virtually(main())

@@ -31,6 +31,7 @@ fd = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
 os.write(fd, bytes(100_000))
 page_cache.start_writeback(fd)
 page_cache.start_reading(fd, 0, 100_000)
+page_cache.read_through(fd, 0, 100_000)
 try:
     read_cached(fd, memoryview(bytearray(1)), 0)
 except OSError:  # not every file system has such reads

@@ -308,6 +308,10 @@ class _TimedFile:
     def start_reading(self, offset: int, size_bytes: int) -> None:
         """Do nothing: whether a read hits the cache is random."""
 
+    def read_through(self, offset: int, size_bytes: int) -> None:
+        """Load a range into the page cache, and wait for that."""
+        self.read_into(memoryview(bytearray(size_bytes)), offset)
+
     def read_into(self, room: memoryview, offset: int, *, cached_only: bool = False) -> int:
         if cached_only and self._disk.rng.random() > self._disk.conditions.cached:
             raise BlockingIOError
