@@ -11,7 +11,7 @@ The server's parts are mixins, so that the command need not load `aiohttp.web`.
 
 import asyncio
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, Protocol, cast
 
 import aiohttp
 from aiohttp import ClientSession, StreamReader
@@ -35,6 +35,18 @@ _HANDLER_NAMES = (
 Parsed = tuple[Sequence[Any], bool, bytes]
 
 
+class Parser(Protocol):
+    """What aiohttp uses of its parser while a body arrives."""
+
+    def feed_data(self, data: bytes) -> Parsed:
+        """Parse the next bytes of the connection."""
+        ...
+
+    def pause_reading(self) -> None:
+        """Stop within these bytes, because the body's stream is full."""
+        ...
+
+
 def check_aiohttp() -> None:
     """Raise ConfigError if the installed aiohttp lacks a name that the server uses."""
     from aiohttp import web  # noqa: PLC0415
@@ -42,7 +54,7 @@ def check_aiohttp() -> None:
     # The attributes are slots, so their classes have them, too.
     _require(web.RequestHandler, *_HANDLER_NAMES)
     _require(web.BaseRequest, "_prepare_hook")
-    _require(StreamReader, "_buffer", "_size")
+    _require(StreamReader, "_buffer", "_buffer_offset", "_cursor", "_size")
 
 
 def _require(owner: object, *names: str) -> None:
@@ -72,6 +84,15 @@ def first_piece_size_bytes(content: StreamReader) -> int:
     """Return the size of the oldest piece that a stream holds, 0 if it holds none."""
     pieces = content._buffer
     return len(pieces[0]) if pieces else 0
+
+
+def take_pieces(content: StreamReader) -> list[bytes]:
+    """Like `read_nowait`, which joins the pieces, and calls the parser once for each of them."""
+    pieces = [] if content._buffer_offset else [content._buffer.popleft() for _ in range(len(content._buffer) - 1)]
+    size_bytes = sum(map(len, pieces))
+    content._size -= size_bytes
+    content._cursor += size_bytes
+    return [*pieces, content.read_nowait()]
 
 
 class RequestInternals:
@@ -113,13 +134,18 @@ class HandlerInternals(RequestHandler):
         """The parser or its stand-in while reading is held, otherwise None."""
         return self._parser if self._buffer_paused else None
 
-    def hold_reading(self, intake: object) -> None:
-        """Pause the transport, and let an intake stand in for the parser until `restart_parser`."""
-        self._parser = cast("HttpRequestParser", intake)
+    def hold_reading(self, intake: Parser) -> Parser:
+        """Pause the transport, and let an intake stand in for the parser, which is returned."""
+        parser, self._parser = self._parser, cast("HttpRequestParser", intake)
         self._pause_reading_for_buffer()
+        return cast("Parser", parser)
 
-    def release_reading(self) -> None:
-        """Let the transport read again, unless the body's stream is full."""
+    def release_reading(self, parser: Parser | None = None) -> None:
+        """Let the transport read again, unless the body's stream is full. parser: takes the place of the intake."""
+        if parser is not None and self._parser is not None:
+            self._parser = cast("HttpRequestParser", parser)
+            if len(self._messages) >= self._max_msg_queue_size:
+                return  # the parser keeps further requests, and aiohttp asks for them only if it finds reading held
         self._resume_reading_for_buffer()
 
     def restart_parser(self, data: bytes, payload_exception: type[Exception]) -> Parsed:

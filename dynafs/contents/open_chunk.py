@@ -28,8 +28,8 @@ from dynafs.wire.buffers import copy_into, uncleared_buffer
 from dynafs.wire.segments import transfer_checksum
 
 #: Earlier slices stay in memory while no more than this share of the budget is in use. If the spool refuses them, as
-#: on a full disk, the upload is not failed before the second share is.
-KEPT_PERCENT_MAX, KEPT_WITHOUT_SPOOL_PERCENT_MAX = 25, 75
+#: on a full disk, the upload is not failed before the second share is. The first one suits aws, with ten parts at once.
+KEPT_PERCENT_MAX, KEPT_WITHOUT_SPOOL_PERCENT_MAX = 40, 75
 
 
 class _Sums:

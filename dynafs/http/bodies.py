@@ -16,7 +16,7 @@ from dynafs.config.user_files import without_bom
 from dynafs.errors import BodyIncomplete, RequestInvalid
 from dynafs.http.access.callers import share_of
 from dynafs.http.access.permit import recheck
-from dynafs.http.connections.intake import Intake
+from dynafs.http.connections.intake import ChunkedIntake, Intake, SizedIntake
 from dynafs.http.connections.pace import Pace
 from dynafs.http.fields import check_plain_body
 from dynafs.http.request import ClientRequest
@@ -25,8 +25,6 @@ from dynafs.http.request import ClientRequest
 EXACT_NUMBER_MAX = 1 << 53
 #: Smaller pieces of a body are joined with those behind them: a copy then costs less than passing each one on.
 OWN_PIECE_SIZE_BYTES_MIN = 32 << 10
-#: The transport pauses when twice this waits of a body that only it can read.
-STREAM_SIZE_BYTES = 256 << 10
 
 T = TypeVar("T")
 
@@ -40,12 +38,12 @@ async def invite_body(request: web.BaseRequest) -> None:
         await request.invite_body()
 
 
-async def body_of(request: web.BaseRequest, pace: Pace) -> AsyncIterator[bytes]:
+async def body_of(request: web.BaseRequest, pace: Pace, size_bytes_min: int | None = None) -> AsyncIterator[bytes]:
     """Yield the request's body in pieces. Raises BodyIncomplete when it breaks off, stalls or is malformed,
-    BodyTooSlow, and what `recheck` raises."""
+    BodyTooSlow, and what `recheck` raises. size_bytes_min: a hint, for a body without Content-Length."""
     content = request.content
     await invite_body(request)
-    intake = None if content.is_eof() else _intake_of(request)
+    intake = None if content.is_eof() else _intake_of(request, size_bytes_min)
     try:
         while not content.at_eof():
             # Nothing changes the intake's buffer any more, so it can stand in for a copy.
@@ -60,6 +58,8 @@ async def body_of(request: web.BaseRequest, pace: Pace) -> AsyncIterator[bytes]:
             if piece:
                 yield piece
             del piece  # no budget covers it while the node waits for the client
+        if intake is not None:
+            intake.release()
     except (ClientConnectionError, HttpProcessingError, web.RequestPayloadError, ConnectionError) as error:
         raise BodyIncomplete(f"the body broke off: {error}") from None
     except RuntimeError:
@@ -69,13 +69,13 @@ async def body_of(request: web.BaseRequest, pace: Pace) -> AsyncIterator[bytes]:
         raise BodyIncomplete("the client closed the connection") from None
 
 
-def _intake_of(request: web.BaseRequest) -> Intake | None:
-    """Return what receives a body in threads, None if its length is unknown."""
-    size_bytes = request.content_length
-    if size_bytes and isinstance(request, ClientRequest):
-        return Intake(request.client, request.content, size_bytes)
-    request.content.set_read_chunk_size(STREAM_SIZE_BYTES)
-    return None
+def _intake_of(request: web.BaseRequest, size_bytes_min: int | None) -> Intake | None:
+    """Return what receives a body in threads."""
+    if not isinstance(request, ClientRequest):
+        return None
+    if size_bytes := request.content_length:
+        return SizedIntake(request.client, request.content, size_bytes)
+    return ChunkedIntake(request.client, request.content, size_bytes_min)
 
 
 def _arrived(content: StreamReader) -> bytes:

@@ -1,22 +1,23 @@
-"""The intake: receives a large body of known length in a thread, in pieces as large as a chunk.
+"""Intakes: they receive a large body in a thread, in pieces as large as a chunk.
 
-Problem: on its way through the transport, aiohttp's parser and its stream, each byte is copied three times by the event
-loop.
+Problem: on its way through the transport, aiohttp's parser and its stream, each byte is decrypted and copied three
+times by the event loop.
 
-Rule: when many bytes are waiting, the transport is paused, and a thread reads them into what becomes their chunk.
-Otherwise the transport reads as usual, so a slow client holds neither a thread nor that buffer, and `Pace` sees all of
-its pauses. The parser would miss the bytes that threads read, so from the first of these on the intake stands in for
-it. It only counts, and a new parser gets whatever follows the body.
+Rule: when many bytes are waiting, the transport is paused, and a thread reads them. Otherwise the transport reads as
+usual, so a slow client holds neither a thread nor a buffer, and `Pace` sees all of its pauses.
 """
 
 import asyncio
+from abc import ABC, abstractmethod
+from contextlib import suppress
+from functools import partial
 from typing import Protocol
 
 from aiohttp import StreamReader
 
-from dynafs.aiohttp_internals import Parsed, buffered_size_bytes
+from dynafs.aiohttp_internals import Parsed, Parser, buffered_size_bytes, take_pieces
 from dynafs.threads.sockets import Lender, LentSocket, lender_of
-from dynafs.wire.buffers import uncleared_buffer
+from dynafs.wire.buffers import copy_into, uncleared_buffer
 
 #: A thread is not worth it for fewer bytes, neither if they are all that waits nor if they are all that the body lacks.
 TAKEN_SIZE_BYTES_MIN = 64 << 10
@@ -24,6 +25,10 @@ TAKEN_SIZE_BYTES_MIN = 64 << 10
 PIECES_SIZE_BYTES = 32 << 20
 #: Limits of a share: the least that is hashed in a thread, and a chunk of the default size.
 PIECE_SIZE_BYTES_MIN, PIECE_SIZE_BYTES_MAX = 256 << 10, 4 << 20
+#: The parser gets this much at a time, as from a transport, so that its copies stay in the processor's cache.
+PARSED_SIZE_BYTES = 256 << 10
+#: A thread cannot see the end of a body of unknown size, and waits there for a moment. Shorter ones would notice that.
+UNKNOWN_SIZE_BYTES_MIN = 1 << 20
 
 
 class Connection(Protocol):
@@ -41,12 +46,16 @@ class Connection(Protocol):
         """Whether all that the transport has read was passed on."""
         ...
 
-    def hold_reading(self, intake: "Intake") -> None:
-        """Pause the transport, and let the intake stand in for the parser."""
+    def hold_reading(self, intake: Parser) -> Parser:
+        """Pause the transport, and let the intake stand in for the parser, which is returned."""
         ...
 
-    def release_reading(self) -> None:
-        """Let the transport read again."""
+    def release_reading(self, parser: Parser | None = None) -> None:
+        """Let the transport read again. parser: takes the place of the intake."""
+        ...
+
+    def data_received(self, data: bytes) -> None:
+        """Parse bytes as if the transport had read them."""
         ...
 
     def parse_after_body(self, data: bytes) -> Parsed:
@@ -54,13 +63,73 @@ class Connection(Protocol):
         ...
 
 
-class Intake:
+class Intake(Parser, ABC):
     """One body, which has begun to arrive in a stream."""
 
+    def __init__(self, connection: Connection, content: StreamReader) -> None:
+        self._connection, self._content = connection, content
+        self._is_holding = self._has_job = False
+
+    @abstractmethod
+    async def receive(self) -> bytearray | None:
+        """Return the next bytes. None or empty: read the stream instead."""
+
+    @abstractmethod
+    def _take(self, received: memoryview) -> None:
+        """Account for what a job has read, also if its request has ended meanwhile."""
+
+    @abstractmethod
+    def _resume(self) -> None:
+        """Let the transport read."""
+
+    def release(self) -> None:
+        """Let the transport read, as soon as no thread does."""
+        was_holding, self._is_holding = self._is_holding, False
+        if was_holding and not self._has_job:
+            self._resume()
+
+    def _share_bytes(self) -> int:
+        share_bytes = PIECES_SIZE_BYTES >> (self._connection.busy_count - 1).bit_length()
+        return min(max(share_bytes, PIECE_SIZE_BYTES_MIN), PIECE_SIZE_BYTES_MAX)
+
+    def _lender(self, wanted_bytes: int) -> Lender | None:
+        """Return what lends the socket, if a thread can read it and has enough to do."""
+        transport, content = self._connection.transport, self._content
+        if transport is None or not self._connection.is_reading or content.exception() is not None:
+            return None
+        if wanted_bytes < TAKEN_SIZE_BYTES_MIN or (lender := lender_of(transport)) is None:
+            return None
+        return lender if buffered_size_bytes(content) + lender.arrived_bytes() >= TAKEN_SIZE_BYTES_MIN else None
+
+    def _begin_job(self, lender: Lender, room: memoryview) -> "asyncio.Future[int] | None":
+        """Have a thread fill `room`; None if none is free. Requires that reading is held."""
+        if (job := lender.lend(LentSocket.receive, room)) is None:
+            self.release()
+            return None
+        self._has_job = True
+        job.add_done_callback(partial(self._end_job, room))
+        return asyncio.shield(job)
+
+    def _end_job(self, room: memoryview, job: "asyncio.Future[int]") -> None:
+        self._take(room[: job.result()])
+        if job.result() < len(room) or self._content.is_eof():
+            self._is_holding = False
+        room.release()  # the thread may still refer to it, and a buffer with a view cannot shrink
+        self._has_job = False
+        if not self._is_holding:
+            self._resume()
+
+
+class SizedIntake(Intake):
+    """Of a body of known length. Threads read it into what becomes its chunks.
+
+    The parser would miss these bytes, so from the first of them on the intake stands in for it. It only counts, and a
+    new parser gets whatever follows the body.
+    """
+
     def __init__(self, connection: Connection, content: StreamReader, size_bytes: int) -> None:
-        self._connection, self._content, self._size_bytes = connection, content, size_bytes
-        self._job: asyncio.Future[int] | None = None
-        self._is_holding = False
+        super().__init__(connection, content)
+        self._size_bytes = size_bytes
 
     @property
     def _left_bytes(self) -> int:
@@ -68,59 +137,32 @@ class Intake:
 
     async def receive(self) -> bytearray | None:
         """Return the next bytes, usually to the end of their chunk. None or empty: read the stream instead."""
-        content = self._content
+        content, piece_bytes = self._content, self._share_bytes()
         buffered_bytes = buffered_size_bytes(content)
-        share_bytes = PIECES_SIZE_BYTES >> (self._connection.busy_count - 1).bit_length()
-        piece_bytes = min(max(share_bytes, PIECE_SIZE_BYTES_MIN), PIECE_SIZE_BYTES_MAX)
         room_bytes = piece_bytes - (content.total_bytes - buffered_bytes) % piece_bytes
         if room_bytes - buffered_bytes < TAKEN_SIZE_BYTES_MIN:
             # Reading the stream would let the transport read on, and the next piece would be as short.
             room_bytes += PIECE_SIZE_BYTES_MIN
         wanted_bytes = min(room_bytes - buffered_bytes, self._left_bytes)
-        lender = self._lender(buffered_bytes) if wanted_bytes >= TAKEN_SIZE_BYTES_MIN else None
-        if lender is None:
+        if (lender := self._lender(wanted_bytes)) is None:
             self.release()
             return None
         self._is_holding = True
         self._connection.hold_reading(self)
         # Allocated here, because each thread would keep its own freed memory.
         room = uncleared_buffer(buffered_bytes + wanted_bytes)
-        if (job := lender.lend(LentSocket.receive, memoryview(room)[buffered_bytes:])) is None:
-            self.release()
+        if (job := self._begin_job(lender, memoryview(room)[buffered_bytes:])) is None:
             return None
-        self._job = job
-        job.add_done_callback(self._count)
         memoryview(room)[:buffered_bytes] = content.read_nowait()
-        received_bytes = await asyncio.shield(job)
-        if received_bytes == wanted_bytes:
-            return room
-        self.release()
-        return room[: buffered_bytes + received_bytes]
+        return _first_bytes(room, buffered_bytes + await job)
 
-    def _lender(self, buffered_bytes: int) -> Lender | None:
-        """Return the socket's lender if a thread can read it, and has enough to do."""
-        transport = self._connection.transport
-        if transport is None or not self._connection.is_reading or self._content.exception() is not None:
-            return None
-        lender = lender_of(transport)
-        is_worth_it = lender is not None and buffered_bytes + lender.arrived_bytes() >= TAKEN_SIZE_BYTES_MIN
-        return lender if is_worth_it else None
-
-    def _count(self, job: "asyncio.Future[int]") -> None:
-        """Count what a job has read, also if its request has ended meanwhile."""
-        self._job = None
-        self._content.total_bytes += job.result()
+    def _take(self, received: memoryview) -> None:
+        self._content.total_bytes += len(received)
         if not self._left_bytes:
-            self._is_holding = False
             self._end(b"")
-        if not self._is_holding:
-            self._connection.release_reading()
 
-    def release(self) -> None:
-        """Let the transport read, as soon as no thread does."""
-        was_holding, self._is_holding = self._is_holding, False
-        if was_holding and self._job is None:
-            self._connection.release_reading()
+    def _resume(self) -> None:
+        self._connection.release_reading()
 
     def _end(self, following: bytes) -> Parsed:
         self._content.feed_eof()
@@ -134,3 +176,82 @@ class Intake:
 
     def pause_reading(self) -> None:
         """Do nothing, in place of the parser: that stops within its data when the stream is full."""
+
+
+class ChunkedIntake(Intake):
+    """Of a body with `Transfer-Encoding: chunked`. Threads only receive and decrypt it.
+
+    All bytes pass aiohttp's parser. A second one would save its copies, but might disagree on where a request ends.
+    """
+
+    _parser: Parser
+
+    def __init__(self, connection: Connection, content: StreamReader, size_bytes_min: int | None) -> None:
+        """size_bytes_min: what the client has announced by other means."""
+        super().__init__(connection, content)
+        self._size_bytes_min = size_bytes_min
+        #: of the contents that have replaced the first bytes of the last job
+        self._contents_bytes = 0
+        #: the parser has stopped within them, as it does for thousands of tiny chunks
+        self._is_behind = False
+        content.set_read_chunk_size(PARSED_SIZE_BYTES)
+
+    async def receive(self) -> bytearray | None:
+        """Return the next contents. None or empty: read the stream instead."""
+        if self._is_behind:
+            await asyncio.sleep(0)  # other requests get a turn while the parser catches up
+        content, wanted_bytes = self._content, self._wanted_bytes()
+        if content.is_eof() or (lender := self._lender(wanted_bytes)) is None:
+            self.release()
+            return None
+        if not self._is_holding:
+            self._is_holding, self._parser = True, self._connection.hold_reading(self)
+        if buffered_size_bytes(content):
+            return None
+        room = uncleared_buffer(wanted_bytes)
+        if (job := self._begin_job(lender, memoryview(room))) is None:
+            return None
+        await job
+        if not self._contents_bytes:
+            self.release()
+        return _first_bytes(room, self._contents_bytes)
+
+    def _wanted_bytes(self) -> int:
+        if self._size_bytes_min is not None:
+            return min(self._share_bytes(), self._size_bytes_min - self._content.total_bytes)
+        return self._share_bytes() if self._content.total_bytes >= UNKNOWN_SIZE_BYTES_MIN else 0
+
+    def _take(self, received: memoryview) -> None:
+        content, rest = self._content, received
+        self._contents_bytes, self._is_behind = 0, False
+        while rest and self._is_holding and not self._is_behind and not content.is_eof():
+            self._connection.data_received(bytes(rest[:PARSED_SIZE_BYTES]))
+            rest = rest[PARSED_SIZE_BYTES:]
+            if content.exception() is not None:
+                break
+            self._contents_bytes += copy_into(received[self._contents_bytes :], take_pieces(content))
+        if rest:
+            self._connection.data_received(bytes(rest))
+
+    def _resume(self) -> None:
+        self._connection.release_reading(self._parser)
+
+    def feed_data(self, data: bytes) -> Parsed:
+        """Pass bytes on to the parser."""
+        return self._parser.feed_data(data)
+
+    def pause_reading(self) -> None:
+        """Tell the parser that the stream is full."""
+        self._is_behind = True
+        self._parser.pause_reading()
+
+
+def _first_bytes(room: bytearray, size_bytes: int) -> bytearray:
+    """Return the filled part of a buffer; a copy if much is unused, since budgets only count what is filled."""
+    if size_bytes == len(room):
+        return room
+    if size_bytes >= len(room) - len(room) // 8:
+        with suppress(BufferError):  # a traceback has kept a view
+            del room[size_bytes:]
+            return room
+    return room[:size_bytes]

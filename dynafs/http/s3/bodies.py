@@ -9,6 +9,7 @@ from base64 import b64decode, b64encode
 from binascii import Error as Base64Error
 from collections.abc import AsyncIterator
 from hashlib import md5, sha256
+from typing import cast
 
 import msgspec
 from multidict import istr
@@ -35,6 +36,8 @@ FRAMINGS = {
     f"{SIGNED_CHUNKS}-TRAILER": (True, True),
     "STREAMING-UNSIGNED-PAYLOAD-TRAILER": (False, True),
 }
+#: The contents of smaller chunks are joined: that costs less than passing each one on, and frees their framing.
+VIEW_SIZE_BYTES_MIN = 128 << 10
 _PREFIX = "x-amz-checksum-"
 _CHECKSUM_HEADERS = [istr(_PREFIX + one) for one in SIZES_BYTES]
 _SHA256 = re.compile(r"[0-9a-f]{64}")
@@ -112,7 +115,7 @@ class AnnouncedBody:
         trailers: dict[str, str] = {}
         if self._payload.is_framed:
             decoder = ChunkedDecoder(self._payload.signer)
-            data = self._unframe(decoder, data)
+            data = b"".join(self._unframe(decoder, data))
             trailers = self._trailers(decoder, len(data))
         elif self._checksum is None:
             return data
@@ -121,11 +124,15 @@ class AnnouncedBody:
         self._finish(trailers)
         return data
 
-    def _unframe(self, decoder: ChunkedDecoder, data: bytes) -> bytes:
+    def _unframe(self, decoder: ChunkedDecoder, data: bytes) -> list[bytes]:
         """Return the contents in the next bytes of an aws-chunked body, and add them to the checksum."""
-        contents = b"".join(decoder.feed(data))
-        self._add(contents)
-        return contents
+        # Nothing changes `data` any more, so views can stand in for copies.
+        pieces = cast("list[bytes]", list(decoder.feed(data)))
+        if len(data) < len(pieces) * VIEW_SIZE_BYTES_MIN:
+            pieces = [b"".join(pieces)]
+        for piece in pieces:
+            self._add(piece)
+        return pieces
 
     def _trailers(self, decoder: ChunkedDecoder, size_bytes: int) -> dict[str, str]:
         """Return the trailers of an aws-chunked body that has ended. size_bytes: of its contents."""
@@ -174,16 +181,17 @@ class S3Body(AnnouncedBody):
 
     async def pieces(self) -> AsyncIterator[bytes]:
         """Yield the contents. Raises S3Error for a wrong checksum, and what `http.bodies.body_of` raises."""
-        source = body_of(self._request, self._pace)
+        source = body_of(self._request, self._pace, self.size_bytes)
         trailers: dict[str, str] = {}
         if self._payload.is_framed:
             decoder = ChunkedDecoder(self._payload.signer)
             size_bytes = 0
             async for data in source:
-                if piece := await compute(len(data), self._unframe, decoder, data):
+                for piece in await compute(len(data), self._unframe, decoder, data):
                     size_bytes += len(piece)
                     yield piece
-                del data, piece  # as in `body_of`
+                    del piece
+                del data  # as in `body_of`
             trailers = self._trailers(decoder, size_bytes)
         else:
             async for piece in source:
