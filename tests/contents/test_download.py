@@ -4,6 +4,7 @@ import asyncio
 import itertools
 
 import msgspec
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 

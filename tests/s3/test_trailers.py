@@ -1,6 +1,8 @@
 """Trailers of aws-chunked bodies, with the line ends of different SDKs."""
 
+import asyncio
 from hashlib import sha256
+from itertools import pairwise
 
 import pytest
 
@@ -54,3 +56,17 @@ async def test_the_checksum_in_an_unsigned_trailer_is_verified(own):
             body = f"3\r\n{data}\r\n0\r\n{TRAILER}{end}\r\n".encode()
             assert (await Raw.of("PUT", f"{server.url}/own/k", headers.items(), body).send(server.url)).status == status
     assert (await s3.get_object(Bucket="own", Key="k"))["Body"] == b"abc"
+
+
+async def test_what_boto3_sends_over_https_arrives_whole(start_s3, rng):
+    """That is aws-chunked with a trailer, inside `Transfer-Encoding: chunked`."""
+    s3 = await (await start_s3(has_tls=True)).client(rights={"own": ("admin",)})
+    await s3.create_bucket(Bucket="own")
+    data = rng.randbytes(rng.randrange(5 << 20, 9 << 20))
+    for options in ({}, {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}):
+        where = {"Bucket": "own", "Key": "k", **options}
+        etag = (await s3.put_object(Body=data, **where))["ETag"]
+        cuts = pairwise([0, *sorted(rng.sample(range(1, len(data)), 2)), len(data)])
+        reads = [s3.get_object(Range=f"bytes={start}-{stop - 1}", IfMatch=etag, **where) for start, stop in cuts]
+        is_equal = b"".join(one["Body"] for one in await asyncio.gather(*reads)) == data
+        assert is_equal
