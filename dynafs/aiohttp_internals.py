@@ -110,6 +110,12 @@ class HandlerInternals(RequestHandler):
 
     __slots__ = ()
 
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        # The parser counts one request too many after a body that ended while it was handled. It would stop before the
+        # handler finds the queue full, and nothing would make it go on.
+        self._max_msg_queue_size -= 1
+
     @property
     def queued_requests(self) -> Sequence[tuple[object, StreamReader]]:
         """The live queue of parsed requests that wait for their handler: a head or the parser's error, and a body."""
@@ -159,6 +165,6 @@ class HandlerInternals(RequestHandler):
             max_headers=self.max_headers,
             payload_exception=payload_exception,
             auto_decompress=False,
-            max_msg_queue_size=self._max_msg_queue_size,
+            max_msg_queue_size=self._max_msg_queue_size + 1,
         )
         return self._parser.feed_data(data)
