@@ -10,13 +10,13 @@ from tools.bench.calls import count_calls
 #: For 4 KiB, of three nodes together or of one that is alone.
 CALLS = {
     "native-put": 927,
-    "native-get": 256,
-    "s3-put": 992,
-    "s3-get": 313,
-    "presigned-put": 976,
-    "presigned-get": 310,
-    "presigned-put-alone": 455,
-    "presigned-get-alone": 163,
+    "native-get": 254,
+    "s3-put": 988,
+    "s3-get": 307,
+    "presigned-put": 975,
+    "presigned-get": 308,
+    "presigned-put-alone": 452,
+    "presigned-get-alone": 158,
 }
 #: For other versions of Python and aiohttp. It applies downwards too, so that a gain is kept.
 MARGIN = 0.04

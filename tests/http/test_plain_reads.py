@@ -34,7 +34,7 @@ LINES = [
     b"Accept: a\rb\r\n", b"Accept:\tx\t\r\n", b"Authorization: Bearer s3cret\r\n", b"Authorization: Bearer wrong\r\n",
     b"Origin: http://evil.example\r\n", b"X-Http-Method: DELETE\r\n", b"\r\n", b"\n", b": x\r\n", b"abc",
     b"Proxy-Connection: close\r\n", b"Sec-WebSocket-Key1: x\r\n", b"Upgrade: h2c\r\n", b"X_a.b: \r\n", b"Host: \r\n",
-    b"X-Forwarded-For: 192.0.2.1\r\n", b"Content-Length: \r\n", b"Keep-Alive: timeout=5\r\n", b"Te: trailers\r\n",
+    b"X-Forwarded-For: 192.0.2.1\r\n", b"Content-Length: \r\n", b"Keep-Alive: timeout=5\r\n", b"TE: trailers\r\n",
 ]  # fmt: skip
 STARTS = [
     b"GET /v1/files/d/%s HTTP/1.1\r\n", b"HEAD /v1/files/d/%s HTTP/1.1\r\n", b"GET /v1/files/d/%s HTTP/1.0\r\n",

@@ -186,14 +186,14 @@ async def test_proxies_browsers_and_tracers_get_the_fast_path(nodes) -> None:
             assert (await fast.is_fast(raw), await general.is_fast(raw)) == (True, False), raw
 
 
-async def test_other_operations_do_not_slow_the_reads_that_follow(nodes) -> None:
+async def test_requests_on_the_general_path_do_not_slow_the_reads_that_follow(nodes) -> None:
     reader, writer = await asyncio.open_connection("127.0.0.1", nodes[0].port)
     before = metrics.http.fast_path_count
-    for target in ("/aaa?location", "/aaa/k", "/aaa/k?tagging", "/aaa/k?_=1"):
-        writer.write(head_of(request("GET", target)))
+    for target in ("/aaa?location", "/aaa/k", "/aaa/k?tagging", "/aaa/k?_=1", "/aaa/refused", "/aaa/k"):
+        writer.write(head_of(request("GET", target, scheme="" if "refused" in target else "v4")))
         await next_response(reader, "GET")
     writer.close()
-    assert metrics.http.fast_path_count == before + 2
+    assert metrics.http.fast_path_count == before + 3
 
 
 class Watched(CIMultiDictProxy):

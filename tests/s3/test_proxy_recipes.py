@@ -18,6 +18,7 @@ from yarl import URL
 
 from dynafs.access import AccessKey
 from dynafs.client import DynafsClient
+from dynafs.observe import metrics
 from tests.cli.in_process import dynafs
 from tests.s3.conftest import SECRET, SINGLE, TOKEN, S3Client
 from tests.support.ports import free_port
@@ -71,6 +72,13 @@ async def check_names_and_headers(client):
     await client.send("PUT", "/long", long, b"a")
     found, _ = await client.send("GET", f"/long?response-content-language={'l' * 15_000}")
     assert {name: found[name] for name in long} == long
+
+
+async def takes_fast_path(client):
+    before = metrics.http.fast_path_count
+    for method, status in (("PUT", 200), ("HEAD", 200), ("GET", 200), ("DELETE", 204)):
+        await client.send(method, "/quick", None, b"" if method == "PUT" else None, status=status)
+    return metrics.http.fast_path_count == before + 4
 
 
 async def check_bodies(client):
@@ -179,6 +187,8 @@ async def test_proxy_passes_what_a_node_accepts(name, make_cluster, tmp_path):
         await until(lambda: reaches_only_nodes(f"{client.url}/own/k", session))
         await until(lambda: reaches_only_nodes(f"{console}/v1/files/own/k", session))
         await client.send("PUT", "")
+        # After the refusals above, a connection skips the fast path for a few reads.
+        await until(lambda: takes_fast_path(client))
         for check in (check_names_and_headers, check_bodies, check_sdk, check_stream):
             await check(client)
         await check_console(console, session)

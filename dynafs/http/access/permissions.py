@@ -81,7 +81,7 @@ class Access(msgspec.Struct, frozen=True):
         self, action: Action, bucket: str = "", path: str | None = None, *, file: Version | None = None
     ) -> None:
         """Raise Forbidden or Unauthorized unless the action is allowed."""
-        authorize, context = self.services.authorize, self._context_of(action, file)
+        authorize, context = self.services.authorize, self.context if file is None else self._context_of(action, file)
         await self.permit.check(
             (action, bucket, path), lambda key: authorize(key, action, bucket, path, context, file=file)
         )

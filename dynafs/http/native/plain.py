@@ -2,7 +2,6 @@
 
 import asyncio
 import time
-from collections.abc import Mapping
 from functools import partial
 
 from dynafs.access import Action
@@ -99,9 +98,7 @@ class NativeReads:
         """Return status, fields and body of the response for an error."""
         return error_parts(error)
 
-    def completed(self, fields: Mapping[str, str], request_id: str) -> dict[str, str]:
-        """Return the fields of a response with those that all of them have."""
-        return completed(fields, request_id)
+    completed = staticmethod(completed)
 
 
 class NativeWrites:

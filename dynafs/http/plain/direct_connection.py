@@ -21,9 +21,9 @@ from dynafs.http.plain.whole_files import WholeResponse
 from dynafs.http.request import CONTINUE
 from dynafs.observe import metrics
 
-#: After a plain request that had to go the general way, such as one for a file of more pieces, this many of its
-#: method are left to aiohttp: they are likely to be of its kind, and each try costs a read.
-LEFT_COUNT = 16
+#: After plain requests in a row had to go the general way, such as for large files, ever more of their method are left
+#: to aiohttp, up to this many: each try costs a read. A single one says little, since a proxy mixes its clients.
+LEFT_COUNT_MAX = 16
 _HEAD_END = b"\r\n\r\n"
 
 #: Responds to a plain request on its connection; returns None when the request has to go the general way.
@@ -46,6 +46,7 @@ class DirectConnection(ClientConnection):
         "_last_bytes",
         "_left_count",
         "_left_method",
+        "_next_left_count",
         "_take",
         "_unparsed",
         "_wanted_bytes",
@@ -70,7 +71,7 @@ class DirectConnection(ClientConnection):
         self._last_bytes = b""
         self._is_closing = False
         self._is_reading_paused = False
-        self._left_count = 0
+        self._left_count = self._next_left_count = 0
         self._left_method = b""
         self._idle_timer: asyncio.TimerHandle | None = None
         self._idle_since_s = 0.0
@@ -159,7 +160,7 @@ class DirectConnection(ClientConnection):
         if response is None:
             self._leave(data)
             return
-        self._has_invited = False
+        self._has_invited, self._next_left_count = False, 0
         self._unparsed = self._unparsed[body_size_bytes:]
         if self._is_closing or (self._is_half_closed and not self._unparsed):
             self.force_close()
@@ -170,7 +171,8 @@ class DirectConnection(ClientConnection):
 
     def _leave(self, data: bytes) -> None:
         """Let aiohttp parse a plain request and what arrived since, and tell it if the client has ended its side."""
-        self._left_count = LEFT_COUNT
+        self._left_count = self._next_left_count
+        self._next_left_count = min(2 * self._left_count + 1, LEFT_COUNT_MAX)
         self._left_method = data.partition(b" ")[0]
         self._parse(data)
         self._resume()

@@ -162,13 +162,14 @@ def parse_request(method: str, target: str, headers: Headers, domains: tuple[str
         hosts = [one for one in hosts if _bucket_of(one, domains) == host_bucket]
     bucket, key = host_bucket, path[1:]
     if not host_bucket:
-        raw_bucket, _, key = key.partition("/")
-        bucket = _name_in(raw_bucket)
+        bucket, _, key = key.partition("/")
+    if "%" in path or not path.isascii():
+        bucket, key = host_bucket or _name_in(bucket), _name_in(key)
     return S3Request(
         method,
         path,
         bucket,
-        _name_in(key),
+        key,
         bool(host_bucket),
         tuple(hosts),
         query.fields,
@@ -288,8 +289,6 @@ def _bucket_of(host: str, domains: tuple[str, ...]) -> str:
 
 def _name_in(raw: str) -> str:
     """Return a percent-decoded name. Raises S3Error for one that is not UTF-8."""
-    if "%" not in raw and raw.isascii():
-        return raw
     try:
         return decoded(raw, "path")
     except NameInvalid:

@@ -226,7 +226,7 @@ class S3Route(msgspec.Struct, frozen=True):
 def route_of(request: S3Request) -> S3Route:
     """Return what a request asks for."""
     kind = "object" if request.key else "bucket" if request.bucket else "service"
-    subresource = _subresource_in(request.query, kind) if request.query else ""
+    subresource = "" if request.query.keys() <= PARAMETERS else _subresource_in(request.query, kind)
     is_copy = request.method == "PUT" and "X-Amz-Copy-Source" in request.headers and subresource in ("", "uploadId")
     operation = OPERATIONS.get((_COPY if is_copy else request.method, kind, subresource))
     if kind == "bucket" and subresource in CONFIGURATIONS and (general := _ON_CONFIGURATIONS.get(request.method)):
@@ -253,12 +253,13 @@ async def check_request(access: Access, route: S3Route, request: S3Request, vers
         action = Action.DELETE_VERSION  # either right admits a DeleteObjects, which authorizes each entry
     path = request.key or (request.query.get("prefix", "") if action in _BY_PREFIX else None)
     await access.require(action, request.bucket, path)
-    check_owner(request.headers.get("X-Amz-Expected-Bucket-Owner"))
+    if request.names.has_features:
+        check_owner(request.headers.get("X-Amz-Expected-Bucket-Owner"))
     if operation is None:
         _refuse(request.method, kind, subresource)
     if request.scheme is Scheme.V2_QUERY:
         check_link_covers(subresource)
-    if sets_tags(request.headers, operation.name):
+    if request.names.has_features and sets_tags(request.headers, operation.name):
         await access.require(Action.PUT_FILE_TAGS, request.bucket, path)
     check_supported(request, operation.name, subresource)
     return operation
