@@ -150,12 +150,14 @@ async def nodes(tmp_path):
 
 
 def generated(rng):
-    """Yield each heeded header in each kind of request, and after a write a read of what is stored."""
-    cases = [(kind, field) for kind in KINDS for field in HEEDED]
-    for (method, target), field in rng.sample(cases, len(cases)):
-        name = {"bucket": rng.choices(("aaa", "bbb", "none"), (12, 6, 1))[0], "key": rng.choice(("k", "d/a%20b"))}
-        scheme = rng.choice(("v4", "v4", "v4", "", *SIGNERS))
-        fields, added = [field, *rng.sample(HEEDED, rng.choice((0, 0, 1)))], rng.choice([*ON_THE_WAY.values()])
+    """Yield each heeded header in each kind of request that would succeed without it, and mixtures that may not. After
+    a write comes a read of what is stored."""
+    cases = [(kind, [field], rng.choice(("aaa", "bbb")), "v4") for kind in KINDS for field in HEEDED]
+    for _ in range(120):
+        bucket, scheme = rng.choice(("aaa", "aaa", "bbb", "none")), rng.choice(("", *SIGNERS))
+        cases.append((rng.choice(KINDS), rng.sample(HEEDED, rng.randrange(3)), bucket, scheme))
+    for (method, target), fields, bucket, scheme in rng.sample(cases, len(cases)):
+        name, added = {"bucket": bucket, "key": rng.choice(("k", "d/a%20b"))}, rng.choice([*ON_THE_WAY.values()])
         yield request(method, target.format(**name), fields, added, scheme, rng.choice((BODY, BODY, b"other", b"")))
         if method in ("PUT", "DELETE"):
             yield request("GET", "/{bucket}/{key}".format(**name), [("X-Amz-Checksum-Mode", "ENABLED")])
@@ -197,9 +199,9 @@ async def test_requests_on_the_general_path_do_not_slow_the_reads_that_follow(no
 
 
 class Watched(CIMultiDictProxy):
-    """Headers that note the names which are looked up, and the functions that go through all of them."""
+    """Headers that note the functions which look up each name, and those that go through all of them."""
 
-    names: ClassVar[set[str]] = set()
+    names: ClassVar[dict[str, set]] = {}
     scans: ClassVar[set[str]] = set()
 
 
@@ -208,7 +210,7 @@ def _watch(method, *, is_scan):
         if is_scan:
             Watched.scans.add(sys._getframe(1).f_code.co_name)
         else:
-            Watched.names.add(arguments[0].lower())
+            Watched.names.setdefault(arguments[0].lower(), set()).add(sys._getframe(1).f_code)
         return getattr(CIMultiDictProxy, method)(self, *arguments)
 
     setattr(Watched, method, watched)
@@ -231,9 +233,9 @@ async def test_fast_path_ignores_no_header_that_the_general_one_reads(nodes, mon
 
     async def reads(node, raw):
         await node.send(request("PUT", "/aaa/k"))
-        Watched.names, Watched.scans = set(), set()
+        Watched.names, Watched.scans = {}, set()
         await node.send(raw)
-        return Watched.names.copy(), Watched.scans.copy()
+        return {name: set(readers) for name, readers in Watched.names.items()}, Watched.scans.copy()
 
     monkeypatch.setattr(ClientRequest, "__init__", watching)
     monkeypatch.setattr("dynafs.http.plain.header_section.CIMultiDictProxy", Watched)
@@ -244,7 +246,14 @@ async def test_fast_path_ignores_no_header_that_the_general_one_reads(nodes, mon
         (names, scans), (fast_names, fast_scans) = await reads(general, raw), await reads(fast, raw)
         assert "x-forwarded-for" in names
         assert scans - fast_scans <= SCANS_BY_TABLE, (method, target)
-        for name in names - fast_names:
-            with_it = request(method, target, [(name, "1")], [one for one in added if one[0].lower() != name])
-            is_read = name in (await reads(fast, with_it))[0]
+        for name in names.keys() - fast_names.keys():
+            with_it = request(
+                method,
+                target,
+                [(name, "bytes=0-1" if name == "range" else "1")],
+                [one for one in added if one[0].lower() != name],
+            )
+            # By the same functions: a signature reads whatever it covers.
+            is_read = names[name] <= (await reads(fast, with_it))[0].get(name, set())
+            is_read |= name == "range" and name in Watched.names  # each path has its own code for that
             assert is_read or not await fast.is_fast(with_it), f"the fast path ignores {name} in {method} {target}"

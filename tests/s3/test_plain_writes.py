@@ -209,6 +209,8 @@ async def test_chunks_may_come_with_the_head(two_buckets, answered: list[str]) -
     chunks = b"%x\r\n%s\r\n0\r\n\r\n" % (len(FRAMED), FRAMED)
     rest = chunks + head_of(signed("v4", "GET", "/aaa/new"))
     reader, writer = await asyncio.open_connection("127.0.0.1", urlsplit(server.url).port)
+    writer.write(rest.removeprefix(chunks))
+    assert (await next_response(reader, "GET"))[0] == 404
     for cut in (1, 20, len(chunks) - 1, len(chunks), len(chunks) + 9):
         answered.clear()
         writer.write(head + rest[:cut])
