@@ -1,20 +1,9 @@
 """A connection with TLS in the hands of a thread."""
 
 import os
-import threading
 
 from dynafs.http.connections.tls.session import BATCH_SIZE_BYTES, Session
 from dynafs.threads.sockets import LentSocket
-
-
-class _Scratch(threading.local):
-    """A thread's room for ciphertext, on its way from a socket to a session."""
-
-    def __init__(self) -> None:
-        self.room = memoryview(bytearray(BATCH_SIZE_BYTES))
-
-
-_scratch = _Scratch()
 
 
 class LentSession(LentSocket):
@@ -25,11 +14,13 @@ class LentSession(LentSocket):
         self._session = session
 
     def _read(self, room: memoryview) -> int:
-        session, ciphertext = self._session, _scratch.room
+        session = self._session
         filled_bytes = session.decrypt_into(room)
         try:
-            while filled_bytes < len(room) and not session.has_ended and (size_bytes := super()._read(ciphertext)):
-                session.feed(ciphertext[:size_bytes])
+            while filled_bytes < len(room) and not session.has_ended:
+                if not (ciphertext := os.read(self._descriptor, BATCH_SIZE_BYTES)):
+                    break
+                session.feed(ciphertext)
                 filled_bytes += session.decrypt_into(room[filled_bytes:])
                 if self.is_turn_over:
                     break  # records need not have any plaintext, so the room is no limit

@@ -5,8 +5,10 @@ from contextlib import suppress
 
 #: The most plaintext in a record (RFC 8446 section 5.1), and so the most that one call decrypts.
 RECORD_SIZE_BYTES = 16 << 10
-#: Bytes pass through a session in batches of at most this size, since its buffers never shrink.
+#: For one system call, and for one call that encrypts. A session's buffers never shrink, so more would cost memory.
 BATCH_SIZE_BYTES = 256 << 10
+#: OpenSSL's input buffer is refilled with this much at a time.
+REFILL_SIZE_BYTES = 64 << 10
 #: OpenSSL replies to some records by itself. A client that provokes this much and reads none of it has failed.
 REPLIES_SIZE_BYTES_MAX = 16 << 10
 
@@ -17,10 +19,11 @@ class Session:
     A failure is noted instead of raised, so that the transport also learns of those that a thread has met.
     """
 
-    __slots__ = ("_incoming", "_outgoing", "has_ended", "has_failed", "is_established", "tls", "unsent")
+    __slots__ = ("_incoming", "_outgoing", "_unread", "has_ended", "has_failed", "is_established", "tls", "unsent")
 
     def __init__(self, context: ssl.SSLContext) -> None:
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._unread: bytes | memoryview = b""
         self.tls = context.wrap_bio(self._incoming, self._outgoing, server_side=True)
         self.is_established = self.has_failed = False
         #: no more plaintext will come: the client has sent close_notify, or the session has failed
@@ -31,14 +34,21 @@ class Session:
     @property
     def unread_bytes(self) -> int:
         """Ciphertext that was fed, and that OpenSSL has not looked at."""
-        return self._incoming.pending
+        return self._incoming.pending + len(self._unread)
 
-    def feed(self, ciphertext: bytes | memoryview) -> None:
+    def feed(self, ciphertext: bytes) -> None:
         """Take bytes from the client."""
         if self._outgoing.pending > REPLIES_SIZE_BYTES_MAX:
             self._fail()
-        if not self.has_ended:
-            self._incoming.write(ciphertext)
+        if ciphertext and not self.has_ended:
+            self._unread = memoryview(bytes(self._unread) + ciphertext)
+            if not self._incoming.pending:
+                self._refill()
+
+    def _refill(self) -> bool:
+        """Give OpenSSL more of what was fed; return whether there was any."""
+        part, self._unread = self._unread[:REFILL_SIZE_BYTES], self._unread[REFILL_SIZE_BYTES:] or b""
+        return bool(part) and self._incoming.write(part) > 0
 
     def take_output(self) -> bytes:
         """Return what OpenSSL has for the client."""
@@ -47,43 +57,48 @@ class Session:
     def shake_hands(self, ciphertext: bytes) -> None:
         """Continue the handshake as far as the client's bytes allow."""
         self.feed(ciphertext)
-        try:
-            self.tls.do_handshake()
-            self.is_established = True
-        except ssl.SSLWantReadError:
-            pass
-        except ssl.SSLError:
-            self._fail()
+        while not (self.is_established or self.has_failed):
+            try:
+                self.tls.do_handshake()
+                self.is_established = True
+            except ssl.SSLError as error:
+                if not self._recover(error):
+                    break
 
     def decrypt(self) -> bytes:
         """Return the plaintext of all complete records."""
         pieces = []
-        try:
-            while not self.has_ended:
+        while not self.has_ended:
+            try:
                 pieces.append(piece := self.tls.read(RECORD_SIZE_BYTES))
                 self.has_ended = not piece
-                if not self._incoming.pending:
+                if not (self._incoming.pending or self._unread):
                     break  # saves small requests an exception
-        except ssl.SSLWantReadError:
-            pass
-        except ssl.SSLError:
-            self._fail()
+            except ssl.SSLError as error:
+                if not self._recover(error):
+                    break
         return b"".join(pieces)
 
     def decrypt_into(self, room: memoryview) -> int:
         """Like `decrypt`, as far as there is room; return the size."""
         read, filled_bytes, room_bytes = self.tls.read, 0, len(room)
-        try:
-            while filled_bytes < room_bytes and not self.has_ended:
+        while filled_bytes < room_bytes and not self.has_ended:
+            try:
                 # With a buffer, the result is a size, which the type stubs do not know.
-                size_bytes: int = read(RECORD_SIZE_BYTES, room[filled_bytes:])  # type: ignore[arg-type, assignment]
+                size_bytes: int = read(RECORD_SIZE_BYTES, room[filled_bytes:])  # type: ignore[assignment]
                 filled_bytes += size_bytes
                 self.has_ended = not size_bytes
-        except ssl.SSLWantReadError:
-            pass
-        except ssl.SSLError:
-            self._fail()
+            except ssl.SSLError as error:
+                if not self._recover(error):
+                    break
         return filled_bytes
+
+    def _recover(self, error: ssl.SSLError) -> bool:
+        """Return whether the call that raised an error should be repeated now."""
+        if isinstance(error, ssl.SSLWantReadError):
+            return self._refill()
+        self._fail()
+        return False
 
     def encrypt(self, batch: bytes | bytearray | memoryview) -> bytes:
         """Return the records for a batch, behind any other output."""
