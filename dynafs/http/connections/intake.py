@@ -3,11 +3,12 @@
 Problem: on its way through the transport, aiohttp's parser and its stream, each byte is decrypted and copied three
 times by the event loop.
 
-Rule: when many bytes are waiting, the transport is paused, and a thread reads them. Otherwise the transport reads as
-usual, so a slow client holds neither a thread nor a buffer, and `Pace` sees all of its pauses.
+Rule: when many bytes are waiting or arriving, the transport is paused, and a thread reads them. Otherwise the transport
+reads as usual, so a slow client holds neither a thread nor a buffer, and `Pace` sees all of its pauses.
 """
 
 import asyncio
+import time
 from abc import ABC, abstractmethod
 from contextlib import suppress
 from functools import partial
@@ -21,6 +22,8 @@ from dynafs.wire.buffers import copy_into, uncleared_buffer
 
 #: A thread is not worth it for fewer bytes, neither if they are all that waits nor if they are all that the body lacks.
 TAKEN_SIZE_BYTES_MIN = 64 << 10
+#: A node that is faster than the link never finds that many waiting. So those of the last moments count too.
+RECENT_S = 0.004
 #: No budget covers a piece until its upload has taken it. So the requests of a node share this much, in powers of two.
 PIECES_SIZE_BYTES = 32 << 20
 #: Limits of a share: the least that is hashed in a thread, and a chunk of the default size.
@@ -69,6 +72,8 @@ class Intake(Parser, ABC):
     def __init__(self, connection: Connection, content: StreamReader) -> None:
         self._connection, self._content = connection, content
         self._is_holding = self._has_job = False
+        #: when the count of recent bytes began, and the size of the body then
+        self._since_s, self._since_bytes = 0.0, 0
 
     @abstractmethod
     async def receive(self) -> bytearray | None:
@@ -81,6 +86,11 @@ class Intake(Parser, ABC):
     @abstractmethod
     def _resume(self) -> None:
         """Let the transport read."""
+
+    def _hold(self) -> Parser:
+        """Pause the transport, and stand in for the parser, which is returned."""
+        self._is_holding = True
+        return self._connection.hold_reading(self)
 
     def release(self) -> None:
         """Let the transport read, as soon as no thread does."""
@@ -99,7 +109,14 @@ class Intake(Parser, ABC):
             return None
         if wanted_bytes < TAKEN_SIZE_BYTES_MIN or (lender := lender_of(transport)) is None:
             return None
-        return lender if buffered_size_bytes(content) + lender.arrived_bytes() >= TAKEN_SIZE_BYTES_MIN else None
+        size_bytes = max(buffered_size_bytes(content), self._recent_bytes()) + lender.arrived_bytes()
+        return lender if size_bytes >= TAKEN_SIZE_BYTES_MIN else None
+
+    def _recent_bytes(self) -> int:
+        """Return what the transport has read in the last moments, and since the last job."""
+        if (now_s := time.monotonic()) - self._since_s > RECENT_S:
+            self._since_s, self._since_bytes = now_s, self._content.total_bytes
+        return self._content.total_bytes - self._since_bytes
 
     def _begin_job(self, lender: Lender, room: memoryview) -> "asyncio.Future[int] | None":
         """Have a thread fill `room`; None if none is free. Requires that reading is held."""
@@ -115,7 +132,7 @@ class Intake(Parser, ABC):
         if job.result() < len(room) or self._content.is_eof():
             self._is_holding = False
         room.release()  # the thread may still refer to it, and a buffer with a view cannot shrink
-        self._has_job = False
+        self._has_job, self._since_s = False, 0.0
         if not self._is_holding:
             self._resume()
 
@@ -147,8 +164,7 @@ class SizedIntake(Intake):
         if (lender := self._lender(wanted_bytes)) is None:
             self.release()
             return None
-        self._is_holding = True
-        self._connection.hold_reading(self)
+        self._hold()
         # Allocated here, because each thread would keep its own freed memory.
         room = uncleared_buffer(buffered_bytes + wanted_bytes)
         if (job := self._begin_job(lender, memoryview(room)[buffered_bytes:])) is None:
@@ -205,7 +221,7 @@ class ChunkedIntake(Intake):
             self.release()
             return None
         if not self._is_holding:
-            self._is_holding, self._parser = True, self._connection.hold_reading(self)
+            self._parser = self._hold()
         if buffered_size_bytes(content):
             return None
         room = uncleared_buffer(wanted_bytes)
