@@ -255,7 +255,7 @@ class Handoff:
 
     async def _pass_on_release(self, hint: Hint) -> None:
         """Repeat a release that has reached the target before the chunk, which would stay there for a day."""
-        await load_rows(self._store.load_references, [(hint.chunk_id, hint.upload_id)])
+        await load_rows(partial(self._store.load_chunks, upload_id=hint.upload_id), [hint.chunk_id])
         if (held := self._store.reference(hint.chunk_id, hint.upload_id)) is not None and held.has_ended:
             await self._cluster.call(hint.target, ReleaseReferences(hint.chunk_id, hint.upload_id))
 

@@ -43,9 +43,9 @@ async def _excuse_one_slot(self, calls):
     return dict([(place.node, "failed") for place, call in calls.items() if call.exception()][1:])
 
 
-def _crowd_a_zone(*arguments):
+def _crowd_a_zone(*arguments, **options):
     """Give one node three slots of a partition."""
-    return tuple((row[0],) * 3 + row[3:] for row in _place_holders(*arguments))
+    return tuple((row[0],) * 3 + row[3:] for row in _place_holders(*arguments, **options))
 
 
 def _keep_the_zone_rule(ring, changes):
