@@ -5,6 +5,7 @@ import os
 import socket
 import ssl
 import threading
+import weakref
 from contextlib import suppress
 from functools import wraps
 
@@ -227,3 +228,12 @@ async def test_an_abort_waits_for_no_job_and_shows_as_truncation(ends):
     await until(lambda: ends.calls == ["lost"])
     may_go_on.set()
     assert await ends.read_to_end() == (b"part", False)
+
+
+@connected
+async def test_closed_connection_keeps_no_buffers_while_something_refers_to_it(ends):
+    tls = weakref.ref(ends.transport.get_extra_info("ssl_object"))
+    ends.transport.write(DATA)
+    ends.transport.abort()
+    await until(lambda: "lost" in ends.calls)
+    assert tls() is None

@@ -70,6 +70,9 @@ class Silent(asyncio.Protocol):
 
     def begin(self, transport: asyncio.Transport) -> None:
         transport.pause_reading()
+        if TLS.context is not None:
+            # Otherwise asyncio goes on reading the socket, and only stops decrypting.
+            transport.set_read_buffer_limits(high=0)
         transport.write(self.head)
         if self.is_upload:
             asyncio.get_running_loop().call_later(60, self.go_on)

@@ -93,6 +93,13 @@ class Session:
                     break
         return filled_bytes
 
+    def discard(self) -> None:
+        """Free OpenSSL's buffers now. A closed connection may stay in a reference cycle for long."""
+        self._fail()
+        self._incoming = self._outgoing = ssl.MemoryBIO()
+        self._unread = self.unsent = b""
+        del self.tls
+
     def _recover(self, error: ssl.SSLError) -> bool:
         """Return whether the call that raised an error should be repeated now."""
         if isinstance(error, ssl.SSLWantReadError):

@@ -181,6 +181,9 @@ class TlsTransport(Lender, asyncio.Transport, asyncio.Protocol):
 
     def _take_back(self, _job: object) -> None:
         self._is_lent, session = False, self._session
+        if self._protocol is _NOBODY:
+            self._discard()
+            return
         unsent, session.unsent = session.unsent, b""
         self._send(unsent)
         while self._held_output:
@@ -216,4 +219,10 @@ class TlsTransport(Lender, asyncio.Transport, asyncio.Protocol):
         """Tell the protocol, and let go of it: it refers to this transport."""
         self._is_closing = True
         protocol, self._protocol = self._protocol, _NOBODY
+        if not self._is_lent:
+            self._discard()
         protocol.connection_lost(exc)
+
+    def _discard(self) -> None:
+        self._info, self._held_input, self._held_output = {}, b"", []
+        self._session.discard()
