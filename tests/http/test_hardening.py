@@ -204,6 +204,7 @@ async def test_jobs_are_shown_paused_and_hurried(cluster, session: ClientSession
             "conversion",
             "absences",
             "losses",
+            "reclaim",
             "return",
         )
         assert states == dict.fromkeys(jobs, "idle")

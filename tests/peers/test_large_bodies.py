@@ -162,21 +162,21 @@ async def test_listener_that_stops_reading_meanwhile_stays_stopped(ends):
 
 async def test_receipt_takes_nothing_back_while_a_thread_has_a_whole_body(ends, monkeypatch):
     """The caller would end the connection."""
-    receive, loop, wholes = large_bodies._receive_and_open, asyncio.get_running_loop(), []
+    loop, wholes = asyncio.get_running_loop(), []
 
-    def receive_and_confirm(*arguments):
-        received = receive(*arguments)
+    def receive_and_confirm(lent, receive, *arguments):
+        received = receive(lent, *arguments)
         wholes.extend(received.frames)
         loop.call_soon_threadsafe(ends.listening.send_receipt)
         return received
 
     def confirm_and_lend(descriptor, job, *arguments, **named):
-        if job is not receive:
+        if job.__name__ != RECEIVING:
             return lend(descriptor, job, *arguments, **named)
         if not arguments[0].unfinished[1]:
             return None
         ends.listening.send_receipt()
-        return lend(descriptor, receive_and_confirm, *arguments, **named)
+        return lend(descriptor, receive_and_confirm, job, *arguments, **named)
 
     monkeypatch.setattr(large_bodies, "lend", confirm_and_lend)
     async with asyncio.timeout(WAIT_S_MAX):

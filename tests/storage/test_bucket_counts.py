@@ -134,13 +134,10 @@ def test_power_cut_between_any_two_operations_leaves_exact_counts(seed: int) -> 
             run_virtually(main(operation))
 
 
-async def test_recount_after_an_earlier_release_is_logged_once(box, rng, events, monkeypatch) -> None:
-    def put_unsealed(batch, key, counts):
-        batch.put("node", key, msgspec.msgpack.encode([*counts[:-1], 0]))
-
-    with monkeypatch.context() as patch:
-        patch.setattr("dynafs.storage.index.bucket_counts._put", put_unsealed)
-        await write_at_random(box.open(), rng, 0, 30)
+async def test_recount_after_an_earlier_release_is_logged_once(box, rng, events) -> None:
+    await write_at_random(box.open(), rng, 0, 30)
+    rows = {key: msgspec.msgpack.decode(row) for key, row in box.rows.read("node").items() if key.startswith(b"count:")}
+    box.rows.put("node", {key: msgspec.msgpack.encode([*counts[:-1], 0]) for key, counts in rows.items()})
     for _ in range(2):
         await box.close()
         await check(box.open(), rng)
