@@ -9,7 +9,7 @@ from pathlib import Path
 
 import msgspec
 
-from dynafs.config.path_checks import exists
+from dynafs.config.path_checks import exists, is_file
 from dynafs.observe.failures import sendable
 from dynafs.storage import directory
 
@@ -86,7 +86,7 @@ class Directories:
             with suppress(OSError):  # the audit log reports that itself
                 rotated = self._audit.parent.iterdir()
                 yield from (
-                    ("logs", one) for one in rotated if self._audit.name in (one.name, one.stem) and one.is_file()
+                    ("logs", one) for one in rotated if self._audit.name in (one.name, one.stem) and is_file(one)
                 )
 
 
