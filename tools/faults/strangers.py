@@ -13,8 +13,8 @@ all of them at once:
     seats     five uploads of one byte each into a bucket with chunks of 16 MiB
 
 Strangers connect from 127.0.0.2, well-behaved clients from 127.0.0.3. Checked for each kind: the rate is at least 80 %
-of the rate alone, no request fails, a node stays below 400 MiB, and it closes its descriptors after the strangers
-leave.
+of the rate alone just before and after, no request fails, a node stays below 400 MiB, and it closes its descriptors
+after the strangers leave.
 """
 
 import argparse
@@ -194,15 +194,15 @@ async def prepare(cluster: ProcessCluster) -> None:
             check("the large file exists", response.status == 201)
 
 
-async def judge(
-    cluster: ProcessCluster, load: Load, kinds: list[str], alone: float, options: argparse.Namespace
-) -> list[str]:
+async def judge(cluster: ProcessCluster, load: Load, kinds: list[str], options: argparse.Namespace) -> list[str]:
     """Open connections of these kinds, measure, and close them; return the problems."""
+    # A machine's speed can drift by more than the limit within a minute.
+    rate_before = await load.run(options.seconds / 2)
     before = descriptors(cluster)
     share = options.connections // len(kinds)
     crowd = [Strangers(cluster, kind, SEATS if kind == "seats" else share) for kind in kinds]
     await asyncio.gather(*(one.come() for one in crowd))
-    rate = await load.run(options.seconds)
+    rate, failures = await load.run(options.seconds), load.failures
     memory = {name: resident_mib(one.pid) for name, one in cluster.processes.items()}
     held = sum(len(one.held) for one in crowd)
     await asyncio.gather(*(one.leave() for one in crowd))
@@ -212,15 +212,16 @@ async def judge(
             break
         await asyncio.sleep(0.5)
         left_s += 0.5
+    alone = (rate_before + await load.run(options.seconds / 2)) / 2
     print_step(
         f"{'+'.join(kinds)}: {held} held, {rate:.0f} requests/s ({rate / alone:.0%} of alone), "
-        f"failures {load.failures or 'none'}, resident MiB {memory}, descriptors {before} -> {now} after {left_s:g} s"
+        f"failures {failures or 'none'}, resident MiB {memory}, descriptors {before} -> {now} after {left_s:g} s"
     )
     problems = []
     if rate < RATE_SHARE_MIN * alone:
         problems.append(f"the rate fell to {rate / alone:.0%}")
-    if load.failures:
-        problems.append(f"requests failed: {load.failures}")
+    if failures:
+        problems.append(f"requests failed: {failures}")
     if max(memory.values()) > RESIDENT_MIB_MAX:
         problems.append(f"a node has {max(memory.values())} MiB")
     if any(now[name] > before[name] + DESCRIPTORS_SPARE for name in before):
@@ -242,7 +243,7 @@ async def run(options: argparse.Namespace, path: Path) -> list[str]:
         problems = []
         kinds = options.kinds or list(KINDS)
         for one in [[kind] for kind in kinds] + ([kinds] if len(kinds) > 1 else []):
-            problems += await judge(cluster, load, one, alone, options)
+            problems += await judge(cluster, load, one, options)
         return problems
     finally:
         await cluster.stop()
