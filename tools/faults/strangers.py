@@ -231,7 +231,8 @@ async def judge(cluster: ProcessCluster, load: Load, kinds: list[str], options: 
 
 async def run(options: argparse.Namespace, path: Path) -> list[str]:
     """Return all problems."""
-    cluster = WatchedCluster(path, 3, healing=QUICK_HEALING)
+    # By default the cache grows with the machine's memory, and the honest clients alone would fill the limit.
+    cluster = WatchedCluster(path, 3, healing=QUICK_HEALING, storage={"cache_size_bytes": 32 * MIB})
     try:
         await cluster.start()
         await prepare(cluster)
