@@ -8,12 +8,14 @@ import asyncio
 import fcntl
 import os
 import select
+import struct
 import sys
 import termios
 import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from socket import SO_LINGER, SOL_SOCKET
 from typing import TypeVar
 
 from dynafs.threads.pool import CORES, Pool
@@ -120,6 +122,15 @@ def unacknowledged_bytes(transport: asyncio.Transport) -> int:
         return int.from_bytes(fcntl.ioctl(socket.fileno(), termios.TIOCOUTQ, bytes(4)), sys.byteorder)
     except (OSError, ValueError):
         return 0
+
+
+def reset(transport: asyncio.Transport) -> None:
+    """Abort a connection, and drop the kernel's queue too. After a plain close, the kernel keeps it for minutes for a
+    client that does not read, outside all limits of the node."""
+    if (socket := transport.get_extra_info("socket")) is not None:
+        with suppress(OSError, ValueError):
+            socket.setsockopt(SOL_SOCKET, SO_LINGER, struct.pack("ii", 1, 0))
+    transport.abort()
 
 
 def lend(

@@ -4,6 +4,7 @@ import asyncio
 import json
 import socket
 import time
+from pathlib import Path
 
 import pytest
 from aiohttp import ClientSession, TCPConnector
@@ -241,3 +242,23 @@ def test_slow_error_is_retryable_and_names_the_rate() -> None:
         True,
         '{"rate_min": "16384 bytes/s"}',
     )
+
+
+@pytest.mark.parametrize(("size_bytes", "count"), [(8 * MIB, 1), (64 << 10, 100)], ids=["download", "small responses"])
+async def test_kernel_keeps_nothing_for_a_client_that_was_cut_off(make_cluster, session, size_bytes, count) -> None:
+    """After an orderly close, the unread bytes would stay queued for as long as the client answers window probes."""
+    cluster = make_cluster()
+    await cluster.launch("n1", http={"body_stall_timeout_s": 0.3})
+    await cluster.start("n2", "n3")
+    async with session.put(cluster.file_url("d/f", "n2"), data=bytes(size_bytes)) as response:
+        assert response.status == 201
+    request = b"GET /v1/files/d/f HTTP/1.1\r\nHost: localhost\r\n\r\n"
+    _, writer = await open_from("127.0.0.1", cluster.http_ports["n1"], count * request, 1)
+    node_side = f":{cluster.http_ports['n1']:04X} 0100007F:{writer.get_extra_info('sockname')[1]:04X} "
+
+    def is_in_kernel():
+        return node_side in Path("/proc/net/tcp").read_text()
+
+    await until(is_in_kernel)
+    await until(lambda: not is_in_kernel())
+    hang_up(writer)

@@ -28,7 +28,7 @@ from dynafs.http.request_log import redacted
 from dynafs.observe import metrics
 from dynafs.observe.assertions import note_bug
 from dynafs.observe.events import get_logger
-from dynafs.threads.sockets import unacknowledged_bytes
+from dynafs.threads.sockets import reset, unacknowledged_bytes
 
 log = get_logger()
 
@@ -393,6 +393,7 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         if self._socket.get_write_buffer_size() < buffered_bytes or unacknowledged_bytes(self._socket) != queued_bytes:
             self._watch_reading()
         else:
+            reset(self._socket)
             self.drop("client_stalled")
 
     def _stop_timers(self) -> None:

@@ -22,7 +22,7 @@ from dynafs.observe.events import get_logger
 from dynafs.ports import CachedRange
 from dynafs.system import CYCLE_BACKSTOP
 from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN
-from dynafs.threads.sockets import lender_of, unacknowledged_bytes
+from dynafs.threads.sockets import lender_of, reset, unacknowledged_bytes
 
 T = TypeVar("T")
 
@@ -224,6 +224,8 @@ class Outflow(Pace):
         """Cut off a client that reads too slowly."""
         if not self.is_cut:
             super().cut()
+            if self._connection.transport is not None:
+                reset(self._connection.transport)
             self._abort("client_stalled")
 
     def _abort(self, code: str) -> None:
