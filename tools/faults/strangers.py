@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Open thousands of useless connections to real nodes, and check that other clients are not affected.
 
-    tools/dev stress strangers [KIND ...] [--connections N] [--seconds S] [--keep DIR]
+    tools/dev stress strangers [KIND ...] [--connections N] [--seconds S] [--rounds N] [--tls] [--keep DIR]
 
 Well-behaved clients write and read files of 4 KiB: first alone, then together with each kind of strangers, then with
 all of them at once:
@@ -13,8 +13,8 @@ all of them at once:
     seats     five uploads of one byte each into a bucket with chunks of 16 MiB
 
 Strangers connect from 127.0.0.2, well-behaved clients from 127.0.0.3. Checked for each kind: the rate is at least 80 %
-of the rate alone just before and after, no request fails, a node stays below 400 MiB, and it closes its descriptors
-after the strangers leave.
+of the rate alone just before and after, in the median of the rounds. In every round, no request fails, a node stays
+below 400 MiB, and it closes its descriptors after the strangers leave.
 """
 
 import argparse
@@ -24,6 +24,7 @@ import itertools
 import os
 import resource
 import shutil
+import statistics
 import sys
 import tempfile
 import time
@@ -47,6 +48,8 @@ RESIDENT_MIB_MAX = 400
 #: Descriptors that a node may open for other reasons: segments, connections to peers.
 DESCRIPTORS_SPARE = 40
 COME_S_MAX, LEFT_S_MAX = 10.0, 90.0
+#: The nodes end the requests of strangers that have left, which would lower the rate alone.
+SETTLE_S = 1.0
 HEADS = {
     "idle": b"",
     "half": b"GET /v1/files/strangers/large HTTP/1.1\r\nHost: local",
@@ -194,8 +197,10 @@ async def prepare(cluster: ProcessCluster) -> None:
             check("the large file exists", response.status == 201)
 
 
-async def judge(cluster: ProcessCluster, load: Load, kinds: list[str], options: argparse.Namespace) -> list[str]:
-    """Open connections of these kinds, measure, and close them; return the problems."""
+async def measure(
+    cluster: ProcessCluster, load: Load, kinds: list[str], options: argparse.Namespace
+) -> tuple[float, list[str]]:
+    """Open connections of these kinds, measure, and close them; return the share of the rate, and other problems."""
     # A machine's speed can drift by more than the limit within a minute.
     rate_before = await load.run(options.seconds / 2)
     before = descriptors(cluster)
@@ -212,20 +217,28 @@ async def judge(cluster: ProcessCluster, load: Load, kinds: list[str], options: 
             break
         await asyncio.sleep(0.5)
         left_s += 0.5
+    await asyncio.sleep(SETTLE_S)
     alone = (rate_before + await load.run(options.seconds / 2)) / 2
     print_step(
         f"{'+'.join(kinds)}: {held} held, {rate:.0f} requests/s ({rate / alone:.0%} of alone), "
         f"failures {failures or 'none'}, resident MiB {memory}, descriptors {before} -> {now} after {left_s:g} s"
     )
     problems = []
-    if rate < RATE_SHARE_MIN * alone:
-        problems.append(f"the rate fell to {rate / alone:.0%}")
     if failures:
         problems.append(f"requests failed: {failures}")
     if max(memory.values()) > RESIDENT_MIB_MAX:
         problems.append(f"a node has {max(memory.values())} MiB")
     if any(now[name] > before[name] + DESCRIPTORS_SPARE for name in before):
         problems.append(f"descriptors were not closed: {before} -> {now}")
+    return rate / alone, problems
+
+
+async def judge(cluster: ProcessCluster, load: Load, kinds: list[str], options: argparse.Namespace) -> list[str]:
+    """Return the problems with these kinds. One round says little about the rate: healing jobs run in some only."""
+    rounds = [await measure(cluster, load, kinds, options) for _ in range(options.rounds)]
+    problems = [problem for _, found in rounds for problem in found]
+    if (share := statistics.median(share for share, _ in rounds)) < RATE_SHARE_MIN:
+        problems.append(f"the rate fell to {share:.0%}")
     return [f"{'+'.join(kinds)}: {problem}" for problem in problems]
 
 
@@ -256,6 +269,7 @@ def main() -> int:
     parser.add_argument("kinds", nargs="*", metavar="KIND", help=", ".join(KINDS))
     parser.add_argument("--connections", type=int, default=2000)
     parser.add_argument("--seconds", type=float, default=10.0)
+    parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--keep", type=Path)
     parser.add_argument("--tls", action="store_true", help=TLS_HELP)
     options = parser.parse_args()
