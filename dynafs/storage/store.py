@@ -92,21 +92,21 @@ class LocalStore:
         self.promise = records.promise
         self.put_promise = records.put_promise
         self.scan_promises = records.scan_promises
-        self.list_records, self.list_ranges = records.list_records, records.list_ranges
-        self.scan_records = records.scan_records
-        self.sift_records = records.sift_records
-        self.row_of_upload = records.row_of_upload
-        self.count_files = records.count_files
+        self.list_records, self.list_ranges = records.queries.list_records, records.queries.list_ranges
+        self.scan_records = records.queries.scan_records
+        self.sift_records = records.queries.sift_records
+        self.row_of_upload = records.queries.row_of_upload
+        self.count_files = records.queries.count_files
         self.compact_records = records.dead.compact
-        self.put_hint = records.put_hint
-        self.remove_hint = records.remove_hint
-        self.stored_hint = records.stored_hint
-        self.scan_hints = records.scan_hints
-        self.hint_targets = records.hint_targets
-        self.fact = records.fact
-        self.put_fact = records.put_fact
-        self.clock_ceiling = records.clock_ceiling
-        self.put_clock_ceiling = records.put_clock_ceiling
+        self.put_hint = records.hints.put_hint
+        self.remove_hint = records.hints.remove_hint
+        self.stored_hint = records.hints.stored_hint
+        self.scan_hints = records.hints.scan_hints
+        self.hint_targets = records.hints.hint_targets
+        self.fact = records.facts.fact
+        self.put_fact = records.facts.put_fact
+        self.clock_ceiling = records.facts.clock_ceiling
+        self.put_clock_ceiling = records.facts.put_clock_ceiling
 
     def _bind_chunks(self, chunks: ChunkTable) -> None:
         """Bind the table's methods for the ports Chunks and References."""

@@ -36,7 +36,7 @@ from dynafs.storage.chunk_reader import ChunkReader
 from dynafs.storage.chunk_table import ChunkTable
 from dynafs.storage.disk import ChunkPlace
 from dynafs.storage.index.merkle import TreeWrites
-from dynafs.storage.record_table import RecordTable
+from dynafs.storage.records.lane import RecordLane
 from dynafs.storage.segment_writer import SegmentWriter
 from dynafs.timing.hedging import Hedges
 from dynafs.wire.context_token import MAC_SIZE_BYTES, ContextTokens
@@ -258,7 +258,7 @@ def _list_single_copy(self: _Agreement, known: Mapping[str, Record]) -> Version 
 
 #: {name: [(class, method, replacement)]}
 PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
-    "ack-before-fsync": [(SegmentWriter, "sync", _skip_sync), (RecordTable, "_sync_index", _skip_sync)],
+    "ack-before-fsync": [(SegmentWriter, "sync", _skip_sync), (RecordLane, "_sync_index", _skip_sync)],
     "one-node-counted-twice": [(WriteFold, "add_ack", _count_twice)],
     "read-without-repair": [(ReplicatedRecords, "_repair_now", _skip_repair)],
     "stamp-not-raised": [(StampSource, "next", _ignore_read_stamps)],

@@ -1,0 +1,5 @@
+"""What does a node store only in its index?
+
+Records and promises (`storage.record_table`), `hints` and `facts` are written by one commit lane (`lane`), so that one
+sync serves them all, and they become durable in the order in which they were put. `queries` reads many records at once.
+"""

@@ -1,0 +1,56 @@
+"""A node's facts about itself: states, counters, and the ceiling of its clock."""
+
+import asyncio
+
+from dynafs.ports.progress import PEER_POSITION_FACT
+from dynafs.storage.disk import Disk
+from dynafs.storage.index.stored import decode_stored
+from dynafs.storage.recent_rows import RecentRows
+from dynafs.storage.records.lane import RecordLane, RowWrite
+
+_CEILING_KEY = b"clock_ceiling"
+
+
+class FactTable:
+    """Stores facts, and keeps the recent ones in memory."""
+
+    def __init__(self, disk: Disk, lane: RecordLane) -> None:
+        self._index, self._lane = disk.index, lane
+        self._loop = asyncio.get_running_loop()
+        #: facts are read too seldom to stay in the index's cache
+        self._facts, self._unwritten_facts = RecentRows(disk.index), dict[bytes, RowWrite]()
+
+    def clock_ceiling(self) -> int:
+        """Return the durable ceiling of the hybrid clock."""
+        return decode_stored("ceiling of the clock", int, self._index.get("node", _CEILING_KEY) or b"0")
+
+    def put_clock_ceiling(self, ceiling: int) -> asyncio.Future[None]:
+        """Store the hybrid clock's ceiling."""
+        return self._lane.put("node", _CEILING_KEY, b"%d" % ceiling)
+
+    def fact(self, name: str) -> bytes | None:
+        """Return a fact about the node, such as a state or counter, None if it is not set."""
+        if (data := self._facts.get(key := name.encode())) is None:
+            data = self._index.get("node", key) or b""
+            if key not in self._unwritten_facts:
+                self._facts.keep(key, data)
+        return data or None
+
+    def put_fact(self, name: str, value: bytes) -> asyncio.Future[None]:
+        """Store a fact about the node."""
+        write = RowWrite("node", name.encode(), value, self._loop.create_future())
+        self._facts.drop(write.key)
+        self._unwritten_facts[write.key] = write
+        if name.startswith(PEER_POSITION_FACT):
+            # Several a second, which would take a fifth of a hard disk's time with syncs of their own.
+            self._lane.defer(write)
+        else:
+            self._lane.submit(write)
+        return write.future
+
+    def on_settled(self, write: RowWrite, error: Exception | None) -> None:
+        """Note the outcome of a write, if it is the latest of a fact."""
+        if self._unwritten_facts.get(write.key) is write:
+            del self._unwritten_facts[write.key]
+            if error is None:
+                self._facts.keep(write.key, write.data)

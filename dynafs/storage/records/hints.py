@@ -1,0 +1,41 @@
+"""The hints that a node keeps for other nodes."""
+
+import asyncio
+
+from dynafs.ports import Hint
+from dynafs.storage.disk import Disk
+from dynafs.storage.index.row_codecs import decode_hint, encode_hint, hint_row
+from dynafs.storage.index.scans import (
+    hint_targets,
+    scan_hints,
+)
+from dynafs.storage.index.stored import decode_stored
+from dynafs.storage.records.lane import RecordLane
+
+
+class HintTable:
+    """Stores and finds hints. That of a record can also go in one batch with it: see `RecordTable.put_record`."""
+
+    def __init__(self, disk: Disk, lane: RecordLane) -> None:
+        self._disk, self._index, self._lane = disk, disk.index, lane
+
+    def put_hint(self, hint: Hint) -> asyncio.Future[None]:
+        """Store a hint for an item that is already stored."""
+        return self._lane.put("hints", hint_row(hint), encode_hint(hint))
+
+    def remove_hint(self, hint: Hint) -> asyncio.Future[None]:
+        """Remove a hint."""
+        return self._lane.put("hints", hint_row(hint), b"")
+
+    def stored_hint(self, hint: Hint) -> Hint | None:
+        """Return the hint for the same target and item, durable or not; None if there is none."""
+        value = self._index.get("hints", row := hint_row(hint))
+        return None if value is None else decode_stored("hint", lambda data: decode_hint(row, data), value)
+
+    async def scan_hints(self, target: str, after: Hint | None, limit: int) -> list[Hint]:
+        """Return up to `limit` hints for a node, after one of them."""
+        return await self._disk.read(scan_hints, self._index, target, after, limit)
+
+    async def hint_targets(self) -> list[str]:
+        """Return the nodes that have hints here."""
+        return await self._disk.read(hint_targets, self._index)

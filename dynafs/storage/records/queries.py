@@ -1,0 +1,97 @@
+"""Reads of many records: listings, scans and counts."""
+
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
+from functools import partial
+
+from dynafs.ports import RecordPage, RecordScan, SiftedRecords, Usage
+from dynafs.storage.disk import Disk, ScanTooLong
+from dynafs.storage.index.bucket_counts import count_files
+from dynafs.storage.index.row_uploads import row_of_upload
+from dynafs.storage.index.scans import (
+    list_ranges,
+    list_records,
+    scan_records,
+    sift_records,
+)
+from dynafs.wire.messages.listings import PathRange
+
+#: Pages of at most this many listing rows are read in the event loop, as single records are.
+BRIEF_ROWS_MAX = 4
+
+
+class RecordQueries:
+    """Reads ranges of the index, in the disk's threads unless they are very short."""
+
+    def __init__(self, disk: Disk, wait_durable: Callable[[str, Iterable[str]], Awaitable[None]]) -> None:
+        """wait_durable: returns when what a scan has seen in a bucket, under some prefixes, is durable."""
+        self._disk, self._index, self._wait_durable = disk, disk.index, wait_durable
+
+    async def list_records(
+        self,
+        bucket: str,
+        prefix: str,
+        delimiter: str,
+        after: bytes,
+        limit: int,
+        *,
+        is_live: bool = False,
+        size_bytes_max: int = 0,
+    ) -> RecordPage:
+        """Return durable records in path order; with a delimiter, only the first file of each common prefix.
+
+        is_live: return the listing rows of records with files. size_bytes_max: as in ListRecords.
+        """
+        paths = PathRange(prefix, delimiter, after, limit)
+        read = partial(list_records, self._index, bucket, *paths, is_live=is_live, size_bytes_max=size_bytes_max)
+        page = None
+        if is_live and limit <= BRIEF_ROWS_MAX:
+            # A look whether there are any files costs as little as a look at one of them, and no thread.
+            with suppress(ScanTooLong):
+                page = read(is_brief=True)
+        if page is None:
+            page = await self._disk.read(read)
+        await self._wait_durable(bucket, [prefix])
+        return page
+
+    async def list_ranges(
+        self,
+        bucket: str,
+        ranges: Sequence[PathRange],
+        *,
+        with_markers: bool,
+        size_bytes_max: int = 0,
+        is_bulk: bool = False,
+    ) -> list[RecordPage]:
+        """Return a page of listing rows for each range. with_markers: include heads with a delete marker or a note.
+        is_bulk: for a job that reads many pages, which are not cached."""
+        read = partial(
+            list_ranges,
+            self._index,
+            bucket,
+            ranges,
+            with_markers=with_markers,
+            size_bytes_max=size_bytes_max,
+            is_bulk=is_bulk,
+        )
+        pages = await self._disk.read(read)
+        await self._wait_durable(bucket, (one.prefix for one in ranges))
+        return pages
+
+    async def scan_records(self, after: bytes, limit: int) -> RecordScan:
+        """Return up to `limit` records of all buckets after a key."""
+        return await self._disk.read(scan_records, self._index, after, limit)
+
+    async def sift_records(
+        self, after: bytes, limit: int, is_wanted: Callable[[bytes, bytes], bool], wanted_max: int
+    ) -> SiftedRecords:
+        """Return the wanted ones of up to `limit` records after a key, `wanted_max` at most."""
+        return await self._disk.read(sift_records, self._index, after, limit, is_wanted, wanted_max)
+
+    def row_of_upload(self, upload_id: bytes) -> bytes | None:
+        """Return the key of the row with the noncurrent version from an upload, None if there is none."""
+        return row_of_upload(self._index, upload_id)
+
+    async def count_files(self, buckets: Sequence[str], slices: bytes) -> list[Usage]:
+        """Return the usage of these buckets in some slices of the hash space, as in `bucket_counts`."""
+        return await self._disk.read(count_files, self._index, buckets, slices)
