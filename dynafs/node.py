@@ -1,10 +1,8 @@
 """The composition root: creates all parts of a node, starts and stops them."""
 
-import asyncio
 import importlib
 import os
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -15,21 +13,17 @@ from dynafs.attach import Prompt
 from dynafs.config import Settings, joined, split_address
 from dynafs.config.client_addresses import client_address
 from dynafs.config.time_limits import TimeLimits
-from dynafs.errors import GossipFailed, StoreRefused
 from dynafs.healing.checkpointing import Checkpointer
 from dynafs.http import HttpServer, take_descriptors
 from dynafs.http.webhooks import HttpWebhooks
+from dynafs.member_finder import GOSSIP_FACT, MemberFinder
 from dynafs.membership import Discovery, DiskHistory, Gossip, Liveness, RingRegister, SelfStatus
-from dynafs.membership.discovery import ClusterParameters, find_cluster
-from dynafs.membership.disk_history import STATE_FACT, first_state
+from dynafs.membership.discovery import find_cluster
 from dynafs.membership.former_cluster import may_have_former_cluster, wait_for_former_member
-from dynafs.membership.gossip import GossipObserver, NodeInfo
-from dynafs.membership.kept_keys import KeptKeys
 from dynafs.membership.own_address import OwnAddress
 from dynafs.membership.peer_keys import PeerKeys
-from dynafs.membership.ring_register import STATE_FACT as RING_FACT
-from dynafs.membership.ring_register import store_ring_state
 from dynafs.membership.self_status import RestartChecker
+from dynafs.membership.starting_ring import FOUNDING_FACT, check_ring, load_founding, load_ring, store_founding
 from dynafs.membership.stored_ring import RingFile, check_disks, ring_outside_index, write_ring_file
 from dynafs.observe.assertions import FailedAssertions
 from dynafs.observe.events import get_logger
@@ -38,7 +32,6 @@ from dynafs.peers import PeerListener, PeerPool
 from dynafs.peers.announced_limits import AnnouncedLimits
 from dynafs.peers.asking import ask_at
 from dynafs.peers.credentials import Credentials, Judge
-from dynafs.peers.whereabouts import Source
 from dynafs.ports import Answer
 from dynafs.ring import Member, Ring, place
 from dynafs.ring.machines import Location
@@ -49,7 +42,6 @@ from dynafs.space.directories import Directories
 from dynafs.storage import open_store_in
 from dynafs.storage.checkpoints import CheckpointWriter
 from dynafs.storage.directory import GENERATION_SIZE_BYTES, KEY_SIZE_BYTES, DataDirectory
-from dynafs.storage.index.stored import decode_stored
 from dynafs.storage.index_home import index_home_of, open_directory
 from dynafs.storage.remains import Remains
 from dynafs.system import SystemClock, keep_freed_memory
@@ -58,11 +50,11 @@ from dynafs.wire.handshake import WIRE_VERSION, Hello
 from dynafs.wire.handshake_messages import Refusal
 from dynafs.wire.identity import Identity
 from dynafs.wire.messages.ring import AskIntroduction, Introduction
-from dynafs.wire.ring import decode_ring_state, encode_ring_state, wire_version_min
+from dynafs.wire.ring import encode_ring_state, wire_version_min
+
+__all__ = ["FOUNDING_FACT", "GOSSIP_FACT", "Node", "ring_of"]
 
 log = get_logger()
-
-FOUNDING_FACT, GOSSIP_FACT = "founding", "gossip_port"
 
 
 def ring_of(settings: Settings) -> Ring:
@@ -103,6 +95,16 @@ class Node:
         #: whether the start waits for a seed to answer
         self.is_seeking = False
 
+    @property
+    def gossip(self) -> Gossip:
+        """The gossip of the running node."""
+        return self._finder.gossip
+
+    @property
+    def discovery(self) -> Discovery:
+        """The running node's search for members."""
+        return self._finder.discovery
+
     def attach(self) -> None:
         """Take what fails in the current context, and in all that is started from it, for this node's failures."""
         self.failed_assertions.attach()
@@ -135,8 +137,8 @@ class Node:
         if not settings.cluster.members:
             await self._find_cluster()
             settings = self.settings
-        await self._check_ring()
-        state = await self._load_ring(remembered)
+        await check_ring(self.store, self._ring_digest)
+        state = await load_ring(self.store, self.ring, remembered)
         check_backend(state)
         self.keys = PeerKeys(state)
         # A ring change pins this node's key with those of its peers.
@@ -173,54 +175,24 @@ class Node:
     async def _start_peers(self, credentials: Credentials) -> None:
         """Listen for peers, start the services, and connect."""
         settings, name = self.settings, self.settings.node.name
-        await self._start_gossip()
+        await self._finder.start_gossip(self.services)
         self.listener = PeerListener(
             credentials,
             settings.timeouts,
             self.keys.guard(self.services.gate.handle),
-            self._on_peer_seen,
+            self._finder.on_peer_seen,
             settings.limits.receive_bytes,
             self.services.join_tokens.answer,
             self.pool.links,
         )
         await self.listener.start(settings.peer_listen)
         # Not earlier: a peer calls back as soon as this node connects.
-        self._connect_members()
+        self._finder.connect_members()
         self.services.start()
-        self.discovery.start(settings.cluster.seeds, self._ask_at, self._on_members)
-        self.discovery.search(self._leads, self._ask_at, self._on_members)
+        self._finder.start_search(self._ask_at)
         if settings.node.advertise or settings.node.machine:
             self.own_address = OwnAddress(name, settings.node.advertise, self.services.consensus, self.status.location)
-        await self._meet_peers()
-
-    async def _meet_peers(self) -> None:
-        """Wait until this node and its running peers are connected both ways. Whoever sees it ready may stop the next
-        node, and the others then depend on this one. A newcomer may be staged next, on any member."""
-        with suppress(TimeoutError):
-            async with asyncio.timeout(self.settings.timeouts.connect_s):
-                if self.services.cluster.is_member:
-                    await self.pool.wait_tried()
-                else:
-                    # Only the seeds know where the founders are.
-                    await self.discovery.seeds_tried.wait()
-                    await self.pool.wait_tried()
-                    await self.discovery.greet_peers()
-                await self.services.surveyor.wait_reached()
-
-    async def _load_ring(self, remembered: RingState | None) -> RingState:
-        """Return the ring to start with. remembered: the one that is stored outside the index."""
-        stored = self.store.fact(RING_FACT)
-        state = RingState.first(self.ring) if stored is None else decode_stored("ring state", decode_ring_state, stored)
-        if remembered is None:
-            return state
-        if remembered.version <= state.version or state.ring.n > 1:
-            # The file is about to be overwritten.
-            await KeptKeys(self.store).keep(remembered.store_keys.sets, state)
-            return state
-        # With a lost or outdated index, a founder would take itself for the whole cluster and ask nobody.
-        await KeptKeys(self.store).keep(state.store_keys.sets, remembered)
-        await store_ring_state(self.store, remembered)
-        return remembered
+        await self._finder.meet_peers()
 
     def _protect_index(self, directory: DataDirectory) -> None:
         """Keep outside the index what is needed after its loss: the ring, and checkpoints."""
@@ -243,23 +215,15 @@ class Node:
     def _ground(self, generation: str, caller: Hello | None) -> Ground:
         """Return what the services need. generation: of the data directory; a node that lost its disk has a new one,
         and acts under a new name in version vectors. caller: a member that has shown a later ring."""
-        node, cluster = self.settings.node, self.settings.cluster
+        node = self.settings.node
         disk = DiskHistory(self.store, generation)
         register = RingRegister(node.name, RingState.first(self.ring), self.store, self.clock, disk)
         if caller is not None:
             register.note_later_ring(node.name, caller.node, caller.ring_version)
         membership = Liveness(node.name, register, self.pool.is_up, lambda: self.pool.wire_versions, self.pool.links)
-        host, port = split_address(node.advertise or self.settings.peer_listen)
-        info = NodeInfo(
-            host=host if node.advertise else "",
-            port=str(port),
-            zone=node.zone,
-            wire=str(self._wire_version),
-            machine=node.machine,
-            disk=node.disk,
+        self._finder = MemberFinder(
+            self.settings, self.store, self.pool, register, membership, self.status, self._secrets, self._wire_version
         )
-        observer = GossipObserver(self.pool.hurry, self._on_gossip, membership.avoid, membership.note_draining)
-        self.gossip = Gossip(node.name, cluster.id, self._secrets, register.state.keys.gossip_salt, info, observer)
         return Ground(
             self.clock,
             self.store,
@@ -272,7 +236,7 @@ class Node:
             self.webhooks,
             self.limits,
             self.gossip,
-            self._on_members,
+            self._finder.on_members,
             failed_assertions=self.failed_assertions.found,
             detours=self.pool.detours,
             unreached=self.pool.unreached,
@@ -283,64 +247,22 @@ class Node:
 
     async def _find_cluster(self) -> None:
         """Ask the seeds for the parameters of the cluster, on the first start; store them beside the data."""
-        kept = self.store.fact(FOUNDING_FACT)
-        if kept is None:
+        if self.store.fact(FOUNDING_FACT) is None:
             log.info("node.seeking", seeds=self.settings.cluster.seeds)
             self.is_seeking = True
             introduction, state = await find_cluster(self.settings.cluster.seeds, self._ask_at)
             self.is_seeking = False
-            founding = ClusterParameters(
-                introduction.n, introduction.r, introduction.w, introduction.partitions, introduction.ring_digest
-            )
-            if self.store.fact(RING_FACT) is None:
-                await store_ring_state(self.store, decode_ring_state(state))
-            await self.store.put_fact(FOUNDING_FACT, msgspec.msgpack.encode(founding))
-        else:
-            founding = decode_stored("founding", msgspec.msgpack.Decoder(ClusterParameters).decode, kept)
+            await store_founding(self.store, introduction, state)
+        founding, self.ring = load_founding(self.store)
+        self._ring_digest = founding.ring_digest
         cluster = msgspec.structs.replace(
             self.settings.cluster, n=founding.n, r=founding.r, w=founding.w, partitions=founding.partitions
         )
         self.settings = msgspec.structs.replace(self.settings, cluster=cluster)
-        stored = self.store.fact(RING_FACT)
-        assert stored is not None
-        self.ring, self._ring_digest = decode_stored("ring state", decode_ring_state, stored).ring, founding.ring_digest
 
     async def _ask_at(self, address: str) -> tuple[Answer[Any], str]:
         """Ask the node at an address to introduce its cluster."""
         return await ask_at(address, self._stranger, AskIntroduction(), self.settings.timeouts)
-
-    async def _start_gossip(self) -> None:
-        cluster = self.services.cluster
-        self.discovery = Discovery(self.gossip, cluster.call, self.pool.host_of, lambda: cluster.others, self._info)
-        host, _ = split_address(self.settings.peer_listen)
-        await self._listen_for_gossip(host)
-
-    async def _listen_for_gossip(self, host: str) -> None:
-        """Gossip on the port in the settings, else on the port of the last start.
-
-        Peers may take a node on a new port for another node until the old entry has expired.
-        """
-        member_host = split_address(address)[0] if (address := self.settings.peer_address) else ""
-        if port := self.settings.node.gossip_port:
-            await self.gossip.start(host, port, member_host, **self._info())
-            return
-        former_port = decode_stored("gossip port", int, self.store.fact(GOSSIP_FACT) or b"0")
-        try:
-            await self.gossip.start(host, former_port, member_host, **self._info())
-        except GossipFailed as error:
-            log.info("gossip.moved", reason=error.message)
-            await self.gossip.start(host, 0, member_host, **self._info())
-        await self.store.put_fact(GOSSIP_FACT, str(self.gossip.port).encode())
-
-    def _info(self) -> dict[str, str]:
-        """Return this node's current gossip entry."""
-        view = self.services.cluster.view
-        return {
-            "ring": str(view.version),
-            "epoch": str(view.state.ring.epoch),
-            "draining": "1" if self.status.is_draining else "",
-            "full": "" if self.services.has_room() else "1",
-        }
 
     async def _introduce(self, peer: str) -> Answer[Any]:
         """Return the parameters of this node's cluster."""
@@ -360,20 +282,10 @@ class Node:
         )
         return Answer(reply, encode_ring_state(self.keys.shown_to(peer, services.register.state)))
 
-    def _on_gossip(self) -> None:
-        """Use new addresses and newer rings from gossip."""
-        services = self.services
-        members = {node: one for node, one in self.gossip.members.items() if node in services.cluster.others}
-        self._on_members({node: one.address for node, one in members.items() if one.address}, Source.GOSSIP)
-        advertised = {node: one.address for node, one in members.items() if one.address and one.info.host}
-        self.pool.introduce(advertised, Source.GOSSIP)
-        if any(member.ring_version > services.cluster.view.version for member in self.gossip.members.values()):
-            services.rebalancer.job.run_soon()
-
     def _on_ring(self, before: RingState, state: RingState) -> None:
         """Connect to new members, and disconnect nodes whose keys the ring does not accept any more."""
         self.keys.on_learned(before, state)
-        self._connect_members()
+        self._finder.connect_members()
         if state.keys != before.keys or wire_version_min(state) != wire_version_min(before):
             self.pool.check()
             self.listener.check()
@@ -385,53 +297,12 @@ class Node:
         if not self.keys.problem(peer.node, peer.key):
             self.services.register.note_refusal(peer.node, refusal.ring_version, refusal.reason)
 
-    def _connect_members(self) -> None:
-        """Connect to the members at their addresses in the settings and in the ring."""
-        self.pool.introduce({member.node: member.address for member in self.settings.cluster.members})
-        self.pool.introduce(self.services.cluster.view.addresses, Source.RING)
-
-    def _on_members(self, addresses: Mapping[str, str], source: Source = Source.TOLD) -> None:
-        """Connect to members at these addresses as well.
-
-        Those listed in the settings are called only there, and at an address that they advertise themselves.
-        """
-        listed = {member.node for member in self.settings.cluster.members}
-        self.pool.introduce({node: address for node, address in addresses.items() if node not in listed}, source)
-
-    def _leads(self) -> set[str]:
-        """Return the addresses that other members may have taken over, while one is missed."""
-        cluster = self.services.cluster
-        if all(map(self.pool.is_up, cluster.others)):
-            return set()
-        former = cluster.view.addresses.get(cluster.me, "")
-        return {former, *self.pool.taken_addresses()} - {"", self.services.addresses.get(cluster.me)}
-
     def _client_address(self) -> str:
         """Return the address for clients. Without an advertised host, the one at which peers call this node serves."""
         settings = self.settings
         host, _ = split_address(self.services.addresses.get(settings.node.name, settings.peer_listen))
         listen = joined(split_address(settings.http.listen)[0], self.http_port)
         return settings.http.advertise or client_address(settings, listen, host)
-
-    def _on_peer_seen(self, node: str, host: str) -> None:
-        """Note that a peer connected: call it again, perhaps on a new host, or list it as a newcomer."""
-        if known := self.services.addresses.get(node):
-            self._on_members({node: joined(host, split_address(known)[1])}, Source.CALL)
-        self.pool.hurry(node)
-        self.services.newcomers.note_seen(node)
-
-    async def _check_ring(self) -> None:
-        """Refuse data that was placed by another ring: members cannot be changed by editing the settings."""
-        known = self.store.fact("ring_digest")
-        if self.store.fact(STATE_FACT) is None:
-            await self.store.put_fact(STATE_FACT, first_state(is_new=known is None))
-        if known is None:
-            await self.store.put_fact("ring_digest", self._ring_digest)
-        elif known != self._ring_digest:
-            raise StoreRefused(
-                "cluster.members, cluster.n or cluster.partitions differ from those the data was stored under; "
-                "restore the former settings, and add members or copies with `dynafs ring stage`"
-            )
 
     async def stop(self) -> None:
         """Finish running requests and close everything. Safe after a failed start."""
@@ -440,7 +311,7 @@ class Node:
             timeouts = self.settings.timeouts
             await self.services.committer.finish(min(timeouts.shutdown_s, self.limits.forwarding_s))
             await self.listener.dismiss_callers(min(timeouts.shutdown_s, timeouts.ping_timeout_s))
-        await self._close("own_address", "discovery", "gossip", "listener", "services", "webhooks", "pool")
+        await self._close("own_address", "_finder", "listener", "services", "webhooks", "pool")
         await self._close("ring_file", "store")
         log.info("node.stopped")
 

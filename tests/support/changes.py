@@ -22,6 +22,7 @@ TESTED_BY = {
     "http": ("contract", "page", "s3", "website"),
     "listening": ("contract",),
     "membership": ("recovery", "upgrade"),
+    "member_finder.py": ("cluster", "membership"),
     "node.py": ("cluster", "membership"),
     "ports": ("storage", "peers"),
     "provisioning": ("cli",),

@@ -1,0 +1,67 @@
+"""The ring that a node starts with: from its settings, its seeds, its index, or the copy outside the index."""
+
+import msgspec
+
+from dynafs.errors import StoreRefused
+from dynafs.membership.discovery import ClusterParameters
+from dynafs.membership.disk_history import STATE_FACT, first_state
+from dynafs.membership.kept_keys import KeptKeys
+from dynafs.membership.ring_register import STATE_FACT as RING_FACT
+from dynafs.membership.ring_register import store_ring_state
+from dynafs.ports import Store
+from dynafs.ring import Ring
+from dynafs.ring.transition import RingState
+from dynafs.storage.index.stored import decode_stored
+from dynafs.wire.messages.ring import Introduction
+from dynafs.wire.ring import decode_ring_state
+
+FOUNDING_FACT = "founding"
+
+
+async def store_founding(store: Store, introduction: Introduction, state: bytes) -> None:
+    """Store what a seed has told of its cluster."""
+    founding = ClusterParameters(
+        introduction.n, introduction.r, introduction.w, introduction.partitions, introduction.ring_digest
+    )
+    if store.fact(RING_FACT) is None:
+        await store_ring_state(store, decode_ring_state(state))
+    await store.put_fact(FOUNDING_FACT, msgspec.msgpack.encode(founding))
+
+
+def load_founding(store: Store) -> tuple[ClusterParameters, Ring]:
+    """Return the parameters of `store_founding`, and the latest stored ring."""
+    kept, state = store.fact(FOUNDING_FACT), store.fact(RING_FACT)
+    assert kept is not None
+    assert state is not None
+    founding = decode_stored("founding", msgspec.msgpack.Decoder(ClusterParameters).decode, kept)
+    return founding, decode_stored("ring state", decode_ring_state, state).ring
+
+
+async def check_ring(store: Store, ring_digest: bytes) -> None:
+    """Refuse data that was placed by another ring: members cannot be changed by editing the settings."""
+    known = store.fact("ring_digest")
+    if store.fact(STATE_FACT) is None:
+        await store.put_fact(STATE_FACT, first_state(is_new=known is None))
+    if known is None:
+        await store.put_fact("ring_digest", ring_digest)
+    elif known != ring_digest:
+        raise StoreRefused(
+            "cluster.members, cluster.n or cluster.partitions differ from those the data was stored under; "
+            "restore the former settings, and add members or replicas with `dynafs ring stage`"
+        )
+
+
+async def load_ring(store: Store, first: Ring, remembered: RingState | None) -> RingState:
+    """Return the ring to start with. remembered: the one that is stored outside the index."""
+    stored = store.fact(RING_FACT)
+    state = RingState.first(first) if stored is None else decode_stored("ring state", decode_ring_state, stored)
+    if remembered is None:
+        return state
+    if remembered.version <= state.version or state.ring.n > 1:
+        # The file is about to be overwritten.
+        await KeptKeys(store).keep(remembered.store_keys.sets, state)
+        return state
+    # With a lost or outdated index, a founder would take itself for the whole cluster and ask nobody.
+    await KeptKeys(store).keep(state.store_keys.sets, remembered)
+    await store_ring_state(store, remembered)
+    return remembered
