@@ -19,6 +19,20 @@ chunk costs an inode and a directory sync each; appending to an old segment requ
 
 The store uses the interface `Disk` (`disk`): `posix_disk` is the real one; the simulator's loses unsynced data.
 
+Map:
+
+- The store and its disk: `store`, `commit_lane`, `disk`, `posix_disk`, `posix_root`, `activity`.
+- The data directory: `directory`, `index_home`, `access`, `mounts`, `other_stores`.
+- Records: `record_table`, `records`, `index`, `recent_rows`, `row_loader`, `dead_records`.
+- Writing chunks: `chunk_table`, `chunk_batch`, `duplicates`, `segments`, `segment_writer`, `direct_io`.
+- Reading chunks: `chunk_reader`, `chunk_checksums`, `cached_read`, `prefetch`, `page_cache`.
+- Space: `watermarks`, `ballast`, `deleted_chunks`, `segment_table`, `segment_ledger`, `segment_rewrite`,
+  `segment_samples`.
+- Crashes, rollbacks and losses: `recovery`, `progress`, `position_file`, `lost_files`, `checkpoints`, `offline_repair`,
+  `remains`.
+- Temporary files: `spool`, `sorter`.
+- System calls: `os_errors`, `failed_calls`, `listing`.
+
 Tested by a contract suite on both disks, by crashes at every byte of a segment's tail and between all operations of a
 commit, by kill -9 of real processes, and by rebuilding the index.
 """
