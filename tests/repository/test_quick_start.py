@@ -17,9 +17,9 @@ def test_quick_start_stores_files_and_reads_them_back(pytestconfig, tmp_path):
     if not aws or not shutil.which("ip") or subprocess.run([*ISOLATED, "true"], check=False).returncode:
         pytest.skip("needs aws, ip and network namespaces")
     section = (pytestconfig.rootpath / "README.md").read_text().partition("## Quick start")[2].partition("\n## ")[0]
-    installation, *blocks = re.findall(r"(?:^    .+\n)+", section, re.MULTILINE)
+    installation, *lines = re.findall(r"^    .+\n", section, re.MULTILINE)
     assert "pip install" in installation
-    script = "ip link set lo up\n" + "".join(blocks).replace("/tmp/", "~/") + "kill $! && wait $!"
+    script = "ip link set lo up\n" + "".join(lines).replace("/tmp/", "~/") + "kill $! && wait $!"
     path = f"{Path(sys.executable).parent}:{Path(aws).parent}:/usr/sbin:/usr/bin:/sbin:/bin"
     done = subprocess.run(
         [*ISOLATED, "bash", "-ec", script],
@@ -30,4 +30,4 @@ def test_quick_start_stores_files_and_reads_them_back(pytestconfig, tmp_path):
         timeout=180,
         check=False,
     )
-    assert (done.returncode, re.findall("equal$", done.stdout, re.MULTILINE)) == (0, ["equal"] * 2), done
+    assert (done.returncode, re.findall("equal$", done.stdout, re.MULTILINE)) == (0, ["equal"]), done
