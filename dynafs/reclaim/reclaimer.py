@@ -40,6 +40,8 @@ class Reclaimer:
         self._state, self._progress, self._freed_bytes = "none", 0.0, 0
         self._unconfirmed, self._error = dict[str, str](), ""
         self._step_began_s, self._is_automatic = 0.0, False
+        #: whether the next run counts as one with the last
+        self._is_repeated = False
         #: of the latest reclaim: the time of its checks and its scan, and the loop time of its end
         self.worked_s, self.ended_s = 0.0, -math.inf
 
@@ -59,13 +61,15 @@ class Reclaimer:
         is_automatic: leave the dead bytes to compaction, which spares mostly live segments once the disk has room.
         """
         self._is_automatic = is_automatic
-        if not self.is_running:
-            self._freed_bytes = 0
+        self._is_repeated |= self._state in STEPS
         self.job.run_now()
 
     async def _reclaim(self, _: Job) -> None:
         self._progress, self._unconfirmed, self._error, self.worked_s = 0.0, {}, "", 0.0
         is_automatic, self._is_automatic = self._is_automatic, False
+        if not self._is_repeated:
+            self._freed_bytes = 0
+        self._is_repeated = False
         try:
             with self._noting():
                 await self._collect()
@@ -119,7 +123,7 @@ class Reclaimer:
             self._cluster.me,
             STEPS[0] if is_starting else self._state,
             0.0 if is_starting else self._advance(),
-            self._freed_bytes,
+            0 if is_starting and not self._is_repeated else self._freed_bytes,
             backlog.size_bytes,
             None if (left_s := backlog.left_s) is None else math.ceil(left_s),
             self._unconfirmed,

@@ -85,6 +85,9 @@ async def test_download_in_flight_keeps_its_chunks(tmp_path, session):
         (report,) = json.loads(await run(cluster, "space reclaim --json"))["nodes"]
         assert report["freed_bytes"] == pytest.approx(48 * MIB, rel=0.01)
         assert report["waiting_bytes"] == segment_bytes(cluster, "n1") == 0
+        async with DynafsClient(cluster.url("n1"), is_ring_aware=False) as client:
+            await client.act_on_job("reclaim", "start")
+            assert [one.freed_bytes for one in (await client.reclaim_space()).nodes] == [0]
 
 
 async def test_grace_stands_beside_an_earlier_release(tmp_path, session):
