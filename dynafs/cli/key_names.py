@@ -1,0 +1,69 @@
+"""Commands take a key by its id or by its name. Routes take only ids, which are unique and never change."""
+
+from collections.abc import Sequence
+from typing import Annotated
+
+import typer
+
+from dynafs.access.key import ANONYMOUS_ID, ID_PATTERN, ROOT_KEY
+from dynafs.api.keys import Key
+from dynafs.cli.connection import Connection
+from dynafs.cli.terminal import err
+from dynafs.client import DynafsClient
+from dynafs.errors import NotFound, RequestInvalid, ServerRefused
+from dynafs.errors.spelling import did_you_mean
+
+IDS_SHOWN_MAX = 20
+
+KeyArgument = Annotated[
+    str, typer.Argument(metavar="KEY", help="Id or name of a key; `anonymous` for requests without one.")
+]
+
+
+def key_id_of(connection: Connection, text: str) -> str:
+    """Return the id of the key that an argument names; exit if it names none, or several."""
+    return connection.talk(lambda client: resolve_key(client, text))
+
+
+async def resolve_key(client: DynafsClient, text: str, *, must_exist: bool = True) -> str:
+    """Return the id of the key with this id, or else with this name. Raises RequestInvalid if several have the name.
+
+    must_exist: False for a filter, which may name a revoked key, and has to work while keys cannot be read. It gets
+    the text back, with a note.
+    """
+    if text in (ANONYMOUS_ID, ROOT_KEY.id) or not text:
+        return text
+    try:
+        return await _look_up(client, text)
+    except (NotFound, ServerRefused) as error:
+        if must_exist:
+            raise
+        reason = "; ".join([error.message, *getattr(error, "__notes__", ())])
+        err.warn(f"taking {text!r} as an id: {reason}", word="note")
+        return text
+
+
+async def _look_up(client: DynafsClient, text: str) -> str:
+    missing: NotFound | ServerRefused = NotFound("key", text)
+    if ID_PATTERN.fullmatch(text):
+        try:
+            return (await client.key(text)).id
+        except ServerRefused as error:
+            if error.remote_code != NotFound.code:
+                raise
+            missing = error
+    keys = await client.keys()
+    ids = [key.id for key in keys if key.name == text]
+    if not ids:
+        missing.add_note(_advice(text, keys))
+        raise missing
+    if len(ids) > 1:
+        shown = ", ".join(ids[:IDS_SHOWN_MAX]) + (", ..." if len(ids) > IDS_SHOWN_MAX else "")
+        raise RequestInvalid("key", f"{len(ids)} keys are named {text!r}; use one of their ids: {shown}", ids=ids)
+    err.warn(f"{text!r} is the key {ids[0]}", word="note")
+    return ids[0]
+
+
+def _advice(text: str, keys: Sequence[Key]) -> str:
+    known = [word for key in keys for word in (key.id, key.name)]
+    return did_you_mean(text, known) or "dynafs key list shows all keys"
