@@ -28,12 +28,14 @@ FIRST_KEY_ID = "admin"
 ID_PATTERN = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9_.@+-]{2,127}")
 #: A bucket, or the beginning of bucket names followed by `*`.
 SCOPE_PATTERN = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}\*?|\*")
-#: An imported secret: printable ASCII without spaces. Short ones are refused, they can be guessed offline.
-SECRET_PATTERN = re.compile(r"[!-~]{16,128}")
-#: A secret that clients already have, and that MinIO accepted.
-EXISTING_SECRET_PATTERN = re.compile(r"[!-~][ -~]{6,126}[!-~]")
+#: As in MinIO, so that clients can keep the secrets that they have.
+SECRET_PATTERN = re.compile(r"[!-~][ -~]{6,126}[!-~]")
+#: A shorter secret can be guessed offline, from one signed request.
+STRONG_SECRET_SIZE_MIN = 16
 #: Random bytes of a generated secret: 40 characters, as S3 clients expect them.
 SECRET_SIZE_BYTES = 30
+#: The expiry of a disabled key: over by any clock. Another expiry enables the key again.
+DISABLED_UNIX_MS = 86_400_000
 GRANTS_MAX = 1000
 #: Of all scopes of a key: folder names make it no larger than bucket names can.
 SCOPES_SIZE_BYTES_MAX = 64 * GRANTS_MAX
@@ -41,17 +43,17 @@ NAME_SIZE_MAX = 100
 
 
 def check_secret(secret: str) -> str:
-    """Return an imported secret; raise RequestInvalid unless it has 16 to 128 printable ASCII characters, no space."""
+    """Return a secret that a user has chosen. Raises RequestInvalid."""
     if not SECRET_PATTERN.fullmatch(secret):
-        raise RequestInvalid("secret", "use 16 to 128 printable ASCII characters without spaces")
-    return secret
-
-
-def check_existing_secret(secret: str) -> str:
-    """Return a secret that clients may already have, so it can be shorter than a new one. Raises RequestInvalid."""
-    if not EXISTING_SECRET_PATTERN.fullmatch(secret):
         raise RequestInvalid("secret", "use 8 to 128 printable ASCII characters, without spaces at the ends")
     return secret
+
+
+def weak_secret_warning(secret: str) -> str:
+    """Return the warning for a valid secret, empty if it needs none."""
+    if len(secret.replace(" ", "")) >= STRONG_SECRET_SIZE_MIN:
+        return ""
+    return f"a secret of fewer than {STRONG_SECRET_SIZE_MIN} characters is easier to guess; replace it when you can"
 
 
 def check_key_id(key_id: str) -> str:

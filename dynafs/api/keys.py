@@ -6,7 +6,7 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from dynafs.access.key import EXISTING_SECRET_PATTERN, GRANTS_MAX, ID_PATTERN, NAME_SIZE_MAX
+from dynafs.access.key import GRANTS_MAX, ID_PATTERN, NAME_SIZE_MAX, SECRET_PATTERN
 from dynafs.access.provider import Trust
 from dynafs.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, BucketRight, ClusterRight
 from dynafs.access.signed_url import LIFETIME_S_MAX
@@ -18,8 +18,7 @@ KeyId = Annotated[str, Meta(extra_json_schema={"pattern": f"^{ID_PATTERN.pattern
 Scope = Annotated[
     str, Meta(extra_json_schema={"pattern": r"^([A-Za-z0-9][A-Za-z0-9._-]{0,62}(\*/?|/[^\x00]*)?|\*/?)$"})
 ]
-Secret = Annotated[str, Meta(extra_json_schema={"pattern": "^[!-~]{16,128}$"})]
-ExistingSecret = Annotated[str, Meta(extra_json_schema={"pattern": f"^{EXISTING_SECRET_PATTERN.pattern}$"})]
+Secret = Annotated[str, Meta(extra_json_schema={"pattern": f"^{SECRET_PATTERN.pattern}$"})]
 KeyName = Annotated[str, Meta(max_length=NAME_SIZE_MAX)]
 Grants = Annotated[dict[Scope, tuple[BucketRight, ...]], Meta(max_length=GRANTS_MAX)]
 
@@ -32,6 +31,7 @@ class Key(Result, frozen=True):
     full_grants: present if it has the right `purge`, which `grants` omits for older clients.
     policy: JSON text, empty for none. username: its name in policies, empty if that is its id.
     trust: present for a role. warnings: present if a role admits other users than it seems to.
+    notes: present if a bucket that it names does not exist, when it is created, shown alone or given a permission.
     """
 
     id: str
@@ -46,6 +46,7 @@ class Key(Result, frozen=True):
     username: str = ""
     trust: Trust | UnsetType = UNSET
     warnings: tuple[str, ...] | UnsetType = UNSET
+    notes: tuple[str, ...] | UnsetType = UNSET
 
 
 class KeyUses(msgspec.Struct, frozen=True):
@@ -77,9 +78,9 @@ class NewKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, forb
 
 
 class KeySecret(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """secret: the one that the key's clients have; null to generate a new one."""
+    """secret: the one that the key gets; null to generate one."""
 
-    secret: ExistingSecret | None = None
+    secret: Secret | None = None
 
 
 class MadeKey(Result, frozen=True):
@@ -151,6 +152,7 @@ class Session(Result, frozen=True):
     bucket_rights: what it may do in the bucket that the query names, also because the key has made it or everyone may.
     full_grants, full_bucket_rights: present if they have `purge`, which the other fields omit for older clients.
     endpoints: null for a caller that has yet to log in.
+    has_bucket: whether that bucket exists; absent if the caller has no permission in it, or the node cannot tell now.
     """
 
     id: str
@@ -163,6 +165,7 @@ class Session(Result, frozen=True):
     full_grants: dict[str, tuple[BucketRight, ...]] | UnsetType = UNSET
     full_bucket_rights: tuple[BucketRight, ...] | UnsetType = UNSET
     endpoints: Endpoints | None = None
+    has_bucket: bool | UnsetType = UNSET
 
 
 class UrlToSign(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

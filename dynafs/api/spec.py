@@ -8,7 +8,7 @@ from msgspec import UNSET, Meta, UnsetType
 
 from dynafs.access.rights import BucketRight, ClusterRight
 from dynafs.api.buckets import NewBucket
-from dynafs.api.keys import ExistingSecret, Grants, KeyId, KeyName
+from dynafs.api.keys import Grants, KeyId, KeyName, Secret
 from dynafs.api.notifications import TargetSpec
 from dynafs.api.oidc import ProviderSpec, RoleSpec
 from dynafs.api.result import Result
@@ -67,7 +67,7 @@ class KeySpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     grants: Grants | UnsetType = UNSET
     rights: tuple[ClusterRight, ...] | UnsetType = UNSET
     expires: Annotated[datetime, Meta(tz=True)] | UnsetType | None = UNSET
-    secret: ExistingSecret | UnsetType = UNSET
+    secret: Secret | UnsetType = UNSET
     username: KeyId | Literal[""] | UnsetType = UNSET
     policy: str | UnsetType = UNSET
 

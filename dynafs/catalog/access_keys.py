@@ -223,10 +223,26 @@ class AccessKeys:
                 return self.with_secret(key, secret)
             # The same secret means that this is a retry.
             if not hmac.compare_digest(self._sealer.open(key_id, key.sealed_secret) or "", secret):
-                raise RequestInvalid("id", f"{key_id} works; to replace it, create a new key and revoke this one")
+                raise RequestInvalid("id", f"{key_id} works; `dynafs key set-secret` changes its secret")
             return key
 
         key = await self.change(key_id, reissued)
+        assert key is not None
+        return key
+
+    async def set_secret(self, key_id: str, secret: str) -> AccessKey:
+        """Replace a key's secret, which ends its sessions. Raises NotFound, RequestInvalid, QuorumError."""
+        if key_id == ANONYMOUS_ID:
+            raise RequestInvalid("id", f"{key_id} stands for requests without a secret")
+
+        def changed(key: AccessKey | None) -> AccessKey:
+            if key is None:
+                raise NotFound("key", key_id)
+            if key.trust:
+                raise RequestInvalid("id", f"{key_id} is a role; its users log in at their provider, without a secret")
+            return key if hmac.compare_digest(self.secret_of(key) or "", secret) else self.with_secret(key, secret)
+
+        key = await self.change(key_id, changed)
         assert key is not None
         return key
 

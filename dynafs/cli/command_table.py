@@ -71,7 +71,7 @@ TASKS = {
         Entry("policy", "policies.commands:bucket_policy_app", "Show and change the access policy of a bucket."),
         Entry("public", "policies.public:public_app", "List and close what requests without a key may do."),
         Entry("acl", "policies.acls:acl", "Make single files private or public."),
-        Entry("share", "operating.keys:share", "Print a link to one file that works without a key."),
+        Entry("share", "files.share:share", "Print a link to one file that works without a key."),
     ),
     "Running nodes": (
         Entry("join-token", "operating.join_token:join_token", "Print a single-use token for `dynafs serve --join`."),

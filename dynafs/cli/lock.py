@@ -11,6 +11,7 @@ import typer
 
 from dynafs.cli.connection import Connection, connected_without_json
 from dynafs.cli.ending import EXIT_SIGNAL
+from dynafs.cli.files.new_bucket import noting_new_bucket
 from dynafs.cli.output import complain, message_of, split_target
 from dynafs.cli.targets import path_argument
 from dynafs.client import DynafsClient
@@ -42,7 +43,8 @@ def lock(
             except DynafsError as error:
                 complain(f"{name} stays locked for some seconds: {message_of(error)}")
 
-    raise typer.Exit(connection.talk(work, is_bulk=True))
+    with noting_new_bucket(connection, name):
+        raise typer.Exit(connection.talk(work, is_bulk=True))
 
 
 async def _run(command: list[str], held: Lock, name: str) -> int:

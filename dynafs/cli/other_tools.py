@@ -37,6 +37,11 @@ _ADVICE = {
     "cluster:leave node:leave node:remove machine:remove": _LEAVE,
     "ring:join ring:add ring:leave ring:remove ring:replace ring:copies ring:code": "see dynafs ring stage",
     "key:add key:new": "use dynafs key create",
+    "key:rotate key:passwd key:password key:secret": "use dynafs key set-secret",
+    "key:disable key:enable": "use dynafs key expire KEY now, and dynafs key expire KEY never",
+    "create:--secret create:--secret-key set-secret:--secret set-secret:--secret-key": (
+        "use --secret-stdin or --secret-file; other users of this machine can see arguments"
+    ),
     "key:rm key:delete key:remove": "use dynafs key revoke",
     "key:ls target:ls notify:ls public:ls": "use list",
     "target:rm target:delete notify:rm notify:delete": "use remove",

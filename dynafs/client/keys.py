@@ -12,9 +12,10 @@ class KeyCalls(Connection):
     """Making, showing, changing and revoking access keys, and signing URLs. Each raises DynafsError as `request`
     does."""
 
-    async def session(self) -> Session:
-        """Return as which key this client's requests are served, and what it may do."""
-        return await self.json("GET", "/v1/session", Session)
+    async def session(self, bucket: str = "") -> Session:
+        """Return as which key this client's requests are served, and what it may do. bucket: also in this one."""
+        query = f"?bucket={quoted(bucket, 'bucket')}" if bucket else ""
+        return await self.json("GET", f"/v1/session{query}", Session)
 
     async def make_key(
         self,
@@ -25,11 +26,12 @@ class KeyCalls(Connection):
         expires_unix_ms: int = 0,
         key_id: str | None = None,
         policy: str = "",
+        secret: str | None = None,
     ) -> MadeKey:
         """Make an access key; only this response has its secret. As token, `DynafsClient` takes ID.SECRET.
 
         grants: {bucket, prefix* or bucket/folder: rights there}. rights: of the cluster. expires_unix_ms: 0 for never.
-        key_id: None for a random one. policy: JSON text.
+        key_id, secret: None for a random one. policy: JSON text.
         """
         wanted = NewKey(
             name=name,
@@ -37,6 +39,7 @@ class KeyCalls(Connection):
             rights=tuple(rights),
             expires_unix_ms=expires_unix_ms,
             id=key_id,
+            secret=secret,
             policy=policy,
         )
         return await self.json("POST", "/v1/keys", MadeKey, statuses=(201,), data=encoded(wanted))
@@ -64,6 +67,11 @@ class KeyCalls(Connection):
     async def reissue_key(self, key_id: str, secret: str | None = None) -> MadeKey:
         """Give an unreadable key a secret again: the one that its clients have, or a new one."""
         return await self.json("POST", f"{key_path(key_id)}/reissue", MadeKey, data=encoded(KeySecret(secret)))
+
+    async def set_key_secret(self, key_id: str, secret: str | None = None) -> MadeKey:
+        """Replace a key's secret, by default with a random one. The old one ends within seconds, and with it the key's
+        sessions and presigned URLs."""
+        return await self.json("POST", f"{key_path(key_id)}/secret", MadeKey, data=encoded(KeySecret(secret)))
 
     async def revoke_key(self, key_id: str) -> None:
         """End a key for good. Every node rejects it within seconds."""

@@ -11,6 +11,7 @@ from aiohttp import ClientConnectionError, StreamReader, web
 from aiohttp.http_exceptions import HttpProcessingError
 
 from dynafs.aiohttp_internals import first_piece_size_bytes
+from dynafs.api.choices import choices_hint
 from dynafs.config import HttpSettings
 from dynafs.config.user_files import without_bom
 from dynafs.errors import BodyIncomplete, RequestInvalid
@@ -119,7 +120,7 @@ def json_body(body: bytes, kind: type[T], example: str, blanks: Mapping[str, obj
     except RecursionError:
         raise RequestInvalid("body", f"nested too deep; for example {example}") from None
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise RequestInvalid(_field_of(error), f"{error}; for example {example}") from None
+        raise RequestInvalid(_field_of(error), f"{error}{choices_hint(error, kind)}; for example {example}") from None
     return found
 
 

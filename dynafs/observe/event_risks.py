@@ -82,6 +82,7 @@ NO_RISK = {
     "node.memory_limit_low": "a node that is killed loses no acknowledged write",
     "node.not_provisioned": "it concerns a key or bucket that is yet to be made",
     "node.option_ignored": "the cluster keeps more replicas than the option asks for",
+    "node.weak_secret": "it concerns who can log in, not what is stored",
     "node.variable_ignored": "the status goes by the settings in effect",
     "outcome.not_kept": "the write itself is stored",
     "peer.misbehaved": "the peer's request fails, and is not acknowledged",

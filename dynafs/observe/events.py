@@ -29,6 +29,7 @@ CATALOGUE = {
     "node.started": "the node is listening",
     "node.login": "the node's addresses, and the command that prints its credentials",
     "node.not_provisioned": "the first access key or a first bucket was not created as asked",
+    "node.weak_secret": "the first access key has a short secret",
     "node.memory_limit_low": "the nodes may need more memory than their container or service is allowed",
     "node.option_ignored": "`--copies` is below what the existing cluster keeps",
     "node.variable_ignored": "an environment variable looks like a misspelled setting",

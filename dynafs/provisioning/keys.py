@@ -14,9 +14,10 @@ import msgspec
 from msgspec import UNSET
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, check_key_id
-from dynafs.access.key import FIRST_KEY_ID, SECRET_PATTERN, check_existing_secret, new_anonymous_key
+from dynafs.access.key import FIRST_KEY_ID, check_secret, new_anonymous_key, weak_secret_warning
 from dynafs.access.policy.document import is_reformatted
 from dynafs.access.rights import given_by
+from dynafs.api.oidc import RoleSpec
 from dynafs.api.spec import KeySpec, Place, SpecChange
 from dynafs.errors import NotFound, RequestInvalid
 from dynafs.gateway.authorization import ROOT_KEY
@@ -142,9 +143,9 @@ def _new_secret(plan: Plan, key: AccessKey, spec: KeySpec) -> str:
         plan.refuse(at, "this key stands for requests without a secret")
     else:
         with plan.checking(*at):
-            if not hmac.compare_digest(check_existing_secret(spec.secret), plan.catalog.keys.secret_of(key) or ""):
-                if not SECRET_PATTERN.fullmatch(spec.secret.replace(" ", "")):
-                    plan.warn(at, "a secret of fewer than 16 characters is easier to guess; replace it when you can")
+            if not hmac.compare_digest(check_secret(spec.secret), plan.catalog.keys.secret_of(key) or ""):
+                if warning := weak_secret_warning(spec.secret):
+                    plan.warn(at, warning)
                 return spec.secret
     return ""
 
@@ -159,6 +160,13 @@ def _fields_of(key: AccessKey, elsewhere: Container[str]) -> dict[str, Any]:
         "username": key.username,
         "policy": key.policy,
     }
+
+
+def planned_key(plan: Plan, key: AccessKey, spec: KeySpec | RoleSpec) -> AccessKey:
+    """Return a key or role with the permissions that it has after a plan without problems."""
+    given = {field: getattr(spec, field) for field in ("grants", "rights", "policy")}
+    fields = {field: value or None for field, value in given.items() if value is not UNSET or plan.prune}
+    return with_fields(key, fields, ())
 
 
 def with_fields(key: AccessKey, fields: Mapping[str, Any], elsewhere: Container[str]) -> AccessKey:

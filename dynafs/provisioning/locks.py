@@ -1,15 +1,11 @@
 """Warns when a spec makes a key or role admin of a locked bucket, by changing either of them."""
 
-from msgspec import UNSET
-
 from dynafs.access import AccessKey
 from dynafs.access.policy import parse_policy
 from dynafs.access.policy.lock_admins import is_lock_admin, is_operator, key_warning, owner_warning, policy_warning
-from dynafs.api.oidc import RoleSpec
-from dynafs.api.spec import KeySpec
 from dynafs.catalog.buckets import MAKER
 from dynafs.files.versioning import versioning_of
-from dynafs.provisioning.keys import with_fields
+from dynafs.provisioning.keys import planned_key
 from dynafs.provisioning.plan import Plan
 
 
@@ -30,7 +26,7 @@ def warn_of_lock_admins(plan: Plan) -> None:
     for section, keys, specs in ("keys", state.keys, spec.access_keys), ("roles", state.roles, spec.roles or {}):
         for key_id in sorted({*specs, *(() if plan.prune else keys)}):
             before = keys.get(key_id, AccessKey(id=key_id))
-            after = _planned(plan, before, specs[key_id]) if key_id in specs else before
+            after = planned_key(plan, before, specs[key_id]) if key_id in specs else before
             gained = {name for name in locked | new if is_lock_admin(after, name) and not is_lock_admin(before, name)}
             if not is_operator(after):
                 gained |= {name for name in new if is_lock_admin(after, name)}
@@ -43,9 +39,3 @@ def warn_of_lock_admins(plan: Plan) -> None:
 def _owner(plan: Plan, bucket: str) -> str:
     stored = plan.state.buckets.get(bucket)
     return stored.settings.get(MAKER, "") if stored else plan.spec.buckets[bucket].owner or ""
-
-
-def _planned(plan: Plan, key: AccessKey, spec: KeySpec | RoleSpec) -> AccessKey:
-    given = {field: getattr(spec, field) for field in ("grants", "rights", "policy")}
-    fields = {field: value or None for field, value in given.items() if value is not UNSET or plan.prune}
-    return with_fields(key, fields, ())

@@ -14,6 +14,7 @@ from dynafs.provisioning.cluster import ClusterSwitches, export_cluster, plan_cl
 from dynafs.provisioning.first_format import in_first_format
 from dynafs.provisioning.keys import export_key, plan_keys
 from dynafs.provisioning.locks import warn_of_lock_admins
+from dynafs.provisioning.missing_buckets import warn_of_missing_buckets
 from dynafs.provisioning.notifications import export_target, plan_target_removals, plan_targets
 from dynafs.provisioning.oidc import export_provider, export_role, plan_oidc
 from dynafs.provisioning.plan import Plan
@@ -83,6 +84,7 @@ class Provisioner:
                 ".".join(map(str, first.at)), first.message, problems=msgspec.to_builtins(plan.problems)
             )
         warn_of_lock_admins(plan)
+        warn_of_missing_buckets(plan)
         plan.put_denials_first()
         # The caller's own key changes last, because a further request may still need it as it is.
         plan.steps.sort(key=lambda step: step.changes[0].at[:2] == ("keys", caller.id))

@@ -10,6 +10,7 @@ from dynafs.errors import ServerRefused
 from dynafs.files import FileName
 from dynafs.gateway import BodyInfo, Write
 from dynafs.system import SystemClock
+from tests.cli.in_process import dynafs
 from tests.cli.test_apply import SECRET, TOKEN, store, workplace
 from tests.s3.conftest import S3Client
 
@@ -49,6 +50,13 @@ async def abandon(client, path, bucket="data"):
 
 async def paths(store, *arguments, **expected):
     return [one["path"] for one in json.loads(await store.run("uploads", "--json", *arguments, **expected))]
+
+
+async def test_sizes_mention_the_uploads_that_they_omit(store, client):
+    await abandon(client, "a/b")
+    for *words, code in ("quota", "data", 0), ("du", "-s", "data", 0), ("du", "data/a", 1):
+        found, _, err = await dynafs(*words, "--token", f"writer.{SECRET}", url=store.nodes.url())
+        assert (found, "1000 B of incomplete uploads" in err) == (code, True), err
 
 
 async def test_uploads_of_both_apis_are_listed_and_aborted_on_a_full_disk(store, client):

@@ -186,7 +186,8 @@ async def test_a_session_expires_no_later_than_its_parent(deployment) -> None:
 async def test_a_session_of_an_operator_makes_no_credentials(deployment) -> None:
     session, key = await issued(deployment, deployment.admin), f"/v1/keys/{deployment.admin.key_id}"
     assert await send(deployment, session, "GET /v1/keys") == "ok"
-    posts = ("/v1/keys", "/v1/spec", "/v1/join-tokens", f"{key}/allow", f"{key}/expire", f"{key}/reissue")
+    changes = ("allow", "expire", "reissue", "secret")
+    posts = ("/v1/keys", "/v1/spec", "/v1/join-tokens", *(f"{key}/{one}" for one in changes))
     for request in (*(f"POST {path}" for path in posts), f"PUT {key}/policy", f"DELETE {key}/policy"):
         assert await send(deployment, session, request, json={}) == "forbidden", request
     assert await outcome(assume(deployment, session)) == "AccessDenied"

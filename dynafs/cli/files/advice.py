@@ -11,12 +11,12 @@ from pathlib import PureWindowsPath
 from dynafs.cli.connection import Connection
 from dynafs.cli.files.comparison import policy_of
 from dynafs.cli.output import EXIT_USAGE, fail
-from dynafs.cli.targets import is_url, without_scheme
-from dynafs.cli.terminal import err, shell_line
+from dynafs.cli.targets import is_url
+from dynafs.cli.terminal import shell_line
 from dynafs.client import DynafsClient
 from dynafs.client.portable import IS_WINDOWS
 from dynafs.errors import DynafsError, NotFound, ServerRefused
-from dynafs.files.name import BUCKET_PATTERN, NOT_FOR_S3, S3_BUCKET_PATTERN
+from dynafs.files.name import BUCKET_PATTERN
 
 _PURPOSES = {"put": "to upload", "get": "to download", "cp": "to copy within the cluster"}
 
@@ -87,13 +87,6 @@ async def advice_if_missing(client: DynafsClient, source: str, upload_to: str = 
             elif upload_to and os.path.lexists(source):  # noqa: ASYNC240
                 error.add_note(*instead("put", [source], upload_to, is_recursive=False))
         raise
-
-
-def warn_of_new_bucket(connection: Connection, target: str) -> None:
-    """Warn if a write to BUCKET/PATH makes a bucket whose name S3 refuses. Other names cost no request."""
-    bucket = without_scheme(target).partition("/")[0]
-    if not S3_BUCKET_PATTERN.fullmatch(bucket) and _is_new_bucket(connection, bucket):
-        err.warn(f"{bucket}: {NOT_FOR_S3}")
 
 
 def _is_new_bucket(connection: Connection, bucket: str) -> bool:

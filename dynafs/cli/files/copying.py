@@ -9,9 +9,10 @@ from typing import Annotated
 import typer
 
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.files.advice import advice_if_missing, refuse_local_paths, warn_of_new_bucket
+from dynafs.cli.files.advice import advice_if_missing, refuse_local_paths
 from dynafs.cli.files.bulk import Outcome, Progress, Step, run_steps
 from dynafs.cli.files.folders import RecursiveOption, files_at, finish
+from dynafs.cli.files.new_bucket import noting_new_bucket
 from dynafs.cli.output import EXIT_USAGE, fail, split_target
 from dynafs.cli.targets import as_destination, without_scheme
 from dynafs.client import DynafsClient
@@ -32,9 +33,9 @@ def cp(
 ) -> None:
     """Copy files within the cluster. Contents are not sent: both files refer to the same chunks."""
     refuse_local_paths(connection, "cp", sources, target, is_recursive=recursive)
-    warn_of_new_bucket(connection, target)
     work = partial(_for_each, verb="copy", act=_copy, sources=sources, target=target, is_recursive=recursive)
-    finish(connection.talk(work), "copied", as_json=connection.as_json)
+    with noting_new_bucket(connection, target):
+        finish(connection.talk(work), "copied", as_json=connection.as_json)
 
 
 @connected
@@ -43,9 +44,9 @@ def mv(
 ) -> None:
     """Move or rename files within the cluster. Contents are not sent. A file that changes meanwhile stays."""
     refuse_local_paths(connection, "mv", sources, target, is_recursive=recursive)
-    warn_of_new_bucket(connection, target)
     work = partial(_for_each, verb="move", act=_move, sources=sources, target=target, is_recursive=recursive)
-    finish(connection.talk(work), "moved", as_json=connection.as_json)
+    with noting_new_bucket(connection, target):
+        finish(connection.talk(work), "moved", as_json=connection.as_json)
 
 
 async def _for_each(

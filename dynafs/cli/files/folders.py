@@ -1,6 +1,5 @@
 """`dynafs du` and `tree`: folders of a bucket."""
 
-import asyncio
 import itertools
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -15,19 +14,18 @@ from dynafs.api.buckets import Bucket
 from dynafs.api.files import ListedFile
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.files.bulk import Outcome, Total
+from dynafs.cli.files.uncounted import note_uncounted
 from dynafs.cli.output import human_size
 from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.client.folders import stream_permitted
-from dynafs.errors import DynafsError, NotFound
+from dynafs.errors import NotFound
 from dynafs.files import FileName
 from dynafs.files.name import check_bucket
 
 #: How often a command shows how many files it has listed.
 SHOWN_EVERY_FILES = 10_000
-#: How long `du` waits for what it only mentions.
-NOTE_WAIT_S = 3.0
 
 FolderArgument = Annotated[str, path_argument("A bucket, or a folder in it.", "BUCKET[/PREFIX]")]
 RecursiveOption = Annotated[
@@ -113,28 +111,10 @@ def du(
             return [await _usage_of(client, await client.bucket(target.rstrip("/")))]
         return await _usage_in(client, target, is_summary=summary)
 
-    connection.report(work, _print_usage)
-    if not connection.as_json and not target.partition("/")[2]:
-        connection.talk(partial(_note_unlisted, target.rstrip("/")))
-
-
-async def _note_unlisted(bucket: str, client: DynafsClient) -> None:
-    """Say what else takes space in a bucket, or with an empty name, in all."""
     try:
-        # A refusal would be in the audit log.
-        if not {"inspect", "operate"}.intersection((await client.session()).rights):
-            return
-        space = await asyncio.wait_for(client.space(), NOTE_WAIT_S)
-    except (DynafsError, TimeoutError):  # the node is older, or another one hangs
-        return
-    held = [one for one in space.buckets if bucket in ("", one.bucket)]
-    sizes_bytes = {
-        "old versions": sum(one.versions_bytes for one in held),
-        "incomplete uploads": sum(one.uploads_bytes for one in held),
-        "deleted data that waits": 0 if bucket else space.deleted.size_bytes,
-    }
-    if more := ", ".join(f"{human_size(size)} of {what}" for what, size in sizes_bytes.items() if size):
-        err.warn(f"not counted: {more}; see `dynafs space`", word="note")
+        connection.report(work, _print_usage)
+    finally:  # a folder that has only incomplete uploads is not found
+        note_uncounted(connection, target)
 
 
 async def _usage_of(client: DynafsClient, bucket: Bucket) -> Usage:

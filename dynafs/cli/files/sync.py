@@ -1,15 +1,17 @@
 """`dynafs sync`: make a folder of a bucket equal to a local one, or the other way round."""
 
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.files.advice import instead, is_plainly_local, warn_of_new_bucket
+from dynafs.cli.files.advice import instead, is_plainly_local
 from dynafs.cli.files.directions import download_tree, upload_tree
 from dynafs.cli.files.local_tree import scan
 from dynafs.cli.files.mirror import Report, Wish, show_report
+from dynafs.cli.files.new_bucket import noting_new_bucket
 from dynafs.cli.files.recursive import folder_of
 from dynafs.cli.history.undo import say_undo, undo_times
 from dynafs.cli.output import EXIT_USAGE, fail
@@ -59,10 +61,9 @@ def sync(
             say_undo(context, times)
         return report, code
 
-    if is_upload:
-        warn_of_new_bucket(connection, target)
-    report, code = connection.talk(work, is_bulk=True)
-    show_report(report, code, as_json=connection.as_json)
+    with noting_new_bucket(connection, target, is_dry_run=dry_run) if is_upload else nullcontext():
+        report, code = connection.talk(work, is_bulk=True)
+        show_report(report, code, as_json=connection.as_json)
 
 
 def _is_local(source: str, target: str) -> bool:

@@ -13,9 +13,10 @@ import typer
 
 from dynafs.api.files import StoredFile
 from dynafs.cli.connection import Connection, connected, connected_without_json
-from dynafs.cli.files.advice import advice_if_missing, refuse_url, warn_of_new_bucket
+from dynafs.cli.files.advice import advice_if_missing, refuse_url
 from dynafs.cli.files.local_tree import expand_wildcards
 from dynafs.cli.files.mirror import show_report
+from dynafs.cli.files.new_bucket import noting_new_bucket
 from dynafs.cli.files.recursive import get_folder, put_folders
 from dynafs.cli.files.upload import upload_file
 from dynafs.cli.history.options import AtOption, VersionIdOption, understood
@@ -102,14 +103,17 @@ def put(
     if len(sources) > 1 and (context, if_match, request_key) != (None, None, None):
         fail("--context, --if-match and --request-key belong to one file; upload the files one by one", EXIT_USAGE)
     terms = Terms(w, context, if_match, is_new=if_absent, request_key=request_key)
-    warn_of_new_bucket(connection, target)
-    if recursive:
-        if terms != Terms():
-            fail("leave out -r, or --w, --context, --if-match, --if-absent and --request-key", EXIT_USAGE)
-        work_on_all = partial(put_folders, sources=sources, target=target)
-        show_report(*connection.talk(work_on_all, is_bulk=True), as_json=connection.as_json)
-        return
+    if recursive and terms != Terms():
+        fail("leave out -r, or --w, --context, --if-match, --if-absent and --request-key", EXIT_USAGE)
+    with noting_new_bucket(connection, target):
+        if recursive:
+            work_on_all = partial(put_folders, sources=sources, target=target)
+            show_report(*connection.talk(work_on_all, is_bulk=True), as_json=connection.as_json)
+        else:
+            _put_each(connection, sources, target, terms)
 
+
+def _put_each(connection: Connection, sources: list[str], target: str, terms: Terms) -> None:
     async def work(client: DynafsClient, source: str) -> StoredFile:
         stored = await _put_one(client, source, target, terms)
         if not connection.as_json:

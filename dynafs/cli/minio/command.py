@@ -6,6 +6,7 @@ from typing import Annotated
 import msgspec
 import typer
 
+from dynafs.access.missing_buckets import NO_BUCKET
 from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.minio.archive import ArchiveInvalid, read_archive
@@ -66,6 +67,8 @@ def import_minio(
         fail(f"{path}: the keys and their policies exceed {SPEC_SIZE_BYTES_MAX >> 20} MiB together", EXIT_USAGE)
     outcome = connection.talk(lambda client: client.apply_spec(spec, dry_run=dry_run))
     for warning in outcome.warnings:
+        if warning.message.startswith(NO_BUCKET):
+            continue  # a move copies the buckets after the keys
         subject = f"{'role' if warning.at[0] == 'roles' else 'key'} {warning.at[1]}"
         wanted.notes.setdefault(subject, set()).add(warning.message)
     changed = {str(one.at[1]) for one in outcome.changes}

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
 from functools import partial
 
-from dynafs.access.key import ANONYMOUS_ID, NAME_SIZE_MAX, ROOT_KEY, check_existing_secret, check_key_id
+from dynafs.access.key import ANONYMOUS_ID, DISABLED_UNIX_MS, NAME_SIZE_MAX, ROOT_KEY, check_key_id, check_secret
 from dynafs.api.spec import KeySpec
 from dynafs.cli.minio.archive import Archive, Attachment, ServiceAccount, User
 from dynafs.cli.minio.intersection import intersect
@@ -16,7 +16,7 @@ from dynafs.errors import PolicyInvalid, RequestInvalid
 #: Begins the name of every imported key. Other keys are never overwritten.
 MARK = "MinIO: "
 #: dynafs has no disabled keys, but an expired one can be enabled again.
-DISABLED = datetime(1970, 1, 2, tzinfo=UTC)
+DISABLED = datetime.fromtimestamp(DISABLED_UNIX_MS / 1000, UTC)
 _BUILT_IN = ("consoleAdmin", "diagnostics", "readonly", "readwrite", "writeonly")
 
 
@@ -76,7 +76,7 @@ class KeyImport:
         """Raise RequestInvalid if a user or service account cannot become a key."""
         if check_key_id(key_id) in (ANONYMOUS_ID, ROOT_KEY.id):
             raise RequestInvalid("id", "it is reserved")
-        check_existing_secret(holder.secret_key)
+        check_secret(holder.secret_key)
         if not (name := self._existing.get(key_id, MARK)).startswith(MARK):
             raise RequestInvalid(
                 "id",

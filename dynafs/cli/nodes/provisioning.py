@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import NamedTuple, Self
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, Credential, check_key_id, check_secret
-from dynafs.access.key import FIRST_KEY_ID
+from dynafs.access.key import FIRST_KEY_ID, weak_secret_warning
 from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, PROVISIONED_FILE, ManagedDirectory
 from dynafs.config.path_checks import exists
 from dynafs.config.problems import Problems
@@ -46,6 +46,12 @@ class Provisions(NamedTuple):
         for bucket in buckets:
             problems.check(BUCKETS_VARIABLE, lambda text, _: check_bucket(text), bucket)
         return cls(Credential(key_id, secret) if key_id else None, buckets)
+
+
+def secret_warnings(environment: Mapping[str, str]) -> list[str]:
+    """Return the warning about a weak secret of the first key, if any."""
+    secret = secret_in(environment, SECRET_VARIABLE, Problems())
+    return [f"{SECRET_VARIABLE}: {warning}"] if secret and (warning := weak_secret_warning(secret)) else []
 
 
 def new_access_key() -> str:
@@ -101,4 +107,7 @@ async def _create(services: Services, managed: ManagedDirectory, wanted: Provisi
     await asyncio.to_thread(managed.write_json, PROVISIONED_FILE, done)
     known = wanted.key and await services.access_keys.find(wanted.key.key_id)
     if wanted.key and known and known.secret != wanted.key.secret:
-        log.warning("node.not_provisioned", reason=f"key {known.key.id} exists and keeps its secret; use a new id")
+        reason = f"key {known.key.id} exists and keeps its secret; `dynafs key set-secret` changes it"
+        log.warning("node.not_provisioned", reason=reason)
+    elif known and (warning := weak_secret_warning(known.secret)):
+        log.warning("node.weak_secret", reason=f"{SECRET_VARIABLE}: {warning}")

@@ -18,6 +18,7 @@ from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.machine.copies import check_single
 from dynafs.cli.nodes.machine.directories import Directories, is_machine
 from dynafs.cli.nodes.own_ports import bind_error
+from dynafs.cli.nodes.provisioning import secret_warnings
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
 from dynafs.cli.terminal import err, out, print_json
 from dynafs.config import Settings
@@ -76,7 +77,7 @@ def run_check(launch: Launch, paths: Sequence[Path], nodes_per_disk: int, *, wit
     )
     try:
         check_aiohttp()
-        found.warnings += launch.warnings()
+        found.warnings += [*launch.warnings(), *secret_warnings(os.environ)]
         launches = [launch]
         if is_machine(paths, nodes_per_disk):
             directories = Directories(launch, paths, nodes_per_disk)

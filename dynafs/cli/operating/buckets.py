@@ -10,6 +10,7 @@ from msgspec import UNSET
 from dynafs.api.buckets import Bucket, NewBucket
 from dynafs.api.sizes import parse_size_bytes
 from dynafs.cli.connection import Connection, connected
+from dynafs.cli.files.uncounted import note_uncounted
 from dynafs.cli.output import counted, human_size, usage_errors
 from dynafs.cli.targets import BucketArgument, bucket_argument
 from dynafs.cli.terminal import err, out
@@ -117,6 +118,7 @@ def quota(
         return await client.set_quota(bucket, limits, count_uploads=count_uploads)
 
     connection.report(work, _print_quota)
+    note_uncounted(connection, bucket, counts_versions=True)
 
 
 def _parse_count(text: str) -> int:

@@ -1,6 +1,5 @@
-"""`dynafs key` and `dynafs share`: access keys, and links to one file."""
+"""`dynafs key`: access keys."""
 
-import sys
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -8,35 +7,32 @@ from datetime import UTC, datetime
 from typing import Annotated
 
 import typer
-from msgspec.structs import replace
 from rich.table import Table
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, Right
-from dynafs.access.key import covers, normal_scope
+from dynafs.access.key import DISABLED_UNIX_MS, covers, normal_scope
 from dynafs.access.provider import Trust
 from dynafs.access.rights import BUCKET_RIGHTS, BucketRight, given_by
-from dynafs.access.signed_url import LIFETIME_S_MAX
-from dynafs.api.keys import Endpoints, Key, KeyGrant, MadeKey, SignedUrl, UrlToSign
+from dynafs.api.keys import Endpoints, Key, KeyGrant, MadeKey
 from dynafs.api.times import future_ms
-from dynafs.cli.arguments import parse_bucket_rights, parse_cluster_rights, parse_duration_s
+from dynafs.cli.arguments import parse_bucket_rights, parse_cluster_rights
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.history.lock_admins import warn_of_given
-from dynafs.cli.history.options import VersionIdOption
+from dynafs.cli.key_names import KeyArgument, key_id_of
+from dynafs.cli.operating.chosen_secret import SecretFileOption, SecretStdinOption, chosen_secret
 from dynafs.cli.operating.new_key import endpoints_of, print_secret
-from dynafs.cli.options import YesOption, link_base, shared_options
-from dynafs.cli.output import EXIT_USAGE, confirm, fail, message_of, split_target, usage_errors
+from dynafs.cli.options import YesOption, shared_options
+from dynafs.cli.output import EXIT_USAGE, confirm, fail, usage_errors
 from dynafs.cli.policies.acls import warn_of_ignored_acls
 from dynafs.cli.policies.public import warn_of_public_policies
-from dynafs.cli.targets import FileArgument, without_scheme
+from dynafs.cli.targets import without_scheme
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.client.versions import now_ms
-from dynafs.config.user_files import decode_text
-from dynafs.errors import DynafsError, NotFound, ServerRefused
+from dynafs.errors import DynafsError
 
 key_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
 
-KeyArgument = Annotated[str, typer.Argument(metavar="ID", help="Id of a key; `anonymous` for requests without one.")]
 BucketArgument = Annotated[
     str,
     typer.Argument(
@@ -76,15 +72,18 @@ def create(
     for_s3: Annotated[
         bool, typer.Option("--s3", help="Print the line for S3 clients, AWS_ACCESS_KEY_ID and its secret, instead.")
     ] = False,
+    secret_stdin: SecretStdinOption = False,
+    secret_file: SecretFileOption = None,
 ) -> None:
     """Make an access key.
 
-    Its secret is shown once, with the access key id and the S3 endpoint. A script gets a line for the shell:
-    eval "$(dynafs key create NAME --allow BUCKET=read)".
+    Its secret is random unless you give one, and is shown once, with the access key id and the S3 endpoint. A script
+    gets a line for the shell: eval "$(dynafs key create NAME --allow BUCKET=read)".
     """
     if for_s3 and connection.as_json:
         fail("--s3 and --json: use one of them", EXIT_USAGE)
     grants = parse_grants(allow or [])
+    secret = chosen_secret(secret_file, from_stdin=secret_stdin)
     made = _report_made(
         connection,
         lambda client: client.make_key(
@@ -93,9 +92,12 @@ def create(
             rights=parse_cluster_rights(cluster) if cluster else (),
             expires_unix_ms=_end_unix_ms(expires or "never", "--expires"),
             key_id=key_id,
+            secret=secret,
         ),
         for_s3=for_s3,
+        is_chosen=secret is not None,
     )
+    print_notes(made.key)
     connection.talk(lambda client: warn_of_given(client, AccessKey(id=made.key.id, grants=made.key.grants)))
 
 
@@ -112,20 +114,31 @@ def parse_grants(allow: list[str]) -> dict[str, tuple[BucketRight, ...]]:
 
 
 def _report_made(
-    connection: Connection, make: Callable[[DynafsClient], Awaitable[MadeKey]], *, for_s3: bool = False
+    connection: Connection,
+    make: Callable[[DynafsClient], Awaitable[MadeKey]],
+    *,
+    for_s3: bool = False,
+    is_chosen: bool = False,
 ) -> MadeKey:
     async def work(client: DynafsClient) -> tuple[MadeKey, Endpoints | None]:
-        return await make(client), None if connection.as_json else await endpoints_of(client)
+        # First, because the secret that changes may be the caller's own.
+        endpoints = None if connection.as_json else await endpoints_of(client)
+        return await make(client), endpoints
+
+    def print_made(made: MadeKey) -> None:
+        for line in _described(made.key):
+            err.say(line)
+        print_secret(made, endpoints, for_s3=for_s3, is_chosen=is_chosen)
 
     made, endpoints = connection.talk(work)
-    connection.show(made, lambda _: _print_made(made, endpoints, for_s3=for_s3))
+    connection.show(made, print_made)
     return made
 
 
-def _print_made(made: MadeKey, endpoints: Endpoints | None, *, for_s3: bool) -> None:
-    for line in _described(made.key):
-        err.say(line)
-    print_secret(made, endpoints, for_s3=for_s3)
+def print_notes(key: Key) -> None:
+    """Print the node's remarks about a key, apart from the output that scripts read."""
+    for note in key.notes or ():
+        err.warn(note)
 
 
 @key_app.command("list")
@@ -163,8 +176,11 @@ def _print_problems(key: Key) -> None:
 @connected
 def show_key(connection: Connection, key_id: KeyArgument) -> None:
     """Show what a key may do, and when it ends."""
+    key_id = key_id_of(connection, key_id)
     warn_of_public_policies(connection, key_id)  # first, because they need no anonymous key
-    connection.report(lambda client: client.key(key_id), print_key)
+    found = connection.talk(lambda client: client.key(key_id))
+    connection.show(found, print_key)
+    print_notes(found)
 
 
 def print_key(key: Key) -> None:
@@ -199,6 +215,8 @@ def _rights_of(key: Key) -> list[str]:
 def _end_of(key: Key) -> str:
     if not key.expires_unix_ms:
         return "never"
+    if key.expires_unix_ms <= DISABLED_UNIX_MS:
+        return "disabled"
     when = datetime.fromtimestamp(key.expires_unix_ms // 1000, UTC).isoformat(" ")
     return f"{when} (over)" if key.expires_unix_ms <= time.time() * 1000 else when
 
@@ -208,9 +226,11 @@ def _end_of(key: Key) -> str:
 def allow(connection: Connection, key_id: KeyArgument, bucket: BucketArgument, rights: RightsArgument = "") -> None:
     """Add rights to a key. `dynafs key allow anonymous BUCKET/FOLDER read` makes a folder public."""
     grant = _grant(bucket, rights)
+    key_id = key_id_of(connection, key_id)
     _warn_of_pattern(grant.bucket)
     found = connection.talk(lambda client: client.allow_key(key_id, grant))
     connection.show(found, print_key)
+    print_notes(found)
     if grant.bucket:
         given = AccessKey(id=key_id, grants={normal_scope(grant.bucket): parse_bucket_rights(rights)})
         connection.talk(lambda client: warn_of_given(client, given))
@@ -223,6 +243,7 @@ def allow(connection: Connection, key_id: KeyArgument, bucket: BucketArgument, r
 def deny(connection: Connection, key_id: KeyArgument, bucket: BucketArgument, rights: RightsArgument = "") -> None:
     """Take rights from a key."""
     grant = _grant(bucket, rights)
+    key_id = key_id_of(connection, key_id)
 
     async def take(client: DynafsClient) -> tuple[Key, set[str]]:
         return await client.deny_key(key_id, grant), await _allowed_by_policies(client, key_id, grant)
@@ -276,14 +297,40 @@ def _grant(bucket: str, rights: str) -> KeyGrant:
 def expire(
     connection: Connection,
     key_id: KeyArgument,
-    when: Annotated[str, typer.Argument(metavar="TIME", help="Time from now, such as 12h or 30d, a date, or never.")],
+    when: Annotated[
+        str, typer.Argument(metavar="TIME", help="Time from now, such as 12h or 30d, a date, now, or never.")
+    ],
 ) -> None:
-    """Set when a key ends."""
-    end_unix_ms = _end_unix_ms(when, "TIME")
+    """Set when a key ends. `now` disables it, and `never` enables it again."""
+    end_unix_ms = DISABLED_UNIX_MS if when == "now" else _end_unix_ms(when, "TIME")
+    key_id = key_id_of(connection, key_id)
     found = connection.talk(lambda client: client.expire_key(key_id, end_unix_ms))
     connection.show(found, print_key)
     if end_unix_ms:
         warn_of_public_policies(connection, key_id)
+
+
+@key_app.command()
+@connected
+def set_secret(
+    connection: Connection,
+    key_id: KeyArgument,
+    secret_stdin: SecretStdinOption = False,
+    secret_file: SecretFileOption = None,
+    generate: Annotated[bool, typer.Option("--generate", help="Generate a random secret, and show it once.")] = False,
+) -> None:
+    """Replace a key's secret. It keeps its id and permissions.
+
+    The old secret ends within 5 s, and with it the key's temporary credentials, console logins and presigned URLs.
+    """
+    if [secret_stdin, secret_file is not None, generate].count(True) != 1:
+        fail("use one of --generate, --secret-stdin and --secret-file", EXIT_USAGE)
+    key_id = key_id_of(connection, key_id)
+    if secret := chosen_secret(secret_file, from_stdin=secret_stdin):
+        connection.show(connection.talk(lambda client: client.set_key_secret(key_id, secret)).key, print_key)
+    else:
+        _report_made(connection, lambda client: client.set_key_secret(key_id))
+    err.say(f"the secret of {key_id} is set; every node rejects any other within 5 s")
 
 
 @key_app.command()
@@ -294,13 +341,11 @@ def reissue(
     secret_stdin: Annotated[
         bool, typer.Option("--secret-stdin", help="Read its former secret from standard input, so clients keep it.")
     ] = False,
+    secret_file: SecretFileOption = None,
 ) -> None:
     """Give a key a secret again after cluster.secret was lost. It keeps its id and rights."""
-    try:
-        secret = decode_text(sys.stdin.buffer.readline(), "standard input").strip() if secret_stdin else None
-    except OSError as error:
-        fail(message_of(error), EXIT_USAGE)
-    if secret_stdin:
+    key_id = key_id_of(connection, key_id)
+    if secret := chosen_secret(secret_file, from_stdin=secret_stdin):
         connection.show(connection.talk(lambda client: client.reissue_key(key_id, secret)).key, print_key)
     else:
         _report_made(connection, lambda client: client.reissue_key(key_id, None))
@@ -310,6 +355,7 @@ def reissue(
 @connected
 def end_sessions(connection: Connection, key_id: KeyArgument) -> None:
     """End all temporary credentials of a key or role, and keep the key."""
+    key_id = key_id_of(connection, key_id)
     connection.talk(lambda client: client.end_sessions(key_id))
     connection.show({"ended": key_id}, lambda _: out.say(f"the temporary credentials of {key_id} end within 5 s"))
 
@@ -318,56 +364,12 @@ def end_sessions(connection: Connection, key_id: KeyArgument) -> None:
 @connected
 def revoke(connection: Connection, key_id: KeyArgument, yes: YesOption = False) -> None:
     """End a key for good, and all links that were shared with it."""
+    key_id = key_id_of(connection, key_id)
     if not yes:
         confirm(f"Revoke {key_id!r} for good?")
     connection.talk(lambda client: client.revoke_key(key_id))
     connection.show({"revoked": key_id}, lambda _: out.say(f"{key_id} is revoked; every node rejects it within 5 s"))
     warn_of_public_policies(connection, key_id)
-
-
-@connected
-def share(
-    connection: Connection,
-    context: typer.Context,
-    target: FileArgument,
-    expires: Annotated[
-        str, typer.Option("--expires", metavar="DURATION", help="How long the link works: 15m, 12h, up to 7d.")
-    ] = "1h",
-    put: Annotated[bool, typer.Option("--put", help="Let the link store the file instead of reading it.")] = False,
-    *,
-    version_id: VersionIdOption = None,
-) -> None:
-    """Print a link with which anyone can download one file, or upload it.
-
-    The link ends with its time, and with the key that it was made with.
-    """
-    bucket, path = split_target(target)
-    lasts_s = parse_duration_s(expires)
-    if lasts_s > LIFETIME_S_MAX:
-        fail(f"--expires {expires}: a link works for at most {LIFETIME_S_MAX // 86400}d", EXIT_USAGE)
-    wanted = UrlToSign(bucket=bucket, path=path, method="PUT" if put else "GET", lasts_s=lasts_s)
-    if version_id is not None:
-        wanted = replace(wanted, version_id=version_id)
-
-    async def work(client: DynafsClient) -> SignedUrl:
-        signed = await client.sign_url(wanted)
-        if version_id is not None:
-            await client.describe(bucket, path, version_id=version_id)
-        elif not put and not await _exists(client, bucket, path):
-            err.warn(f"there is no file {target} yet; the link works as soon as there is one")
-        return SignedUrl(link_base(context, client.url) + signed.url, signed.expires_unix_ms)
-
-    connection.report(work, lambda found: out.say(found.url))
-
-
-async def _exists(client: DynafsClient, bucket: str, path: str) -> bool:
-    try:
-        await client.stat(bucket, path)
-    except ServerRefused as error:
-        if error.remote_code != NotFound.code:
-            raise
-        return False
-    return True
 
 
 def _end_unix_ms(when: str, field: str) -> int:

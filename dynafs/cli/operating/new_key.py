@@ -22,18 +22,24 @@ async def endpoints_of(client: DynafsClient) -> Endpoints | None:
     return None
 
 
-def print_secret(made: MadeKey, endpoints: Endpoints | None, *, for_s3: bool = False) -> None:
-    """Print what clients need. A script that captures standard output gets only the line for the shell."""
+def print_secret(made: MadeKey, endpoints: Endpoints | None, *, for_s3: bool = False, is_chosen: bool = False) -> None:
+    """Print what clients need. A script that captures standard output gets only the line for the shell.
+
+    is_chosen: the user has the secret, so it stays off the screen.
+    """
     key_id, is_read = made.key.id, sys.stdout.isatty()
     place = "AWS_SECRET_ACCESS_KEY" if for_s3 else f"DYNAFS_TOKEN, after '{key_id}.'"
+    secret = f"(kept out of this log; it is in {place})" if _has_own_log() else made.secret
     rows = {
         "Access key id": key_id,
-        "Secret access key": f"(kept out of this log; it is in {place})" if _has_own_log() else made.secret,
+        "Secret access key": "(as given)" if is_chosen else secret,
         **_s3_rows(endpoints),
     }
     screen = out if is_read else err
     for label, text in rows.items():
         screen.say(f"  {label:<19}{text}")
+    if is_chosen and is_read:
+        return
     users = "S3 clients" if for_s3 else "the dynafs command"
     err.say(
         "The secret is not shown again. " + (f"For {users}:" if is_read else f"Standard output has it for {users}.")

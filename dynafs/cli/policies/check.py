@@ -6,7 +6,7 @@ import typer
 
 from dynafs.api.policies import AccessAnswer
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.operating.keys import KeyArgument
+from dynafs.cli.key_names import KeyArgument, key_id_of
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE
 from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import out
@@ -43,6 +43,7 @@ def check(
         context["aws:SecureTransport"] = [str(tls).lower()]
     bucket, _, path = target.partition("/")
     try:
+        key_id = key_id_of(connection, key_id)
         answer = connection.talk(lambda client: client.check_key(key_id, action, bucket, path, context=context))
     except typer.Exit:
         raise typer.Exit(EXIT_USAGE) from None  # a script must not take a mistyped key for a no

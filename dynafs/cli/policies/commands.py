@@ -1,6 +1,7 @@
 """`dynafs policy` and `dynafs key policy`."""
 
 import json
+from contextlib import suppress
 from typing import Annotated
 
 import typer
@@ -12,19 +13,22 @@ from dynafs.api.policies import PolicyProblems, PolicyText
 from dynafs.api.policy_problems import problems_of
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.history.lock_admins import warn_of_bucket_policy, warn_of_given
+from dynafs.cli.key_names import key_id_of
+from dynafs.cli.operating.keys import print_notes
 from dynafs.cli.options import JsonOption, shared_options
 from dynafs.cli.output import EXIT_USAGE, fail, message_of, show
 from dynafs.cli.policies.acls import warn_of_ignored_acls
 from dynafs.cli.policies.files import read_policy_file
 from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import err, out, print_json, print_text
+from dynafs.client import DynafsClient
 from dynafs.config.user_files import user_path
-from dynafs.errors import RequestInvalid
+from dynafs.errors import DynafsError, RequestInvalid
 
 bucket_policy_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
 key_policy_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
 
-KeyArgument = Annotated[str, typer.Argument(metavar="ID", help="Id of a key.")]
+KeyArgument = Annotated[str, typer.Argument(metavar="KEY", help="Id or name of a key.")]
 FileArgument = Annotated[str, typer.Argument(metavar="FILE", help="A policy in Amazon's JSON; - for standard input.")]
 
 
@@ -68,6 +72,7 @@ def remove_of_bucket(connection: Connection, bucket: BucketArgument) -> None:
 @connected
 def show_of_key(connection: Connection, key_id: KeyArgument) -> None:
     """Print a key's policy."""
+    key_id = key_id_of(connection, key_id)
     _show(key_id, connection.talk(lambda client: client.key_policy(key_id)), as_json=connection.as_json)
 
 
@@ -76,9 +81,16 @@ def show_of_key(connection: Connection, key_id: KeyArgument) -> None:
 def set_of_key(connection: Connection, key_id: KeyArgument, file: FileArgument) -> None:
     """Replace a key's policy. Its grants stay."""
     text = _valid(file, None, as_json=connection.as_json)
+    key_id = key_id_of(connection, key_id)
     connection.talk(lambda client: client.set_key_policy(key_id, text))
     _show_change(key_id, text, as_json=connection.as_json)
     connection.talk(lambda client: warn_of_given(client, AccessKey(id=key_id, policy=text)))
+    connection.talk(lambda client: _print_notes_of(client, key_id))
+
+
+async def _print_notes_of(client: DynafsClient, key_id: str) -> None:
+    with suppress(DynafsError):  # the policy is set, so the command must not fail now
+        print_notes(await client.key(key_id))
 
 
 @key_policy_app.command("validate")
@@ -92,6 +104,7 @@ def validate_of_key(file: FileArgument, as_json: JsonOption = False) -> None:
 @connected
 def remove_of_key(connection: Connection, key_id: KeyArgument) -> None:
     """Remove a key's policy. Its grants stay."""
+    key_id = key_id_of(connection, key_id)
     connection.talk(lambda client: client.remove_key_policy(key_id))
     _show_change(key_id, "", as_json=connection.as_json)
 

@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from dynafs.api.choices import choices_hint
 from dynafs.api.durations import parse_days, parse_duration
 from dynafs.api.notifications import TargetSpec
 from dynafs.api.oidc import ProviderSpec, RoleSpec
@@ -124,7 +125,7 @@ class SpecFile:
                 msgspec.convert(given, kind)
                 fields |= given
             except msgspec.ValidationError as error:
-                self.problems.append(_located(at, error))
+                self.problems.append(_located(at, error, kind))
             except _ValueInvalid as error:
                 self.problems.append(error.remark)
             except RequestInvalid as error:
@@ -213,11 +214,11 @@ def _from_text(field: str, text: str) -> object:
     return text
 
 
-def _located(entry: Place, error: msgspec.ValidationError) -> SpecRemark:
+def _located(entry: Place, error: msgspec.ValidationError, kind: type[S]) -> SpecRemark:
     """Return an error of msgspec, which ends with a JSON path, as a problem within an entry."""
     message, _, path = str(error).rpartition(" - at `")
     within = [name or int(index) for name, index in _PATH_PART.findall(path.partition("[...]")[0])]
     if unknown := _UNKNOWN.fullmatch(message):
         return SpecRemark((*entry, *within, unknown[1]), "unknown setting")
     message = message.replace(" | null", "").replace("`object`", "`table`").replace("enum ", "").removeprefix("Object ")
-    return SpecRemark((*entry, *within), message[:1].lower() + message[1:])
+    return SpecRemark((*entry, *within), message[:1].lower() + message[1:] + choices_hint(error, kind))

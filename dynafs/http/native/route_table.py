@@ -445,6 +445,8 @@ KEYS = Resource(KeyRoutes, (
           takes=JsonBody(NewKey, '{"name": "backup", "grants": {"photos": ["read"]}}', size_bytes_max=LARGE)),
     Route("POST", f"{_KEY}/reissue", Action.MANAGE_KEYS, KeyRoutes.reissue, "Give an unreadable key a secret again",
           MadeKey, 200, key_id, takes=JsonBody(KeySecret, "{}")),
+    Route("POST", f"{_KEY}/secret", Action.MANAGE_KEYS, KeyRoutes.set_secret, "Replace the secret of an access key",
+          MadeKey, 200, key_id, takes=JsonBody(KeySecret, "{}")),
     Route("GET", _KEY, Action.OPERATE, KeyRoutes.show, "Show an access key", Key, 200, key_id),
     Route("DELETE", _KEY, Action.OPERATE, KeyRoutes.revoke, "Revoke an access key", None, 204, key_id),
     Route("DELETE", f"{_KEY}/sessions", Action.OPERATE, KeyRoutes.end_sessions, "End a key's temporary credentials",

@@ -2,17 +2,19 @@
 
 import base64
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 import msgspec
 from aiohttp import web
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, Right, check_key_id, check_secret
-from dynafs.access.key import SECRET_SIZE_BYTES, check_existing_secret, new_anonymous_key
+from dynafs.access.key import SECRET_SIZE_BYTES, new_anonymous_key
+from dynafs.access.missing_buckets import expected_buckets
 from dynafs.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, given_by
 from dynafs.api.keys import Key, KeyExpiry, KeyGrant, Keys, KeySecret, MadeKey, NewKey
 from dynafs.errors import KeyExists, NotFound, RequestInvalid
 from dynafs.http.access.callers import TOKEN_ID
+from dynafs.http.native.missing_buckets import missing_warnings
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call, PlainCall
@@ -33,7 +35,7 @@ class KeyRoutes:
     def __init__(self, services: Services) -> None:
         self._keys, self._random_bytes = services.access_keys, services.clock.random_bytes
         self._usage, self._file_acls = services.key_usage, services.file_acls
-        self._roles = services.roles
+        self._services, self._roles = services, services.roles
 
     async def list_all(self, _: PlainCall) -> web.StreamResponse:
         """List all keys."""
@@ -42,7 +44,9 @@ class KeyRoutes:
 
     async def show(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Show one key."""
-        return json_response((await self._with_warnings([await self._keys.show(call.target)]))[0])
+        key = await self._keys.show(call.target)
+        [shown] = await self._with_warnings([key])
+        return json_response(await self._with_notes(shown, expected_buckets(key)))
 
     async def make(self, call: Call[None, NoQuery, NewKey]) -> web.StreamResponse:
         """Make a key, or import one. Its secret is in this response alone."""
@@ -61,15 +65,23 @@ class KeyRoutes:
         key = key.with_policy(new.policy).with_username(new.username)
         for bucket, rights in new.grants.items():
             key = key.with_grant(bucket, rights)
+        shown = await self._with_notes(self._shown(key), expected_buckets(key))
         if await self._find(made_id) is not None:
             raise KeyExists(made_id)
         await self._keys.store(key, secret)
-        return json_response(MadeKey(self._shown(key), secret), 201)
+        return json_response(MadeKey(shown, secret), 201)
 
     async def reissue(self, call: Call[str, NoQuery, KeySecret]) -> web.StreamResponse:
         """Give a secret to a key that became unreadable with the loss of the cluster secret."""
-        secret = self._secret(call.body.secret, check_existing_secret)
+        secret = self._secret(call.body.secret)
         return json_response(MadeKey(self._shown(await self._keys.reissue(call.target, secret)), secret))
+
+    async def set_secret(self, call: Call[str, NoQuery, KeySecret]) -> web.StreamResponse:
+        """Replace a key's secret."""
+        if call.target == TOKEN_ID:
+            raise RequestInvalid("id", f"{TOKEN_ID} stands for the setting http.token; change it on each node")
+        secret = self._secret(call.body.secret)
+        return json_response(MadeKey(self._shown(await self._keys.set_secret(call.target, secret)), secret))
 
     async def allow(self, call: Call[str, NoQuery, KeyGrant]) -> web.StreamResponse:
         """Add rights to a key. The anonymous key is made by its first one."""
@@ -81,9 +93,10 @@ class KeyRoutes:
 
     async def expire(self, call: Call[str, NoQuery, KeyExpiry]) -> web.StreamResponse:
         """Set when a key ends."""
-        return await self._change(
+        found = await self._change(
             call.target, lambda key: msgspec.structs.replace(key, expires_unix_ms=call.body.expires_unix_ms)
         )
+        return json_response(self._shown(found))
 
     async def revoke(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """End a key for good."""
@@ -101,21 +114,23 @@ class KeyRoutes:
             if any(one not in BUCKET_RIGHTS for one in rights):
                 raise RequestInvalid("rights", f"in a bucket, use some of {', '.join(BUCKET_RIGHTS)}")
             named = tuple(one for one in BUCKET_RIGHTS if one in rights)
-            response = await self._change(
+            found = await self._change(
                 call.target,
                 lambda key: key.with_grant(bucket, named) if is_given else key.without_grant(bucket, named),
             )
             if is_given and call.target == ANONYMOUS_ID and Right.GET in given_by(named):
                 await self._file_acls.warn_if_off(bucket.partition("/")[0])
-            return response
+            buckets = expected_buckets(found) & {bucket.partition("/")[0]} if is_given else ()
+            return json_response(await self._with_notes(self._shown(found), buckets))
         if any(one not in CLUSTER_RIGHTS for one in rights):
             raise RequestInvalid("rights", f"name a bucket, or use some of {', '.join(CLUSTER_RIGHTS)}")
         of_cluster = tuple(one for one in CLUSTER_RIGHTS if one in rights)
-        return await self._change(
+        found = await self._change(
             call.target, lambda key: key.with_rights(of_cluster) if is_given else key.without_rights(of_cluster)
         )
+        return json_response(self._shown(found))
 
-    async def _change(self, key_id: str, change: Callable[[AccessKey], AccessKey]) -> web.StreamResponse:
+    async def _change(self, key_id: str, change: Callable[[AccessKey], AccessKey]) -> AccessKey:
         """Replace a key by what `change` returns for it. The anonymous key is made when it is needed."""
 
         def changed(key: AccessKey | None) -> AccessKey:
@@ -127,7 +142,7 @@ class KeyRoutes:
 
         found = await self._keys.change(key_id, changed)
         assert found is not None
-        return json_response(self._shown(found))
+        return found
 
     async def _find(self, wanted: str) -> AccessKey | None:
         try:
@@ -135,14 +150,17 @@ class KeyRoutes:
         except NotFound:
             return None
 
-    def _secret(self, given: str | None, check: Callable[[str], str] = check_secret) -> str:
+    def _secret(self, given: str | None) -> str:
         if given is not None:
-            return check(given)
+            return check_secret(given)
         return base64.urlsafe_b64encode(self._random_bytes(SECRET_SIZE_BYTES)).decode()
 
     async def _with_warnings(self, keys: list[AccessKey]) -> list[Key]:
         found = await self._roles.warnings(keys)
         return [msgspec.structs.replace(self._shown(one), warnings=found.get(one.id) or msgspec.UNSET) for one in keys]
+
+    async def _with_notes(self, key: Key, buckets: Iterable[str]) -> Key:
+        return msgspec.structs.replace(key, notes=await missing_warnings(self._services, buckets) or msgspec.UNSET)
 
     def _shown(self, key: AccessKey) -> Key:
         return Key(

@@ -22,6 +22,7 @@ from dynafs.http.access.permissions import Access
 from dynafs.http.access.session import end_of_session
 from dynafs.http.endpoints import endpoints_for
 from dynafs.http.forwarded import uses_tls
+from dynafs.http.native.missing_buckets import has_bucket
 from dynafs.http.native.queries import SessionQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
@@ -50,7 +51,10 @@ class SessionRoutes:
         """Show as which key this request is served."""
         bucket = call.query.bucket
         rights = await _rights_in(call.access, check_bucket(bucket)) if bucket else ()
-        return json_response(msgspec.structs.replace(self._shown(call.caller, call.request), bucket_rights=rights))
+        session = msgspec.structs.replace(self._shown(call.caller, call.request), bucket_rights=rights)
+        if bucket and (rights or call.access.key.folders_in(bucket)):
+            session = msgspec.structs.replace(session, has_bucket=await has_bucket(call.access.services, bucket))
+        return json_response(session)
 
     async def log_in(self, call: Call[None, NoQuery, Login]) -> web.StreamResponse:
         """Begin a session with a key."""

@@ -195,7 +195,7 @@ class ObjectOperations:
         source = await source_of(call, services)
         directive = headers.get("X-Amz-Metadata-Directive", "COPY").upper()
         if directive not in ("COPY", "REPLACE"):
-            raise S3Error("InvalidArgument", "Unknown metadata directive.")
+            raise S3Error("InvalidArgument", "Unknown metadata directive. Use COPY or REPLACE.")
         has_new_tags = _tagging_directive(headers) == "REPLACE"
         is_in_place = source.name == name and source.version_id is None
         has_changes = directive == "REPLACE" or has_new_tags or is_by_store
@@ -256,7 +256,7 @@ def _tagging_directive(headers: Headers) -> str:
     """Return whether a copy has the tags of its source (COPY) or those of the request (REPLACE). Raises S3Error."""
     directive = headers.get(f"{HEADER}-Directive", "COPY").upper()
     if directive not in ("COPY", "REPLACE"):
-        raise S3Error("InvalidArgument", "Unknown tagging directive.")
+        raise S3Error("InvalidArgument", "Unknown tagging directive. Use COPY or REPLACE.")
     return directive
 
 

@@ -6,6 +6,7 @@ from typing import Any
 import msgspec
 from aiohttp import web
 
+from dynafs.api.choices import choices_hint
 from dynafs.catalog.bucket_settings import stored_setting
 from dynafs.files.version import REDIRECT_FIELD
 from dynafs.files.website import SETTING, Website, check_location, website_of
@@ -84,7 +85,8 @@ def _website_in(document: Element) -> Website:
     except msgspec.ValidationError as error:
         problem, _, path = str(error).rpartition(" - at `")
         elements = (child for (_, child), field in {**_OF_SITE, **_OF_RULE}.items() if path.endswith(f".{field}`"))
-        raise S3Error("InvalidArgument", f"{next(elements, _ROOT)}: {problem[:200]}") from None
+        reason = problem[:200] + choices_hint(error, Website)
+        raise S3Error("InvalidArgument", f"{next(elements, _ROOT)}: {reason}") from None
 
 
 def _fields_in(parent: Element, names: _Names) -> dict[str, Any]:

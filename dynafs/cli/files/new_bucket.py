@@ -1,0 +1,61 @@
+"""A write creates its bucket. Commands say so, because a mistyped name would otherwise go unnoticed."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager, suppress
+from typing import TypeVar
+
+from dynafs.cli.connection import Connection
+from dynafs.cli.targets import without_scheme
+from dynafs.cli.terminal import err
+from dynafs.client import DynafsClient
+from dynafs.errors import DynafsError
+from dynafs.errors.spelling import COMPARED_MAX, did_you_mean
+from dynafs.files.name import BUCKET_PATTERN, NOT_FOR_S3, S3_BUCKET_PATTERN
+
+WAIT_S = 3.0
+
+T = TypeVar("T")
+
+
+@contextmanager
+def noting_new_bucket(connection: Connection, target: str, *, is_dry_run: bool = False) -> Iterator[None]:
+    """Print a note if the block creates the bucket of BUCKET/PATH, even if it fails afterwards."""
+    bucket = without_scheme(target).partition("/")[0]
+    is_new = bool(BUCKET_PATTERN.fullmatch(bucket)) and _exists(connection, bucket) is False
+    if is_new and not S3_BUCKET_PATTERN.fullmatch(bucket):
+        err.warn(f"{bucket}: {NOT_FOR_S3}")
+    try:
+        yield
+    finally:
+        if is_new and (is_dry_run or _exists(connection, bucket)):
+            done = f"{'would create' if is_dry_run else 'created'} the bucket {bucket}"
+            guess = did_you_mean(bucket, _try(connection, _some_buckets) or ())
+            err.warn(f"{done}; {guess}" if guess else done, word="note")
+
+
+def _exists(connection: Connection, bucket: str) -> bool | None:
+    # Unlike a request for the bucket, this one is never denied, and tells keys that may only write.
+    session = _try(connection, lambda client: client.session(bucket))
+    return session.has_bucket if session and isinstance(session.has_bucket, bool) else None
+
+
+async def _some_buckets(client: DynafsClient) -> list[str]:
+    names = []
+    async for name in client.buckets():
+        names.append(name)
+        if len(names) == COMPARED_MAX:
+            break
+    return names
+
+
+def _try(connection: Connection, ask: Callable[[DynafsClient], Awaitable[T]]) -> T | None:
+    """Return an answer, None if there is none. The write itself reports what is wrong."""
+
+    async def work(client: DynafsClient) -> T | None:
+        with suppress(DynafsError, OSError):
+            async with asyncio.timeout(WAIT_S):
+                return await ask(client)
+        return None
+
+    return connection.talk(work)
