@@ -26,9 +26,9 @@ Grants = Annotated[dict[Scope, tuple[BucketRight, ...]], Meta(max_length=GRANTS_
 class Key(Result, frozen=True):
     """An access key without its secret.
 
-    expires_unix_ms: 0 for never. grants: {bucket, prefix* or bucket/folder/: rights there}. rights: of the cluster.
+    expires_unix_ms: 0 for never. grants: {bucket, prefix* or bucket/folder/: permissions}. rights: of the cluster.
     is_unreadable: its secret was sealed with a cluster secret that this node does not have, so it is rejected.
-    full_grants: present if it has the right `purge`, which `grants` omits for older clients.
+    full_grants: present if it has the `purge` permission, which `grants` omits for older clients.
     policy: JSON text, empty for none. username: its name in policies, empty if that is its id.
     trust: present for a role. warnings: present if a role admits other users than it seems to.
     notes: present if a bucket that it names does not exist, when it is created, shown alone or given a permission.
@@ -91,7 +91,7 @@ class MadeKey(Result, frozen=True):
 
 
 class KeyGrant(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Rights that a key gets or loses. bucket: a bucket, prefix* or BUCKET/FOLDER; empty for rights of the cluster."""
+    """Permissions that a key gets or loses. bucket: a bucket, prefix* or BUCKET/FOLDER; empty for the cluster."""
 
     rights: Annotated[
         tuple[BucketRight | ClusterRight, ...], Meta(min_length=1, max_length=len(BUCKET_RIGHTS + CLUSTER_RIGHTS))
@@ -169,7 +169,7 @@ class Session(Result, frozen=True):
 
 
 class UrlToSign(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A request for a URL with which anyone may read or write one file, or read one version, for a limited time."""
+    """A request for a URL with which anyone may read or write one object, or read one version, for a limited time."""
 
     bucket: BucketName
     path: FilePath

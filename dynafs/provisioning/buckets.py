@@ -167,7 +167,7 @@ def _plan_public(plan: Plan, name: str, spec: BucketSpec, settings: Mapping[str,
         if rights:
             plan.warn(at, "has no effect, because the key anonymous has expired")
     elif spec.public is not UNSET and plan.anonymous.rights_in(name) != given_by(rights):
-        plan.warn(at, "everyone has more rights than these, through a prefix in keys.anonymous.grants")
+        plan.warn(at, "everyone has more permissions than these, through a prefix in keys.anonymous.grants")
     elif spec.public == () and plan.anonymous.folders_in(name):
         plan.warn(at, "some folders stay public, through keys.anonymous.grants")
     elif plan.anonymous.rights_in(name) and value_of(SWITCHES, settings):

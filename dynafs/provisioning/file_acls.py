@@ -14,7 +14,7 @@ from dynafs.files.acls import SETTING, AclMode, mode_of
 from dynafs.provisioning.plan import Plan, Step
 
 _BECOMES_PUBLIC = (
-    "becomes public, and files stored with the ACL private are public too; "
+    "becomes public, and objects stored with the ACL private are public too; "
     'add file_acls = "off" to accept that, or "on" to keep new ones private'
 )
 
@@ -30,7 +30,7 @@ def plan_file_acls(plan: Plan, name: str, spec: BucketSpec, settings: Mapping[st
     at, switch, before = ("buckets", name, SETTING), plan.catalog.file_acls, mode_of(settings)
     if plan.prune and spec.file_acls is UNSET and before != "off":
         # An omission must not publish private files, and a spec for 0.2.0 cannot have this field.
-        plan.warn(at, f'stays "{before}"; to turn the ACLs of files off, set it to "off"')
+        plan.warn(at, f'stays "{before}"; to turn the ACLs of objects off, set it to "off"')
         return
     change = plan.difference(at, exported_mode(settings), None if spec.file_acls == "off" else spec.file_acls)
     if change is None:
@@ -42,7 +42,7 @@ def plan_file_acls(plan: Plan, name: str, spec: BucketSpec, settings: Mapping[st
     if before == "off":
         switch.check(name)
     if mode == "off":
-        plan.warn(at, "every file becomes as public as the bucket, whatever its ACL")
+        plan.warn(at, "every object becomes as public as the bucket, whatever its ACL")
     # Private files are hidden before the bucket becomes public, and until it has stopped being so.
     plan.steps.insert(first if before == "off" else len(plan.steps), step)
 

@@ -110,7 +110,7 @@ async def test_question_leaves_nothing_in_a_pipe(client):
     await store(client)
     await client.set_versioning("work", keep_days=1)
     _, out, err = await typed(client, "dynafs rm -r work/a/1 | cat", "y")
-    assert out == "1 files deleted\n"
+    assert out == "1 objects deleted\n"
     assert err.startswith("Delete 1 file (3 B) in 'work/a/1'? This can be undone for 1 day. [y/N]: ")
 
 
@@ -195,7 +195,7 @@ async def test_undo_commands_of_rm_work_when_pasted(client):
     await store(client, files | {f"{folders[0]}/earlier": b"deleted before"})
     await client.delete("work", f"{folders[0]}/earlier")
     code, out, err = await dynafs("rm", "-r", *(f"work/{folder}" for folder in folders), url=client.url)
-    assert (code, out, await current(client, "work")) == (0, "2 files deleted\n", {})
+    assert (code, out, await current(client, "work")) == (0, "2 objects deleted\n", {})
     for command in undo_commands(err):
         code, _, err = await typed(client, command)
         assert code == 0, err

@@ -95,7 +95,7 @@ async def test_folders_are_moved_copied_measured_and_deleted(cluster) -> None:
         for name in ("a/1", "a/b/2", "ab", "c/1"):
             await client.put("demo", name, name.encode() * 1000)
     code, out, _ = await dynafs("cp", "-r", "demo/a", "other", url=url)
-    assert (code, out, await names(url, "other")) == (0, "2 files copied\n", ["1", "b/2"])
+    assert (code, out, await names(url, "other")) == (0, "2 objects copied\n", ["1", "b/2"])
     assert (await dynafs("cp", "demo/ab", "demo/a/", url=url))[0] == 0
     code, out, _ = await dynafs("mv", "-r", "demo/a", "demo/new/", "--json", url=url)
     assert [row["path"] for row in json.loads(out)] == ["new/a/1", "new/a/ab", "new/a/b/2"]
@@ -129,7 +129,7 @@ async def test_folders_are_moved_copied_measured_and_deleted(cluster) -> None:
         "        2  4.9 KiB",
     ]
     code, out, _ = await dynafs("rm", "-r", "demo/new", url=url)
-    assert (code, out, await names(url, "demo")) == (0, "3 files deleted\n", ["c/1", "x/ab"])
+    assert (code, out, await names(url, "demo")) == (0, "3 objects deleted\n", ["c/1", "x/ab"])
     assert (await dynafs("rm", "-r", "demo/new", url=url))[0] == 1
 
 
@@ -204,7 +204,7 @@ async def test_dry_run_of_rm_deletes_nothing(cluster, own_bucket) -> None:
     code, out, _ = await dynafs("rm", "-r", "--dry-run", "--yes", f"{own_bucket}/old", url=url)
     assert (code, out) == (
         0,
-        f"delete   {own_bucket}/old/\ndelete   {own_bucket}/old/a\\nb\n2 files would be deleted; 2 B\n",
+        f"delete   {own_bucket}/old/\ndelete   {own_bucket}/old/a\\nb\n2 objects would be deleted; 2 B\n",
     )
     code, out, _ = await dynafs("rm", "-rn", "--json", f"{own_bucket}/old", url=url)
     assert json.loads(out) == [{"bucket": own_bucket, "path": name} for name in stored[:2]]
@@ -253,7 +253,7 @@ async def test_rm_takes_overlapping_folders_in_batches_and_each_file_once(cluste
         for path in [*paths, "kept"]:
             await client.put("demo", path, b"x")
         targets = "demo/a/b", "demo/a", "demo/ab", "demo/a/"
-        assert (await dynafs("rm", "-r", "-n", *targets, url=url))[1].endswith("5 files would be deleted; 5 B\n")
+        assert (await dynafs("rm", "-r", "-n", *targets, url=url))[1].endswith("5 objects would be deleted; 5 B\n")
         code, out, _ = await dynafs("rm", "-r", "--json", *targets, url=url)
         assert (code, sorted(one["path"] for one in json.loads(out))) == (0, paths)
         assert [one.path async for one in client.list("demo")] == ["kept"]

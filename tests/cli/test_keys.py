@@ -85,7 +85,7 @@ async def test_links_read_and_store_one_file(guarded: str, session: ClientSessio
     async with session.put(out.strip(), data=b"x") as response:
         assert response.status in (401, 403)
     _, out, err = await dynafs("share", "photos/later", "--token", TOKEN, url=guarded)
-    assert "no file photos/later yet" in err
+    assert "no object photos/later yet" in err
     async with session.get(out.strip()) as response:
         assert response.status == 404
     _, out, _ = await dynafs("share", "photos/new file", "--put", "--token", TOKEN, url=guarded)

@@ -43,7 +43,7 @@ async def test_a_write_says_that_it_created_its_bucket(run, tmp_path):
     assert (await run(f"sync -n {folder} s3://synced"))[1] == "note: would create the bucket synced\n"
     for line in f"sync {folder} s3://synced", "cp dmeo/a copied/", "mv dmeo/a moved/", "lock locks/a -- true":
         assert "created the bucket" in (await run(line))[1], line
-    assert "created" not in (await run("cp demo/none failed/", code=1))[1]
+    assert "created" not in (await run(f"put {folder}/none failed/", code=2))[1]
     camera = await new_token(run, "camera --allow dem*=write")
     assert (await run(f"put {file} demi/", token=camera))[1] == "note: created the bucket demi\n"
 
@@ -114,7 +114,7 @@ async def test_a_short_first_secret_gets_the_same_warning(tmp_path, monkeypatch)
 async def test_a_wrong_choice_names_the_valid_ones(run, url):
     spec = '[buckets.a]\nversioning = "ENABLED"\n[buckets.b]\nversioning = true\n[keys.app]\ngrants.a = ["rw"]\n'
     _, err = await run("apply -f -", data=spec, code=2)
-    assert (err.count('"enabled"'), err.count('"read", "write"')) == (2, 1), err
+    assert (err.count('"enabled"'), err.count('"read" or "write"')) == (2, 1), err
     async with (
         ClientSession(headers={"Authorization": f"Bearer {TOKEN}"}) as http,
         http.post(f"{url}/v1/keys", json={"rights": ["root"]}) as response,

@@ -59,7 +59,7 @@ def refuse_local_paths(
     other = "get" if source is None else "put"
     advice = [] if source and is_download else instead(other, sources, target, is_recursive=is_recursive)
     problem = f"'{source or target}' looks like a local path, but {command} works within the cluster"
-    fail(problem, EXIT_USAGE, [*advice, "for a file in the cluster, write s3://BUCKET/PATH"])
+    fail(problem, EXIT_USAGE, [*advice, "for an object in the cluster, write s3://BUCKET/PATH"])
 
 
 def refuse_url(local: str, sources: Sequence[str], target: str, *, is_recursive: bool) -> None:
@@ -83,7 +83,7 @@ async def advice_if_missing(client: DynafsClient, source: str, upload_to: str = 
     except (NotFound, ServerRefused) as error:
         if isinstance(error, NotFound) or error.remote_code == NotFound.code:
             if await _is_folder(client, source):
-                error.add_note(f"'{source}' is a folder; add -r to take its files")
+                error.add_note(f"'{source}' is a folder; add -r to take its objects")
             elif upload_to and os.path.lexists(source):  # noqa: ASYNC240
                 error.add_note(*instead("put", [source], upload_to, is_recursive=False))
         raise

@@ -65,7 +65,7 @@ class Total:
         if self.as_json:
             print_json(self.results)
         else:
-            out.say(f"{self.done} files {done}")
+            out.say(f"{self.done} objects {done}")
         if self.code:
             raise typer.Exit(self.code)
 
@@ -84,7 +84,7 @@ def deletion_bar(count: int | None, what: str = "delete") -> Iterator[Callable[[
     """Show a bar for deleting so many files, None if unknown; yield a function that counts one."""
     with item_bar() as bar:
         shown = bar.add_task(
-            what if count is None else f"{what} {counted(count, 'file')}", total=count, visible=count != 0
+            what if count is None else f"{what} {counted(count, 'object')}", total=count, visible=count != 0
         )
         yield partial(bar.advance, shown, 1)
 
@@ -134,7 +134,7 @@ async def run_steps(what: str, steps: Sequence[Step]) -> Outcome:
     total_bytes = sum(step.size_bytes for step in steps)
     with transfer_bar() if total_bytes else item_bar() as bar:
         shown = bar.add_task(
-            f"{what} {counted(len(steps), 'file')}", total=total_bytes or len(steps), visible=bool(steps)
+            f"{what} {counted(len(steps), 'object')}", total=total_bytes or len(steps), visible=bool(steps)
         )
 
         async def run(step: Step) -> None:

@@ -21,9 +21,9 @@ from dynafs.files import FileName
 
 _Act = Callable[[DynafsClient, FileName, FileName], Awaitable[object]]
 
-SourcesArgument = Annotated[list[str], typer.Argument(metavar="BUCKET/PATH", help="Files in the cluster.")]
+SourcesArgument = Annotated[list[str], typer.Argument(metavar="BUCKET/PATH", help="Objects in the cluster.")]
 TargetArgument = Annotated[
-    str, typer.Argument(metavar="BUCKET/PATH", help="New name. If it ends in /, files keep their names.")
+    str, typer.Argument(metavar="BUCKET/PATH", help="New name. If it ends in /, objects keep their names.")
 ]
 
 
@@ -31,7 +31,7 @@ TargetArgument = Annotated[
 def cp(
     connection: Connection, sources: SourcesArgument, target: TargetArgument, recursive: RecursiveOption = False
 ) -> None:
-    """Copy files within the cluster. Contents are not sent: both files refer to the same chunks."""
+    """Copy objects within the cluster. Contents are not sent: both objects refer to the same chunks."""
     refuse_local_paths(connection, "cp", sources, target, is_recursive=recursive)
     work = partial(_for_each, verb="copy", act=_copy, sources=sources, target=target, is_recursive=recursive)
     with noting_new_bucket(connection, target):
@@ -42,7 +42,7 @@ def cp(
 def mv(
     connection: Connection, sources: SourcesArgument, target: TargetArgument, recursive: RecursiveOption = False
 ) -> None:
-    """Move or rename files within the cluster. Contents are not sent. A file that changes meanwhile stays."""
+    """Move or rename objects within the cluster. Contents are not sent. An object that changes meanwhile stays."""
     refuse_local_paths(connection, "mv", sources, target, is_recursive=recursive)
     work = partial(_for_each, verb="move", act=_move, sources=sources, target=target, is_recursive=recursive)
     with noting_new_bucket(connection, target):
@@ -78,7 +78,7 @@ async def _new_names(
 ) -> dict[FileName, FileName]:
     """Return {new name: present name}; exit with a usage error if one of these files would replace another."""
     if len(sources) > 1 and not target.endswith("/"):
-        fail(f"'{target}': several files need a name that ends in /", EXIT_USAGE)
+        fail(f"'{target}': several objects need a name that ends in /", EXIT_USAGE)
     names: dict[FileName, FileName] = {}
     for source in sources:
         if is_recursive:
@@ -97,5 +97,5 @@ async def _new_names(
             if names.setdefault(new, name) != name:
                 fail(f"'{names[new]}' and '{name}' would both become '{new}'", EXIT_USAGE)
     if inside := names.keys() & names.values():
-        fail(f"'{min(inside)}' is one of the files, and would be overwritten by another one of them", EXIT_USAGE)
+        fail(f"'{min(inside)}' is one of the objects, and would be overwritten by another one of them", EXIT_USAGE)
     return names

@@ -29,7 +29,7 @@ SHOWN_EVERY_FILES = 10_000
 
 FolderArgument = Annotated[str, path_argument("A bucket, or a folder in it.", "BUCKET[/PREFIX]")]
 RecursiveOption = Annotated[
-    bool, typer.Option("--recursive", "-r", help="Take whole folders, or all files of a bucket.")
+    bool, typer.Option("--recursive", "-r", help="Take whole folders, or all objects of a bucket.")
 ]
 HumanReadableOption = Annotated[
     bool, typer.Option("--human-readable", "-h", help="No effect: sizes always have units.")
@@ -71,7 +71,7 @@ def listing_counter() -> Iterator[Callable[[], None]]:
 
         def count_one() -> None:
             if (listed := next(numbers)) % SHOWN_EVERY_FILES == 0:
-                update(f"listing: {listed:,} files")
+                update(f"listing: {listed:,} objects")
 
         yield count_one
 
@@ -100,8 +100,8 @@ def du(
 ) -> None:
     """Show how much is in each bucket, or in each folder of one.
 
-    Sizes are those of the present files. Copies on other nodes and earlier versions do not count. Nodes keep the size
-    of each bucket; folders and versioned buckets are added up file by file. `dynafs space` explains the disks.
+    Sizes are those of the current objects. Further replicas and earlier versions do not count. Nodes keep the size of
+    each bucket; folders and versioned buckets are added up object by object. `dynafs space` explains the disks.
     """
 
     async def work(client: DynafsClient) -> list[Usage]:
@@ -154,12 +154,12 @@ async def _add_up(files: AsyncIterator[ListedFile], name_of: Callable[[str], str
 def _print_usage(found: list[Usage]) -> None:
     total = Usage("total", sum(one.files for one in found), sum(one.size_bytes for one in found))
     for one in (*found, total):
-        out.say(f"{human_size(one.size_bytes):>12}  {one.files:>9,} files  {one.name}")
+        out.say(f"{human_size(one.size_bytes):>12}  {one.files:>9,} objects  {one.name}")
 
 
 @connected
 def tree(connection: Connection, target: FolderArgument) -> None:
-    """Show the folders and files below a bucket or folder."""
+    """Show the folders and objects below a bucket or folder."""
     found = connection.talk(lambda client: files_at(client, target))
     connection.show([*found.values()], lambda _: _print_tree(found))
 

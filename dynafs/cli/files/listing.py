@@ -27,9 +27,9 @@ from dynafs.client.folders import list_permitted
 @connected
 def ls(
     connection: Connection,
-    target: Annotated[str, path_argument("Files to list; without it, all buckets.", "BUCKET[/PREFIX]")] = "",
+    target: Annotated[str, path_argument("Objects to list; without it, all buckets.", "BUCKET[/PREFIX]")] = "",
     recursive: Annotated[
-        bool, typer.Option("--recursive", "-r", help="List all files, also those with more / in their names.")
+        bool, typer.Option("--recursive", "-r", help="List all objects, also those with more / in their names.")
     ] = False,
     null: Annotated[
         bool, typer.Option("--null", "-0", help="Print only BUCKET/PATH, each followed by a NUL character.")
@@ -40,9 +40,9 @@ def ls(
     versions: Annotated[bool, typer.Option("--versions", help="List all versions and delete markers.")] = False,
     at: AtOption = None,
 ) -> None:
-    """List buckets with their sizes, or the files in a bucket.
+    """List buckets with their sizes, or the objects in a bucket.
 
-    On a terminal, each file has the local time of its last write.
+    On a terminal, each object has the local time of its last write.
 
     Control characters in names are escaped, for example as \\n. Scripts get exact names with --json or --null.
     """
@@ -121,7 +121,7 @@ def _size_of(row: ListedFile | Prefix | Bucket) -> str:
 def stat(
     connection: Connection, target: FileArgument, *, version_id: VersionIdOption = None, at: AtOption = None
 ) -> None:
-    """Show a file's version, metadata, tags, and where its data is stored."""
+    """Show an object's version, metadata, tags, and where its data is stored."""
     bucket, path = split_target(target)
     at = understood(at, version_id)
 
@@ -180,7 +180,7 @@ def _print_stat(found: FileMetadata) -> None:
     copies = "  ".join(f"{node} {state}" for node, state in found.record.items())
     out.say(f"{'record':<13} {copies}" + ("  (contents inline)" if found.is_inline else ""))
     if found.chunks:
-        table = Table("chunk", "id", "copies", box=None, pad_edge=False)
+        table = Table("chunk", "id", "replicas", box=None, pad_edge=False)
         for chunk in found.chunks:
             copies = "  ".join(f"{node} {state}" for node, state in chunk.copies.items())
             fragments = "  ".join(f"{one.node} {one.state}" for one in chunk.fragments)

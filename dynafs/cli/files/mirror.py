@@ -92,7 +92,8 @@ async def mirror(direction: Direction, found: Findings, wish: Wish) -> tuple[Rep
         outcome = await run_steps("transfer", steps)
         failed, code = failed | _reasons(outcome), max(code, outcome.code)
         if len(deletes) > len(first) and failed:
-            kept = counted(len(deletes) - len(first), "file is", "files are")
+            noun = "file" if direction.has_folders else "object"
+            kept = counted(len(deletes) - len(first), f"{noun} is", f"{noun}s are")
             err.warn(f"{kept} not deleted, because something went wrong before")
             deletes = first
         last = sorted(set(deletes).difference(first))

@@ -34,7 +34,7 @@ from dynafs.files.conditions import names_etag, unmarked
 def rm(
     connection: Connection,
     context: typer.Context,
-    targets: Annotated[list[str], path_argument("Files to delete.")],
+    targets: Annotated[list[str], path_argument("Objects to delete.")],
     recursive: RecursiveOption = False,
     yes: YesOption = False,
     if_match: IfMatchOption = None,
@@ -46,15 +46,15 @@ def rm(
     ] = False,
     bypass_governance: BypassOption = False,
 ) -> None:
-    """Delete files. If one cannot be deleted, the others still are.
+    """Delete objects. If one cannot be deleted, the others still are.
 
     On a terminal, `rm -r` asks first. In a versioned bucket, it prints the `restore` that undoes it. --version-id and
-    --all-versions cannot be undone, and take the right purge.
+    --all-versions cannot be undone, and take the permission purge.
     """
     if if_match is not None and (recursive or len(targets) > 1):
-        fail("--if-match belongs to one file; delete the files one by one", EXIT_USAGE)
+        fail("--if-match belongs to one object; delete the objects one by one", EXIT_USAGE)
     if version_id is not None and (recursive or all_versions or len(targets) > 1):
-        fail("--version-id belongs to one file; leave out -r, --all-versions and other files", EXIT_USAGE)
+        fail("--version-id belongs to one object; leave out -r, --all-versions and other objects", EXIT_USAGE)
     is_purge = all_versions or version_id is not None
     if is_purge and if_match is not None:
         fail("--if-match goes with neither --version-id nor --all-versions", EXIT_USAGE)
@@ -109,7 +109,7 @@ def _delete_folders(
         return
     if is_asked:
         size = human_size(sum(one.size_bytes for one in found.first.values()))
-        amount = f"{'' if found.is_whole else 'at least '}{counted(len(found.first), 'file')} ({size})"
+        amount = f"{'' if found.is_whole else 'at least '}{counted(len(found.first), 'object')} ({size})"
         ending = connection.talk(partial(end_of_question, targets=targets))
         confirm(f"Delete {amount} in {', '.join(map(repr, targets))}{ending}")
     connection.talk(delete, is_bulk=True).finish("deleted")
@@ -130,7 +130,7 @@ async def _delete_all(
         async for batch in in_batches(found.files(client)):
             for name, one in batch:
                 if name.bucket in undo_ms and one.modified_unix_ms > undo_ms[name.bucket]:
-                    err.warn(f"the undo misses files that were written after this command began, such as {name}")
+                    err.warn(f"the undo misses objects that were written after this command began, such as {name}")
                     del undo_ms[name.bucket]
             total.add(await delete_files(client, {str(name): name for name, _ in batch}, advance))
     return total
@@ -152,7 +152,7 @@ async def _print_deletions(found: Selection[ListedFile], client: DynafsClient, *
     async for name, one in found.files(client):
         out.say(f"delete   {name}")
         count, size_bytes = count + 1, size_bytes + one.size_bytes
-    out.say(f"{count} files would be deleted; {human_size(size_bytes)}")
+    out.say(f"{count} objects would be deleted; {human_size(size_bytes)}")
 
 
 async def _delete(client: DynafsClient, name: FileName, if_match: str | None) -> dict[str, str]:

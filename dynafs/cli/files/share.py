@@ -26,11 +26,11 @@ def share(
     expires: Annotated[
         str, typer.Option("--expires", metavar="DURATION", help="How long the link works: 15m, 12h, up to 7d.")
     ] = "1h",
-    put: Annotated[bool, typer.Option("--put", help="Let the link store the file instead of reading it.")] = False,
+    put: Annotated[bool, typer.Option("--put", help="Let the link store the object instead of reading it.")] = False,
     *,
     version_id: VersionIdOption = None,
 ) -> None:
-    """Print a link with which anyone can download one file, or upload it.
+    """Print a link with which anyone can download one object, or upload it.
 
     The link ends with its time, and with the key that it was made with.
     """
@@ -47,7 +47,7 @@ def share(
         if version_id is not None:
             await client.describe(bucket, path, version_id=version_id)
         elif not put and not await _exists(client, bucket, path):
-            err.warn(f"there is no file {target} yet; the link works as soon as there is one")
+            err.warn(f"there is no object {target} yet; the link works as soon as there is one")
         return SignedUrl(link_base(context, client.url) + signed.url, signed.expires_unix_ms)
 
     connection.report(work, lambda found: out.say(found.url))

@@ -32,7 +32,7 @@ def sync(
         ),
     ],
     target: Annotated[str, typer.Argument(metavar="TARGET", help="The other of the two.")],
-    delete: Annotated[bool, typer.Option("--delete", help="Delete files that only TARGET has.")] = False,
+    delete: Annotated[bool, typer.Option("--delete", help="Delete what only TARGET has.")] = False,
     dry_run: Annotated[
         bool, typer.Option("--dry-run", "-n", help="Only list what would be deleted, replaced and added.")
     ] = False,

@@ -80,7 +80,7 @@ def put(
         typer.Option("--context", metavar="CONTEXT", help="Replace the concurrent versions that `dynafs get` listed."),
     ] = None,
     if_match: IfMatchOption = None,
-    if_absent: Annotated[bool, typer.Option("--if-absent", help="Upload only where no such file exists.")] = False,
+    if_absent: Annotated[bool, typer.Option("--if-absent", help="Upload only where no such object exists.")] = False,
     request_key: Annotated[
         str | None,
         typer.Option(
@@ -90,7 +90,7 @@ def put(
         ),
     ] = None,
 ) -> None:
-    """Upload files. A bucket is created by its first file.
+    """Upload files. A bucket is created by its first object.
 
     Large files go in parts. If that is cut off, the same command sends only what is missing.
     """
@@ -169,7 +169,7 @@ def _remote_name(source: str, opened: LocalSource, target: str) -> tuple[str, st
     if target.endswith("/"):
         if source in STANDARD_INPUT or not opened.is_regular:
             what = "standard input" if source in STANDARD_INPUT else source
-            fail(f"{what} has no name of its own: name the file as BUCKET/PATH", EXIT_USAGE)
+            fail(f"{what} has no name of its own: name the object as BUCKET/PATH", EXIT_USAGE)
         target += os.path.basename(source)  # noqa: PTH119
     return split_target(target)
 
@@ -177,7 +177,7 @@ def _remote_name(source: str, opened: LocalSource, target: str) -> tuple[str, st
 @connected
 def get(
     connection: Connection,
-    source: Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="A file in the cluster.")],
+    source: Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="An object in the cluster.")],
     destination: Annotated[
         str | None,
         typer.Argument(metavar="FILE", help="Local file or directory; - for standard output; default: its own name."),
@@ -193,7 +193,7 @@ def get(
     version_id: VersionIdOption = None,
     at: AtOption = None,
 ) -> None:
-    """Download a file. The local file appears only when it is complete and verified."""
+    """Download an object. The local file appears only when it is complete and verified."""
     if destination:
         refuse_url(destination, [source], destination, is_recursive=recursive)
     target, destination = without_scheme(source), destination and expand_home(destination)
@@ -206,7 +206,7 @@ def get(
         return
     bucket, path = split_target(target, has_recursive=True)
     if destination == "-" and connection.as_json:
-        fail("--json: standard output gets the contents of the file; name a local FILE", EXIT_USAGE)
+        fail("--json: standard output gets the contents of the object; name a local FILE", EXIT_USAGE)
     local = None if destination == "-" else _local_file(destination, path)
 
     async def work(client: DynafsClient) -> RemoteFile:
@@ -232,18 +232,18 @@ def _local_file(destination: str | None, path: str) -> Path:
     try:
         return local_path(destination, path)
     except OSError as error:
-        fail(message_of(error), EXIT_USAGE, ["for the files of a folder, add -r"] if path.endswith("/") else [])
+        fail(message_of(error), EXIT_USAGE, ["for the objects of a folder, add -r"] if path.endswith("/") else [])
 
 
 @connected_without_json
 def cat(
     connection: Connection,
-    targets: Annotated[list[str], path_argument("Files in the cluster.")],
+    targets: Annotated[list[str], path_argument("Objects in the cluster.")],
     *,
     version_id: VersionIdOption = None,
     at: AtOption = None,
 ) -> None:
-    """Write the contents of files to standard output, one after another."""
+    """Write the contents of objects to standard output, one after another."""
     at = understood(at, version_id)
 
     async def work(client: DynafsClient, target: str) -> None:

@@ -61,7 +61,7 @@ CopiesOption = Annotated[
         envvar="DYNAFS_COPIES",
         min=1,
         max=COPIES_MAX,
-        help="With --data: copies of every file in a new cluster, on as many disks. Default: one per disk, up to 3.",
+        help="With --data: replicas of each object in a new cluster, on as many disks. Default: one per disk, up to 3.",
     ),
 ]
 InsecureOption = Annotated[
@@ -181,7 +181,7 @@ def serve(
 
     With --data it needs no settings file: it creates its secrets, and serves the console and S3 on 127.0.0.1.
     With several, it runs a node for each behind the same ports, and restarts those that crash. A new cluster then
-    keeps two copies on two disks, and three on more.
+    keeps two replicas on two disks, and three on more.
     """
     with loading_modules():
         from dynafs.cli.nodes.machine.directories import is_machine  # noqa: PLC0415

@@ -179,7 +179,7 @@ class Launch(msgspec.Struct, frozen=True):
             and "members" in kept["cluster"]
             and len((cluster := draft_settings(tables).cluster).members) < cluster.n
         ):
-            problems.add("cluster.n", f"remove it; a new machine keeps {cluster.n} copies with --copies {cluster.n}")
+            problems.add("cluster.n", f"remove it; a new machine keeps {cluster.n} replicas with --copies {cluster.n}")
         environment, new = dict(os.environ), dict[str, str]()
         for variable, name in GENERATED.items():
             section, field = SECRETS[variable]

@@ -63,11 +63,10 @@ def print_credentials(data: Path, *, is_local: bool, as_json: bool) -> None:
         print_json(variables)
         return
     lines = [f"export {name}={shlex.quote(value)}" for name, value in variables.items()]
-    lines.append(
-        f'# Console: log in with the key "token" and {"DYNAFS_TOKEN" if token else "http.token"} as the secret.'
-    )
     if key is None:
-        lines.append("# S3: use an existing access key, or make one with: dynafs key create")
+        lines.append("# Console and S3: use an existing access key, or make one with: dynafs key create")
+    else:
+        lines.append("# Console: log in with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.")
     if (url, s3_url) != local:
         lines.append("# If this machine cannot reach these addresses, add --local.")
     print_text("\n".join(lines) + "\n")

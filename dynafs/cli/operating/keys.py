@@ -36,22 +36,24 @@ key_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shar
 BucketArgument = Annotated[
     str,
     typer.Argument(
-        metavar="BUCKET", help="A bucket, BUCKET/FOLDER or 'prefix*'. Without it, the rights are those in the cluster."
+        metavar="BUCKET",
+        help="A bucket, BUCKET/FOLDER or 'prefix*'. Without it, the permissions are those in the cluster.",
     ),
 ]
 RightsArgument = Annotated[
-    str, typer.Argument(metavar="RIGHTS", help="In a bucket read,write,purge,admin; in the cluster inspect,operate.")
+    str,
+    typer.Argument(metavar="PERMISSIONS", help="In a bucket read,write,purge,admin; in the cluster inspect,operate."),
 ]
 AllowOption = Annotated[
     list[str] | None,
     typer.Option(
         "--allow",
-        metavar="BUCKET=RIGHTS",
-        help=f"Rights in a bucket, BUCKET/FOLDER or 'prefix*': {', '.join(BUCKET_RIGHTS)}.",
+        metavar="BUCKET=PERMISSIONS",
+        help=f"Permissions in a bucket, BUCKET/FOLDER or 'prefix*': {', '.join(BUCKET_RIGHTS)}.",
     ),
 ]
 ClusterOption = Annotated[
-    str, typer.Option("--cluster", metavar="RIGHTS", help="Rights in the cluster: inspect, operate.")
+    str, typer.Option("--cluster", metavar="PERMISSIONS", help="Permissions in the cluster: inspect, operate.")
 ]
 
 
@@ -107,7 +109,7 @@ def parse_grants(allow: list[str]) -> dict[str, tuple[BucketRight, ...]]:
     for text in allow:
         bucket, _, rights = without_scheme(text).rpartition("=")
         if not bucket:
-            raise typer.BadParameter(f"--allow {text[:50]!r}: write BUCKET=RIGHTS, for example photos=read,write")
+            raise typer.BadParameter(f"--allow {text[:50]!r}: write BUCKET=PERMISSIONS, for example photos=read,write")
         _warn_of_pattern(bucket)
         grants[bucket] = (*grants.get(bucket, ()), *parse_bucket_rights(rights))
     return grants
@@ -152,7 +154,7 @@ def _print_keys(found: list[Key]) -> None:
     if not found:
         out.say('no access keys; make one: dynafs key create NAME --allow "*=read"')
         return
-    table = Table("id", "name", "expires", "rights", box=None, pad_edge=False)
+    table = Table("id", "name", "expires", "permissions", box=None, pad_edge=False)
     for key in found:
         table.add_row(
             key.id,
@@ -224,7 +226,7 @@ def _end_of(key: Key) -> str:
 @key_app.command()
 @connected
 def allow(connection: Connection, key_id: KeyArgument, bucket: BucketArgument, rights: RightsArgument = "") -> None:
-    """Add rights to a key. `dynafs key allow anonymous BUCKET/FOLDER read` makes a folder public."""
+    """Add permissions to a key. `dynafs key allow anonymous BUCKET/FOLDER read` makes a folder public."""
     grant = _grant(bucket, rights)
     key_id = key_id_of(connection, key_id)
     _warn_of_pattern(grant.bucket)
@@ -241,7 +243,7 @@ def allow(connection: Connection, key_id: KeyArgument, bucket: BucketArgument, r
 @key_app.command()
 @connected
 def deny(connection: Connection, key_id: KeyArgument, bucket: BucketArgument, rights: RightsArgument = "") -> None:
-    """Take rights from a key."""
+    """Take permissions from a key."""
     grant = _grant(bucket, rights)
     key_id = key_id_of(connection, key_id)
 
@@ -284,7 +286,7 @@ def _warn_of_remaining(key: Key, taken: str, rights: tuple[BucketRight, ...]) ->
 
 def _grant(bucket: str, rights: str) -> KeyGrant:
     if not rights and "/" in bucket:
-        raise typer.BadParameter("name the rights after the folder, for example read,write")
+        raise typer.BadParameter("name the permissions after the folder, for example read,write")
     if not rights:  # the one word behind the key
         return KeyGrant(parse_cluster_rights(bucket))
     if bucket and not without_scheme(bucket):
@@ -343,7 +345,7 @@ def reissue(
     ] = False,
     secret_file: SecretFileOption = None,
 ) -> None:
-    """Give a key a secret again after cluster.secret was lost. It keeps its id and rights."""
+    """Give a key a secret again after cluster.secret was lost. It keeps its id and permissions."""
     key_id = key_id_of(connection, key_id)
     if secret := chosen_secret(secret_file, from_stdin=secret_stdin):
         connection.show(connection.talk(lambda client: client.reissue_key(key_id, secret)).key, print_key)

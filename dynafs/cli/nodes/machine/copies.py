@@ -63,13 +63,14 @@ def check_single(launch: Launch) -> list[str]:
 def survival_of(ring: Ring) -> str:
     """Return what the loss of a disk does to a ring on one machine."""
     disks, w = disk_count(ring.members), QuorumPolicy(1, 1, 1).at(ring.n).w
-    kept = f"{counted(ring.n, 'copy', 'copies')} on {counted(disks, 'disk')}"
+    kept = f"{counted(ring.n, 'replica')} on {counted(disks, 'disk')}"
     if ring.n == 1:
-        return f"{kept}: a disk that fails loses files"
+        return f"{kept}: a disk that fails loses objects"
     if ring.n == w:
         # A strong read returns only what W owners hold.
-        return f"{kept}: if one fails, no file is lost, but reads and writes stop until it is replaced"
-    return f"{kept}: if {counted(ring.n - w, 'disk fails', 'disks fail')}, no file is lost, and reads and writes go on"
+        return f"{kept}: if one fails, no object is lost, but reads and writes stop until it is replaced"
+    failing = counted(ring.n - w, "disk fails", "disks fail")
+    return f"{kept}: if {failing}, no object is lost, and reads and writes go on"
 
 
 def writable_bytes(path: Path, hard_mark: float) -> int:

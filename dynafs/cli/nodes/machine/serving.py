@@ -49,7 +49,7 @@ def _welcome(directories: Directories, is_member: bool) -> None:
     rows = {}
     if directories.is_founder and (found := directories.protection()):
         ring, size_bytes = found
-        rows = {"Keeps": survival_of(ring), "Holds": f"about {human_size(size_bytes)} of files"}
+        rows = {"Keeps": survival_of(ring), "Holds": f"about {human_size(size_bytes)} of objects"}
         get_logger().info("machine.founded", keeps=rows["Keeps"], holds=rows["Holds"], n=ring.n, fits_bytes=size_bytes)
     get_logger().info(
         "machine.started", console=endpoint.public_url, s3=endpoint.public_s3_url, credentials=login_command(data)
