@@ -16,6 +16,7 @@ from dynafs.observe import metrics
 from dynafs.observe.activity import ActivityLog
 from dynafs.observe.failures import sendable
 from dynafs.observe.recent_entries import RecentEntries
+from dynafs.observe.request_tap import RequestTap
 from dynafs.operations.absence_problems import hidden_problems
 from dynafs.operations.absences import AbsenceKeeper
 from dynafs.operations.census import Census
@@ -154,6 +155,7 @@ class OperationServices(HealingServices):
             self.cluster, self.status, self.surveyor, policies, self._hints, self.inspector, jobs
         )
         self._compose_absences()
+        self.request_tap = RequestTap()
         self.activity = ActivitySurvey(self.cluster, ActivityLog(metrics.http, clock.wall_ms))
         self.audit, self.key_usage = AuditSurvey(self.cluster, RecentEntries()), KeyUsage(self.cluster, clock)
         self.restart_checks = RestartChecks(self.cluster, self.status)
