@@ -6,6 +6,7 @@ from prometheus_client.metrics import MetricWrapperBase
 from prometheus_client.metrics_core import Metric
 
 from dynafs.observe import metrics
+from dynafs.observe.bucket_traffic import BucketTraffic
 from tools.reference.markdown import code, page, sentence, table
 
 SOURCE = "dynafs/observe/metrics.py"
@@ -33,6 +34,6 @@ def _families() -> Iterator[tuple[Metric, tuple[str, ...]]]:
     for found in vars(metrics).values():
         if isinstance(found, MetricWrapperBase):
             yield found.describe()[0], tuple(found._labelnames)  # noqa: SLF001
-        elif isinstance(found, metrics.HttpRequests | metrics.ScannedRows | metrics.LoopTime):
+        elif isinstance(found, metrics.HttpRequests | metrics.ScannedRows | metrics.LoopTime | BucketTraffic):
             for family in found.collect():
                 yield family, tuple(family._labelnames)  # type: ignore[attr-defined]  # noqa: SLF001

@@ -169,8 +169,9 @@ def _settings(section: Any, prefix: str) -> Iterator[str]:
 
 
 def _metrics() -> Iterator[str]:
+    ours = ("HttpRequests", "ScannedRows", "BucketTraffic")
     for collector in vars(_module("observe.metrics")).values():
-        if isinstance(collector, MetricWrapperBase) or type(collector).__name__ in ("HttpRequests", "ScannedRows"):
+        if isinstance(collector, MetricWrapperBase) or type(collector).__name__ in ours:
             for family in collector.collect():
                 labels = getattr(collector, "_labelnames", getattr(family, "_labelnames", ()))
                 yield f"metric {family.name} {family.type}"
