@@ -42,7 +42,7 @@ class Exchange:
         self._local_nodes = services.local_nodes
         self.requests = RequestLog(services.settings.node.name)
         self.rates = RateLimits(self._settings)
-        self._audit = AuditLog(services.settings, services.audit.latest)
+        self._audit = AuditLog(services.audit_logs, services.audit.latest)
 
     async def respond(self, request: web.BaseRequest, answer: Answer, refuse: Refuse) -> web.StreamResponse:
         """Return the response to a request, and record both. answer: returns the response, or raises DynafsError.
@@ -133,10 +133,6 @@ class Exchange:
                 raise HeadersTooLarge(self._settings.headers_total_size_bytes_max)
         if request.expectation not in ("", "100-continue"):
             raise ExpectationFailed(f"Expect: {request.expectation[:100]} cannot be met; only 100-continue can")
-
-    async def close(self) -> None:
-        """Write what is pending."""
-        await self._audit.close()
 
 
 def _free(error: BaseException, received_bytes: int, status: int = 0) -> None:

@@ -32,37 +32,55 @@ class AuditFile:
         Nothing is written while it is missing, so that the mount point of an unmounted disk stays empty."""
         self._witness = witness
         self._path, self._size_bytes_max, self._files_max = path, size_bytes_max, files_max
-        self._pending: list[bytes] = []
+        self.pending: list[bytes] = []
         self._pending_size_bytes = 0
         self._writer: asyncio.Task[None] | None = None
-        self._closing = asyncio.Event()
+        self._is_closing = False
+        #: set to end the writer's pause, and by the writer after each attempt
+        self._hurry, self._attempted = asyncio.Event(), asyncio.Event()
+        self._written_count, self._has_failed = 0, False
         self._failures = EventPace(FAILURE_EVENT_INTERVAL_S)
 
-    def add(self, line: bytes) -> None:
-        """Add a line, which ends in a newline."""
+    def add(self, line: bytes) -> bool:
+        """Add a line, which ends in a newline. Return False if it is dropped, because too many are pending."""
         if self._pending_size_bytes + len(line) > PENDING_SIZE_BYTES_MAX:
             metrics.audit_lines_lost.inc()
-            return
-        self._pending.append(line)
+            return False
+        self.pending.append(line)
         self._pending_size_bytes += len(line)
         if self._writer is None:
             self._writer = asyncio.create_task(self._write_pending())
+        return True
+
+    async def write_now(self) -> bool:
+        """Write the lines that were added so far; return whether that succeeded."""
+        count = self._written_count + len(self.pending)
+        while self._written_count < count and self._writer is not None:
+            self._hurry.set()
+            await self._attempted.wait()
+            if self._has_failed:
+                break
+        return self._written_count >= count
 
     async def _write_pending(self) -> None:
         pause_s = FLUSH_INTERVAL_S
-        while self._pending:
+        while self.pending:
             with suppress(TimeoutError):
                 async with asyncio.timeout(pause_s):
-                    await self._closing.wait()
-            is_written = await self._flush()
-            if self._closing.is_set():
+                    await self._hurry.wait()
+            if not self._is_closing:
+                self._hurry.clear()
+            self._has_failed = not await self._flush()
+            self._attempted.set()
+            self._attempted.clear()
+            if self._is_closing and self._has_failed:
                 break
-            pause_s = FLUSH_INTERVAL_S if is_written else RETRY_INTERVAL_S
+            pause_s = RETRY_INTERVAL_S if self._has_failed else FLUSH_INTERVAL_S
         self._writer = None
 
     async def _flush(self) -> bool:
         """Write the pending lines; return whether that succeeded."""
-        lines = self._pending.copy()
+        lines = self.pending.copy()
         work = f"write its audit log {self._path}"
         try:
             await asyncio.to_thread(self._append, b"".join(lines))
@@ -78,7 +96,8 @@ class AuditFile:
                 )
             return False
         end_failures(work)
-        del self._pending[: len(lines)]
+        del self.pending[: len(lines)]
+        self._written_count += len(lines)
         self._pending_size_bytes -= sum(map(len, lines))
         return True
 
@@ -116,6 +135,7 @@ class AuditFile:
 
     async def close(self) -> None:
         """Write what is pending."""
-        self._closing.set()
+        self._is_closing = True
+        self._hurry.set()
         if self._writer is not None:
             await self._writer

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
+from dynafs.auditing.logs import AuditLogs
 from dynafs.causality import Stamp
 from dynafs.config import Settings
 from dynafs.config.time_limits import TimeLimits
@@ -80,6 +81,7 @@ class GroundServices:
         self._store, self.clock = ground.store, ground.clock
         name, store, clock = settings.node.name, ground.store, ground.clock
         self.dispatcher = Dispatcher()
+        self.audit_logs = AuditLogs(settings, store, clock, has_files=ground.directories is not None)
         self.failures = ground.failures or Failures(clock, ground.limits.request_s)
         self.gate = DiskGate(
             name,

@@ -15,6 +15,7 @@ class Services(OperationServices):
         if self.cluster.view.reading_ring.n > 1:
             self.gate.hold_own_reads()
         self.clocks.note_run()
+        self.audit_logs.save_coverage()
         self.rollbacks.start()
         self.refill.start()
         self.watch.start()
@@ -89,6 +90,7 @@ class Services(OperationServices):
         await self.herald.close()
         await self.backlogs.close()
         await self.jobs.close()
+        await self.audit_logs.close()
         await self.collector.grace.store()
         await self.event_queues.close()
         await self.shared_pass.close()

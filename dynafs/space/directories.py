@@ -9,6 +9,7 @@ from pathlib import Path
 
 import msgspec
 
+from dynafs.auditing.logs import SUFFIXES
 from dynafs.config.path_checks import exists, is_file
 from dynafs.observe.failures import sendable
 from dynafs.storage import directory
@@ -84,10 +85,9 @@ class Directories:
                     yield use, path
         if self._audit is not None:
             with suppress(OSError):  # the audit log reports that itself
-                rotated = self._audit.parent.iterdir()
-                yield from (
-                    ("logs", one) for one in rotated if self._audit.name in (one.name, one.stem) and is_file(one)
-                )
+                beside = self._audit.parent.iterdir()
+                names = {self._audit.name + suffix for suffix in SUFFIXES.values()}
+                yield from (("logs", one) for one in beside if names & {one.name, one.stem} and is_file(one))
 
 
 def _is_foreign(path: Path) -> bool:

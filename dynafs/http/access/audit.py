@@ -8,7 +8,6 @@ the fields of JSON bodies that hold secrets.
 import asyncio
 import time
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -16,7 +15,7 @@ from aiohttp import web
 
 from dynafs.access.session import SessionKey
 from dynafs.api.operating.audit import AuditEntry
-from dynafs.config import Settings
+from dynafs.auditing.logs import AuditLogs
 from dynafs.config.sections import SECRET_FIELDS
 from dynafs.errors import DynafsError, Unauthorized
 from dynafs.files import FileName
@@ -24,10 +23,8 @@ from dynafs.http.access.callers import CALLER, Caller
 from dynafs.http.access.refusals import RefusalCount
 from dynafs.http.request import ClientRequest
 from dynafs.observe import metrics
-from dynafs.observe.audit_file import AuditFile
 from dynafs.observe.pace import EventPace
 from dynafs.observe.recent_entries import RecentEntries
-from dynafs.storage.directory import IDENTITY_FILE
 
 #: What a request changes besides its path: a JSON body, or the files of a form.
 DETAILS = web.RequestKey[Any]("details", object)
@@ -91,15 +88,11 @@ class Sent(msgspec.Struct, frozen=True):
 class AuditLog:
     """The audit log of one node, and the pace of clients that guess keys."""
 
-    def __init__(self, settings: Settings, latest: RecentEntries) -> None:
+    def __init__(self, logs: AuditLogs, latest: RecentEntries) -> None:
         """latest: gets the entries of changes and refusals, too."""
         self._latest = latest
-        audit = settings.audit
-        path = Path(audit.path or Path(settings.node.data_dir) / "audit.log")
-        witness = None if audit.path else path.with_name(IDENTITY_FILE)
-        self._file = AuditFile(path, audit.size_bytes_max, audit.files_max, witness) if audit.enabled else None
+        self._changes = logs.changes
         self._refusals, self._wrong_keys, self._pace = RefusalCount(), RefusalCount(), EventPace()
-        self._encoder = msgspec.json.Encoder()
 
     def add(self, request: ClientRequest, status: int, error: DynafsError | None = None) -> None:
         """Add the line of a request, if it gets one."""
@@ -118,7 +111,7 @@ class AuditLog:
 
     def add_line(self, sent: Sent, status: int, error: DynafsError | None = None) -> None:
         """Add the line of a request that gets one, unless its address was refused too often."""
-        if self._file is None:
+        if self._changes is None:
             return
         suppressed, subject = 0, sent.subject or Subject()
         # A form can be refused, by a quota, after some of its files were stored.
@@ -153,7 +146,7 @@ class AuditLog:
             session = sent.caller.key.session
             entry.session, entry.session_name = session.id, session.terms.name
             entry.roles = list(session.granting) if session.terms.subject else []
-        self._file.add(self._encoder.encode(entry) + b"\n")
+        self._changes.add(entry)
         if is_refused or not subject.is_inquiry:
             self._latest.add(entry)
 
@@ -163,11 +156,6 @@ class AuditLog:
             metrics.credentials_refused.inc()
             if self._wrong_keys.add(request.client.address, time.monotonic()) > WRONG_KEYS_MAX:
                 await asyncio.sleep(WRONG_KEY_DELAY_S)
-
-    async def close(self) -> None:
-        """Write what is pending."""
-        if self._file is not None:
-            await self._file.close()
 
 
 def _loggable(text: str) -> str:

@@ -1,0 +1,50 @@
+"""What a node remembers about each log across restarts: since when it is kept, and when it has missed lines.
+
+The files cannot tell: a log without lines for a day looks the same whether nothing happened or nothing was written.
+"""
+
+import msgspec
+
+from dynafs.api.operating.audit import AuditGap
+
+#: Beyond this number, the oldest two count as one.
+GAPS_MAX = 20
+
+
+class Coverage(msgspec.Struct):
+    """Of one log. Times are Unix milliseconds.
+
+    began_ms: when it was first turned on. first_ms: of the first line since then. is_on, buckets: what it records since
+    `set_ms`; no buckets means all. opened_ms: start of the node's run, 0 once that has ended with all lines written.
+    """
+
+    began_ms: int
+    first_ms: int = 0
+    is_on: bool = True
+    buckets: list[str] = []
+    set_ms: int = 0
+    opened_ms: int = 0
+    gaps: list[AuditGap] = []
+
+    def begin_run(self, now_ms: int, written_ms: int, buckets: list[str], *, is_on: bool) -> None:
+        """Note how the last run has ended, and what this one records. written_ms: when a line last reached a file."""
+        if self.opened_ms:
+            self.add(AuditGap("stopped", min(max(self.opened_ms, written_ms), now_ms), now_ms))
+        if (is_on, buckets) != (self.is_on, self.buckets):
+            if not self.is_on or self.buckets:
+                self.add(AuditGap("off", self.set_ms, now_ms, buckets=self.buckets if self.is_on else []))
+            self.is_on, self.buckets, self.set_ms = is_on, buckets, now_ms
+        self.opened_ms = now_ms if is_on else 0
+
+    def add(self, gap: AuditGap) -> None:
+        """Remember a gap."""
+        self.gaps.append(gap)
+        if len(self.gaps) > GAPS_MAX:
+            first, second = self.gaps[:2]
+            self.gaps[:2] = [AuditGap("several", first.since_unix_ms, second.until_unix_ms)]
+
+    def reach_ms(self, oldest_ms: int | None, now_ms: int) -> int:
+        """Return how far back the log reaches. oldest_ms: of the first line that its files still have."""
+        if oldest_ms is None:
+            return now_ms if self.first_ms else self.began_ms
+        return min(self.began_ms, oldest_ms) if oldest_ms <= self.first_ms else oldest_ms

@@ -1,0 +1,114 @@
+"""The audit logs of one node, for those who write them."""
+
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from dynafs.api.operating.audit import CHANGES, EXPIRY, READS, AuditEntry, AuditGap
+from dynafs.auditing.coverage import Coverage
+from dynafs.config import Settings
+from dynafs.errors import StoreError
+from dynafs.jobs.tasks import note_failure
+from dynafs.observe.audit_file import AuditFile
+from dynafs.ports import Clock, Facts
+from dynafs.storage.directory import IDENTITY_FILE
+
+COVERAGE_FACT = "audit coverage"
+#: {log: what its file's name adds to `audit.path`}
+SUFFIXES = {CHANGES: "", READS: ".reads", EXPIRY: ".expiry"}
+#: Dropped lines that are closer together belong to one gap.
+GAP_PAUSE_MS = 60_000
+
+_encode = msgspec.json.Encoder().encode
+
+
+class Log:
+    """One log that is on."""
+
+    def __init__(self, file: AuditFile, coverage: Coverage, save_coverage: Callable[[], None]) -> None:
+        self._file, self._coverage, self._save_coverage = file, coverage, save_coverage
+        self._saved_ms = 0
+
+    def add(self, entry: AuditEntry) -> None:
+        """Add the line of an entry, without waiting for the disk."""
+        if not self._file.add(_encode(entry) + b"\n"):
+            self._note_dropped(entry.unix_ms)
+        elif not self._coverage.first_ms:
+            self._coverage.first_ms = entry.unix_ms
+            self._save_coverage()
+
+    def _note_dropped(self, now_ms: int) -> None:
+        gaps = self._coverage.gaps
+        if not gaps or gaps[-1].cause != "dropped" or not 0 <= now_ms - gaps[-1].until_unix_ms <= GAP_PAUSE_MS:
+            self._coverage.add(AuditGap("dropped", now_ms, now_ms))
+        gaps[-1].until_unix_ms = now_ms
+        gaps[-1].entries += 1
+        if abs(now_ms - self._saved_ms) >= 1000:
+            self._saved_ms = now_ms
+            self._save_coverage()
+
+
+class AuditLogs:
+    """changes: what clients change, and refusals. reads: their other requests. expiry: the store's own deletes. Each is
+    None while it is off."""
+
+    def __init__(self, settings: Settings, facts: Facts, clock: Clock, *, has_files: bool) -> None:
+        """has_files: false for a simulated node."""
+        self._facts, self._clock, self._settings = facts, clock, settings.audit
+        audit = settings.audit
+        path = Path(audit.path or Path(settings.node.data_dir) / "audit.log")
+        self._witness = None if audit.path else path.with_name(IDENTITY_FILE)
+        self.paths = {name: Path(f"{path}{suffix}") for name, suffix in SUFFIXES.items() if has_files}
+        #: of the logs that have ever been on
+        self.coverage = self._stored_coverage() if has_files else {}
+        self.files: dict[str, AuditFile] = {}
+        is_on = has_files and audit.enabled
+        self.changes = self._open(CHANGES, [], is_on=is_on)
+        self.reads = self._open(READS, sorted(audit.read_buckets), is_on=is_on and audit.reads)
+        self.expiry = self._open(EXPIRY, [], is_on=is_on)
+
+    def _stored_coverage(self) -> dict[str, Coverage]:
+        try:
+            return msgspec.json.decode(self._facts.fact(COVERAGE_FACT) or b"{}", type=dict[str, Coverage])
+        except (msgspec.DecodeError, UnicodeDecodeError, StoreError):
+            return {}
+
+    def _open(self, name: str, buckets: list[str], *, is_on: bool) -> Log | None:
+        if not is_on and name not in self.coverage:
+            return None
+        now_ms = self._clock.wall_ms()
+        coverage = self.coverage.setdefault(name, Coverage(now_ms))
+        coverage.begin_run(now_ms, max(map(_written_ms, self.paths.values())), buckets, is_on=is_on)
+        if not is_on:
+            return None
+        limits = self._settings
+        self.files[name] = AuditFile(self.paths[name], limits.size_bytes_max, limits.files_max, self._witness)
+        return Log(self.files[name], coverage, self.save_coverage)
+
+    def save_coverage(self) -> None:
+        """Store it in the background. A node does so when it starts, so that its next run can tell a crash."""
+        if self.coverage:
+            with suppress(StoreError):
+                self._facts.put_fact(COVERAGE_FACT, _encode(self.coverage)).add_done_callback(note_failure)
+
+    async def close(self) -> None:
+        """Write what is pending."""
+        for name, file in self.files.items():
+            await file.close()
+            coverage = self.coverage[name]
+            if file.pending:
+                first = msgspec.json.decode(file.pending[0], type=AuditEntry)
+                coverage.add(AuditGap("dropped", first.unix_ms, self._clock.wall_ms(), len(file.pending)))
+            coverage.opened_ms = 0
+        if self.coverage:
+            with suppress(StoreError):
+                await self._facts.put_fact(COVERAGE_FACT, _encode(self.coverage))
+
+
+def _written_ms(path: Path) -> int:
+    try:
+        return path.stat().st_mtime_ns // 1_000_000
+    except OSError:
+        return 0
