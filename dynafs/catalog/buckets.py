@@ -139,6 +139,8 @@ class Buckets:
         #: quorum of the cluster's own records
         self.own_quorum = QuorumPolicy(n, default.r, default.w)
         self._known: OrderedDict[str, _Known] = OrderedDict()
+        #: a live view of the buckets that are known to exist without a read
+        self.cached_names = self._known.keys()
         #: attempts to find or create a bucket
         self._making = SharedTasks[StoredPolicy]()
         #: calls of `drop`; a read that began before one may return an old state, which must not be cached

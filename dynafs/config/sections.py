@@ -201,7 +201,7 @@ class HttpSettings(Section, frozen=True):
     """Serve a public address without TLS, because a TLS proxy is in front of it. A token stays required."""
     trusted_proxies: tuple[str, ...] = ()
     """Addresses or networks, such as "10.0.0.0/24", of reverse proxies that set X-Forwarded-For and X-Forwarded-Proto.
-    Conditions of policies believe these headers from no other sender."""
+    Policies, traces and logs believe these headers from no other sender."""
 
     @property
     def has_tls(self) -> bool:

@@ -93,14 +93,15 @@ class Authorizer:
             is_visitor = key is not NO_KEY and not action.needs_key and right is not Right.CREATE
             if is_visitor if key.is_anonymous else key.allows(Right.CREATE, bucket):
                 await self._access.maker(bucket)
+        rule = _rule_of(decision, action, bucket, path)
         if key.is_anonymous:
             raise Unauthorized(
                 "a key is needed: send Authorization: Bearer ID.SECRET, or this node's http.token instead of "
                 "ID.SECRET; `dynafs credentials --data DIR` shows both on the node's machine"
-            )
+            ).by_rule(f"without a key, {rule}")
         # The statement's name is left out: the caller may have no right to read the policy.
         reason = "" if decision is UNMATCHED else f"{action.permission}: {decision._replace(sid='').reason}"
-        raise Forbidden(right, bucket if right in IN_BUCKETS else "", reason)
+        raise Forbidden(right, bucket if right in IN_BUCKETS else "", reason).by_rule(rule)
 
     async def decide(
         self,
@@ -252,3 +253,14 @@ class Authorizer:
             if not is_covered and (await self.decide(key, action, bucket, prefix, context)).is_allowed:
                 found.append(prefix)
         return found
+
+
+def _rule_of(refusal: Decision, action: Action, bucket: str, path: str | None) -> str:
+    """Return why a request is refused, for administrators. A request may take several actions on several files."""
+    reason = refusal.reason
+    if refusal is UNMATCHED and action.right is Right.TOKEN:
+        reason = "only http.token may do this"
+    elif refusal is UNMATCHED and action.right is not Right.ANY:
+        reason += f"; it needs the permission {action.right}"
+    place = f"{bucket}/{path}" if path else bucket
+    return f"{reason}: {action.permission}" + (place and f" on {place}")

@@ -10,6 +10,7 @@ Bodies stream both ways; a download that cannot be finished cuts the connection,
 whole one. Plain reads of small files, which are most requests of many clients, pass by aiohttp: see `plain`.
 
 S3 clients have a listener of their own, with the same limits, log and access keys: see `s3` and `exchange`.
+Metrics, logs and traces all get the same record of a request: see `recording`.
 
 A connection costs little until it has a request, and the number of connections, their headers and their descriptors are
 bounded (`docs/reference/limits.md`).

@@ -14,6 +14,7 @@ from dynafs.files import FileName, Version
 from dynafs.files.conditions import Conditions, Validators, needs_contents, select_ranges
 from dynafs.files.ranges import ByteRange
 from dynafs.gateway import FileGateway
+from dynafs.http.access.audit import subject_of
 from dynafs.http.connections.outflow import Outflow
 from dynafs.http.connections.outlet import Data
 from dynafs.http.plain.ready import ReadyResponse
@@ -77,6 +78,8 @@ class Sender:
     ) -> web.StreamResponse:
         """Send the whole file, one range, or several as multipart/byteranges. Every chunk is read once. A HEAD may have
         one range at most."""
+        if status < 400:  # not the error page of a website
+            subject_of(request).version = version
         ranges = ranges or [ByteRange(0, version.size_bytes)]
         if len(ranges) == 1:
             start, stop = ranges[0]

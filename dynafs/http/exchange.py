@@ -13,12 +13,14 @@ from aiohttp import web
 from dynafs.access.session import SessionKey
 from dynafs.errors import BodyIncomplete, DynafsError, ExpectationFailed, HeadersTooLarge, VersionNotSupported
 from dynafs.errors.tracebacks import drop_tracebacks
-from dynafs.http.access.audit import AuditLog, Sent
+from dynafs.files import FileName, Version
+from dynafs.http.access.audit import DETAILS, NOTE_READ, SUBJECT, AuditLog
 from dynafs.http.access.callers import CALLER, Caller
 from dynafs.http.access.rate_limits import ADMIT_AGAIN, RateLimits
 from dynafs.http.failures import count_failed_request, note_failure
 from dynafs.http.heartbeat import Heartbeat
 from dynafs.http.plain.ready import ReadyResponse
+from dynafs.http.recording.record import CLIENT_LEFT, RequestRecord, Subject
 from dynafs.http.request import ClientRequest
 from dynafs.http.request_log import RequestLog
 from dynafs.http.responses import EVENT_STREAM
@@ -40,9 +42,9 @@ class Exchange:
     def __init__(self, services: Services) -> None:
         self._settings, self._key_usage = services.settings.http, services.key_usage
         self._local_nodes = services.local_nodes
-        self.requests = RequestLog(services.settings.node.name)
         self.rates = RateLimits(self._settings)
-        self._audit = AuditLog(services.audit_logs, services.audit.latest)
+        self._audit = AuditLog(services.settings, services.audit_logs, services.audit.latest)
+        self.requests = RequestLog(services, self._audit)
 
     async def respond(self, request: web.BaseRequest, answer: Answer, refuse: Refuse) -> web.StreamResponse:
         """Return the response to a request, and record both. answer: returns the response, or raises DynafsError.
@@ -50,6 +52,8 @@ class Exchange:
         assert isinstance(request, ClientRequest)
         began_s, refusal = time.monotonic(), None
         heartbeat = None if request.method in ("GET", "HEAD") else Heartbeat(request)
+        if self._audit.has_reads:
+            request[NOTE_READ] = self._note_read
         try:
             if heartbeat is not None and self._local_nodes.is_founding:
                 await self._local_nodes.hold_write()
@@ -62,49 +66,59 @@ class Exchange:
             if isinstance(error, BodyIncomplete | HeadersTooLarge):
                 response.force_close()
         except (ConnectionError, asyncio.CancelledError) as error:
-            self._audit.add(request, 0)
+            self._end(request, began_s, None, None)
             _free(error, request.content.total_bytes)
             raise
         except Exception as error:  # noqa: BLE001  it is logged
-            failure = self.requests.add_failure(
-                error, request.method, request.raw_path, request.request_id, request.kind
-            )
-            response = refuse(request, failure)
+            refusal = self.requests.add_failure(error, _record_of(request, began_s))
+            response = refuse(request, refusal)
             _free(error, request.content.total_bytes, response.status)
         finally:
             if heartbeat is not None:
                 heartbeat.stop()
-        if not isinstance(response, ReadyResponse) and response.content_type == EVENT_STREAM:
-            # It lasted as long as its reader wanted, which is no response time.
-            began_s = time.monotonic()
-        sent_bytes = 0 if request.method == "HEAD" else _size_bytes(response)
-        self.requests.add_response(
-            request.method,
-            request.raw_path,
-            request.request_id,
-            response.status,
-            began_s,
-            request.content.total_bytes,
-            sent_bytes,
-            "" if request.has_failed else request.kind,
-        )
-        if self.rates.is_on:
-            self.rates.add_bytes(request.client.address, request.get(CALLER), request.content.total_bytes + sent_bytes)
-        self._audit.add(request, response.status, refusal)
+        self._end(request, began_s, response, refusal)
         return response if heartbeat is None else await heartbeat.finish(response)
 
-    def add_write(
-        self, sent: Sent, status: int, began_s: float, sent_bytes: int = 0, error: DynafsError | None = None
+    def _end(
+        self, request: ClientRequest, began_s: float, response: web.StreamResponse | None, error: DynafsError | None
     ) -> None:
-        """Record the response to a write that does not pass by `respond`. status: 0 if there is none."""
-        if status:
-            self.requests.add_response(
-                sent.method, sent.path, sent.request_id, status, began_s, sent.size_bytes, sent_bytes
-            )
-        if error is not None:
-            count_failed_request(sent.method, status, error)
-            _free(error, sent.size_bytes)
-        self._audit.add_line(sent, status, error)
+        """Record a request. response: None if the connection has ended first."""
+        record, delivery = _record_of(request, began_s), request.delivery
+        record.error, record.part_error = error, request.part_error
+        request.part_error = None  # its traceback may refer to the request
+        if request.has_failed:
+            record.kind = ""
+        if delivery is not None:
+            record.status = delivery.status if response is None else response.status
+            record.sent_bytes, record.cut = delivery.sent_bytes, delivery.cut
+        elif isinstance(response, ReadyResponse):
+            record.status, record.sent_bytes = response.status, response.size_bytes
+        elif response is not None:
+            record.status, record.sent_bytes = response.status, response.content_length or 0
+            record.is_stream = response.content_type == EVENT_STREAM
+        elif request.method == "GET" and request.writer.output_size:
+            # It has begun and is no download. Leaving is how the reader of events ends them.
+            record.status, record.is_stream = 200, True
+        else:
+            record.cut = CLIENT_LEFT
+        if request.method == "HEAD":
+            record.sent_bytes = 0
+        if self.rates.is_on:
+            self.rates.add_bytes(request.client.address, record.caller, record.received_bytes + record.sent_bytes)
+        self.requests.add(record)
+
+    def _note_read(self, request: web.BaseRequest, name: FileName, version: Version, sent_bytes: int) -> None:
+        assert isinstance(request, ClientRequest)
+        record = _record_of(request, time.monotonic())
+        record.subject = Subject(record.subject.operation, name.bucket, name.path, version=version)
+        record.status, record.sent_bytes = 200, sent_bytes
+        self._audit.add_read(record)
+
+    def fail_write(self, record: RequestRecord, status: int, error: DynafsError) -> None:
+        """Note the error of a write that does not pass by `respond`."""
+        record.error = error
+        count_failed_request(record.method, status, error)
+        _free(error, record.received_bytes)
 
     def admit(self, request: ClientRequest, caller: Caller, *, is_limited: bool = True) -> None:
         """Note the sender of a request. is_limited: by rates, then raises RateLimited."""
@@ -141,6 +155,19 @@ def _free(error: BaseException, received_bytes: int, status: int = 0) -> None:
     CYCLE_BACKSTOP.add_failure(received_bytes + (READ_SIZE_BYTES if status >= 500 else 0))
 
 
-def _size_bytes(response: web.StreamResponse) -> int:
-    """Return the size of the body of a response."""
-    return response.size_bytes if isinstance(response, ReadyResponse) else response.content_length or 0
+def _record_of(request: ClientRequest, began_s: float) -> RequestRecord:
+    """Return the record of a request, without its outcome."""
+    return RequestRecord(
+        request.request_id,
+        request.dialect,
+        request.client,
+        request.method,
+        request.raw_path,
+        request.headers,
+        request.get(SUBJECT) or Subject(),
+        began_s,
+        request.kind,
+        request.get(CALLER),
+        request.content.total_bytes,
+        details=request.get(DETAILS),
+    )

@@ -5,25 +5,28 @@ from http import HTTPStatus
 
 from aiohttp import web
 
+from dynafs.errors import DynafsError
 from dynafs.errors.blame import Blame, blame_of
+from dynafs.http.overload import count_overload
+from dynafs.http.recording.record import is_refusal
 from dynafs.http.request import OBJECTS, ClientRequest
 from dynafs.observe import metrics
 from dynafs.observe.failures import BRIEF, REPEATED, UNPROVEN, Rule, count_failure, public_text
 
 _OWN = REPEATED._replace(level="unavailable", unproven=UNPROVEN)
-#: A short burst is what a 503 is for, and clients retry.
-_LOAD = REPEATED._replace(quiet=BRIEF, duration_min=BRIEF)
 _EFFECT = REPEATED._replace(level="unavailable", quiet=BRIEF, is_effect=True)
 _RULES: dict[Blame, Rule] = {"node": _OWN, "cluster": _EFFECT}
 _MISTAKES = (HTTPStatus.NOT_IMPLEMENTED, HTTPStatus.HTTP_VERSION_NOT_SUPPORTED)
 
 
-def note_failure(request: web.BaseRequest, status: int, error: BaseException) -> None:
+def note_failure(request: web.BaseRequest, status: int, error: DynafsError) -> None:
     """Note an error of a request, or of a part of it. The request counts as one failure at most, and as no success."""
     assert isinstance(request, ClientRequest)
     # The retry of a bulk delete finds that some files are gone already.
     if status != HTTPStatus.NOT_FOUND:
         request.has_failed = True
+        if request.part_error is None or is_refusal(status, error):
+            request.part_error = status, error
     if not request.is_counted:
         request.is_counted = count_failed_request(request.method, status, error, request.kind)
 
@@ -44,9 +47,3 @@ def count_failed_request(method: str, status: int, error: BaseException, kind: s
     work = f"answer {method} requests" if kind == OBJECTS else f"answer {method} requests for {kind}"
     count_failure(work, public_text(error), rule)
     return True
-
-
-def count_overload() -> None:
-    """Count a request or connection that was refused for lack of capacity."""
-    cure = "raise the limit that the clients' errors name, or send it fewer requests at a time"
-    count_failure("keep up with its clients", "it refuses them as overloaded", _LOAD, cure)

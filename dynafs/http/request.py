@@ -8,8 +8,11 @@ from multidict import CIMultiDict
 
 from dynafs.aiohttp_internals import RequestInternals
 from dynafs.api.headers import REQUEST_ID
+from dynafs.errors import DynafsError
 from dynafs.http.common_fields import COMMON_HEADERS, DEFAULT_CONTENT_SECURITY_POLICY, completed
+from dynafs.http.dialect import NATIVE
 from dynafs.http.fields import items_of
+from dynafs.http.recording.record import Delivery
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop, Task
@@ -38,6 +41,10 @@ class ClientRequest(RequestInternals, web.BaseRequest):
     #: whether a part of it has failed, whatever its status, and whether that has been counted (`http.failures`)
     has_failed = False
     is_counted = False
+    #: for its `RequestRecord`
+    dialect = NATIVE
+    part_error: tuple[int, DynafsError] | None = None
+    delivery: Delivery | None = None
 
     def __init__(
         self,

@@ -1,79 +1,104 @@
-"""What is recorded of every client request: its id, metrics, and log events."""
+"""Where the record of every client request goes: metrics, the debug log, traces and the audit log."""
 
 import itertools
 import logging
-import re
 import time
-from urllib.parse import unquote
+from collections.abc import Callable
 
-from dynafs.errors import DynafsError
+from multidict import CIMultiDict
+
+from dynafs.api.operating.trace import TracedRequest
+from dynafs.errors import DynafsError, Unauthorized
+from dynafs.http.access.audit import READ_METHODS, AuditLog
+from dynafs.http.access.proxies import Peer, client_address
+from dynafs.http.dialect import Dialect
 from dynafs.http.failures import count_failed_request
+from dynafs.http.recording.record import CLIENT_LEFT, RequestRecord, Subject, is_refusal
+from dynafs.http.recording.redaction import LOGGED_SIZE_MAX, redacted
+from dynafs.http.recording.traces import traced
 from dynafs.http.request import OBJECTS
 from dynafs.observe import metrics
 from dynafs.observe.assertions import note_bug
 from dynafs.observe.events import get_logger
+from dynafs.services import Services
 
 log = get_logger()
-
-PATH_SIZE_MAX = 500
-#: Readers of the log must not be able to use signed URLs, nor see tokens, passwords, keys or the codes of logins.
-_SIGNATURE = re.compile(
-    r"((?:signature|token|password|secret|code|customer-key(?:-md5)?)=|TMP(?:~|%7E)\w+\.)[^&]+", re.IGNORECASE
-)
-#: A name means the same with percent-encoded letters, digits or dashes.
-_NEEDLESS_ESCAPE = re.compile("%(2D|3[0-9]|[46][1-9A-F]|[57][0-9A])", re.IGNORECASE)
 
 
 class RequestLog:
     """The requests of one node."""
 
-    def __init__(self, prefix: str) -> None:
-        """prefix: of all ids."""
-        self._prefix, self._count = prefix, itertools.count(1)
+    def __init__(self, services: Services, audit: AuditLog) -> None:
+        self._settings, self._tap, self._audit = services.settings, services.request_tap, audit
+        self._known_buckets = services.buckets.cached_names
         self._logs_responses = log.is_enabled_for(logging.DEBUG)
+        ids = map("{}-{:x}".format, itertools.repeat(services.settings.node.name), itertools.count(1))
+        #: returns an id for X-Request-Id and the log, without a Python call
+        self.next_id: Callable[[], str] = ids.__next__
 
-    def next_id(self) -> str:
-        """Return an id for X-Request-Id and the log."""
-        return f"{self._prefix}-{next(self._count):x}"
+    def add(self, record: RequestRecord) -> None:
+        """Record a request that has ended."""
+        method, status, error = record.method, record.status, record.error
+        seconds = time.monotonic() - record.began_s
+        if status:
+            received, sent = record.received_bytes, record.sent_bytes
+            metrics.http.add(method, status, 0 if record.is_stream else seconds, received, sent, record.kind)
+            if bucket := record.subject.bucket:
+                # A node outside the ring caches no buckets.
+                exists = bucket in self._known_buckets or (status < 300 and record.kind == OBJECTS)
+                metrics.bucket_traffic.add(bucket, method, status, received, sent, exists=exists)
+        if isinstance(error, Unauthorized) and error.is_wrong:
+            metrics.credentials_refused.inc()
+        if method not in READ_METHODS or (status >= 400 and is_refusal(status, error)):
+            self._audit.add(record)
+        elif self._audit.has_reads:
+            self._audit.add_read(record)
+        if self._tap.sinks or self._logs_responses:
+            request = traced(record, seconds, self._settings)
+            self._tap.publish(request)
+            if self._logs_responses:
+                _log_response(request)
+        record.error = None  # its traceback may refer to the record
 
-    def add_response(
-        self,
-        method: str,
-        path: str,
-        request_id: str,
-        status: int,
-        began_s: float,
-        received_bytes: int = 0,
-        sent_bytes: int = 0,
-        kind: str = OBJECTS,
-    ) -> None:
-        """Record that a response is ready. path: as it was sent. began_s: monotonic time. received_bytes, sent_bytes:
-        in the bodies of request and response. kind: see `ClientRequest`."""
-        seconds = time.monotonic() - began_s
-        metrics.http.add(method, status, seconds, received_bytes, sent_bytes, kind)
-        if self._logs_responses:
-            log.debug(
-                "http.answered",
-                method=method,
-                path=redacted(path),
-                status=status,
-                duration_ms=round(1000 * seconds, 2),
-                request=request_id,
-            )
+    def add_abandoned(self, record: RequestRecord) -> None:
+        """Record a request whose connection has ended before there was a response."""
+        record.cut = CLIENT_LEFT
+        self.add(record)
 
-    def add_failure(
-        self, error: Exception, method: str, path: str, request_id: str, kind: str = OBJECTS
-    ) -> DynafsError:
+    def add_rejection(self, dialect: Dialect, peer: Peer, status: int, error: DynafsError, request_id: str = "") -> str:
+        """Trace a response to something that was not parsed, and return its id. `ConnectionEvents` logs it."""
+        request_id = request_id or self.next_id()
+        if self._tap.sinks:
+            record = RequestRecord(request_id, dialect, peer, "", "", CIMultiDict(), Subject("Unparsed"), 0, "")
+            record.status, record.error = status, error
+            self._tap.publish(traced(record, 0, self._settings))
+        return request_id
+
+    def add_failure(self, error: Exception, record: RequestRecord) -> DynafsError:
         """Record an unexpected exception; return the error to respond with."""
-        count_failed_request(method, 500, error, kind)
+        count_failed_request(record.method, 500, error, record.kind)
         if note_bug(error):
-            shown = redacted(path)[:PATH_SIZE_MAX]
-            log.error("http.failed", method=method, path=shown, request=request_id, exc_info=error)
+            log.error(
+                "http.failed",
+                method=record.method,
+                path=redacted(record.target)[:LOGGED_SIZE_MAX],
+                request=record.request_id,
+                key=record.key_id,
+                address=client_address(self._settings.http, record.peer.address, record.headers),
+                exc_info=error,
+            )
         return DynafsError("internal error; see the node's log")
 
 
-def redacted(path: str) -> str:
-    """Return a request target without the secrets in its query."""
-    if "?" not in path:
-        return path
-    return _SIGNATURE.sub(r"\1...", _NEEDLESS_ESCAPE.sub(lambda escape: unquote(escape[0]), path))
+def _log_response(request: TracedRequest) -> None:
+    log.debug(
+        "http.answered",
+        method=request.method,
+        path=request.target,
+        status=request.status,
+        duration_ms=request.duration_ms,
+        request=request.request,
+        key=request.key,
+        address=request.address,
+        operation=request.operation,
+    )

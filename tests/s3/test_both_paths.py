@@ -11,6 +11,7 @@ from contextlib import asynccontextmanager
 from hashlib import md5
 from typing import ClassVar
 
+import msgspec
 import pytest
 from multidict import CIMultiDict, CIMultiDictProxy
 
@@ -91,20 +92,23 @@ def request(method, target, fields=(), added=(), scheme="v4", body=BODY) -> Raw:
 class Node:
     """One of the two."""
 
-    def __init__(self, path, **http):
+    def __init__(self, path, read_buckets=(), **http):
+        self.site_port, self.traced = free_port(), []
         self.port, self.audit_log = free_port(), path / "audit.log"
         self.cluster = LocalCluster(
             path,
             **SINGLE,
             http={"token": TOKEN, "trusted_proxies": ("127.0.0.1",), **http},
             s3={"listen": f"127.0.0.1:{self.port}", "allowed_origins": (PAGE,)},
-            audit={"path": str(self.audit_log)},
+            website={"listen": f"127.0.0.1:{self.site_port}"},
+            audit={"path": str(self.audit_log), "reads": True, "read_buckets": read_buckets},
         )
 
     async def start(self):
         await self.cluster.launch("n1")
-        keys = self.cluster.nodes["n1"].services.access_keys
-        await keys.store(AccessKey(id="tester", grants={"*": ("admin",)}), SECRET)
+        self.services = self.cluster.nodes["n1"].services
+        self.services.request_tap.subscribe(self.traced.append)
+        await self.services.access_keys.store(AccessKey(id="tester", grants={"*": ("admin",)}), SECRET)
         for target, body in (
             ("/aaa", b""),
             ("/aaa?policy", json.dumps({"Version": "2012-10-17", "Statement": STATEMENTS}).encode()),
@@ -118,6 +122,9 @@ class Node:
         port = self.cluster.http_ports["n1"] if raw.path.startswith("/v1/") else self.port
         text = _VARYING.sub("", b"\n".join(await responses(port, head_of(raw) + raw.body)).decode())
         return re.sub("Content-Length: .*", "", text) if "<RequestId>" in text else text
+
+    def lines(self, suffix=""):
+        return [*map(json.loads, self.audit_log.with_name(f"audit.log{suffix}").read_text().splitlines())]
 
     async def is_fast(self, raw):
         before = metrics.REGISTRY.get_sample_value("dynafs_http_fast_path_requests_total")
@@ -163,21 +170,31 @@ def generated(rng):
             yield request("GET", "/{bucket}/{key}".format(**name), [("X-Amz-Checksum-Mode", "ENABLED")])
 
 
+def comparable(entry):
+    """Return a trace or an audit line without what varies. An S3 error has the id of its request."""
+    fields = msgspec.to_builtins(entry) | {"duration_ms": 0, "time": ""}
+    return _VARYING.sub("", json.dumps(fields if fields["status"] < 400 else fields | {"sent_bytes": 0}))
+
+
 async def test_generated_requests_have_the_same_effects(nodes, rng: random.Random, monkeypatch) -> None:
-    """The same responses, stored objects, events and audit lines."""
+    """The same responses, stored objects, events, traces and audit lines."""
     monkeypatch.setattr("dynafs.http.access.audit.REFUSAL_LINES_MAX", 10_000)
     (fast, general), requests, before = nodes, [*generated(rng)], metrics.http.fast_path_count
+    traced_count = len(fast.traced)
     async with fast.events() as fast_events, general.events() as general_events:
         for raw in requests:
             assert await fast.send(raw) == await general.send(raw), raw
+            assert comparable(fast.traced[-1]) == comparable(general.traced[-1]), raw
+        assert len(fast.traced) == len(general.traced) == traced_count + len(requests)
     assert len(requests) / 2 < metrics.http.fast_path_count - before < len(requests)
     assert fast_events == general_events
     assert CLIENT in "".join(fast_events)
     for node in nodes:
         await node.cluster.stop()
-    fast_lines, general_lines = (_VARYING.sub("", node.audit_log.read_text()).splitlines() for node in nodes)
-    assert fast_lines == general_lines
-    assert len(fast_lines) > 3 * len(HEEDED)
+    for log in ("", ".reads"):
+        fast_lines, general_lines = ([*map(comparable, node.lines(log))] for node in nodes)
+        assert fast_lines == general_lines
+        assert len(fast_lines) > 3 * len(HEEDED)
 
 
 async def test_proxies_browsers_and_tracers_get_the_fast_path(nodes) -> None:

@@ -2,11 +2,13 @@
 
 Every request with a method that can change something gets a line, whatever its outcome, and so does every request that
 was refused for its key, its origin or a limit. Query strings are left out, because they can hold signatures, and so are
-the fields of JSON bodies that hold secrets.
+the fields of JSON bodies that hold secrets. Other reads get a line only with `audit.reads`, in a log of their own, so
+that they displace no change.
 """
 
 import asyncio
 import time
+from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
 
@@ -16,53 +18,30 @@ from aiohttp import web
 from dynafs.access.session import SessionKey
 from dynafs.api.operating.audit import AuditEntry
 from dynafs.auditing.logs import AuditLogs
+from dynafs.config import Settings
 from dynafs.config.sections import SECRET_FIELDS
 from dynafs.errors import DynafsError, Unauthorized
-from dynafs.files import FileName
-from dynafs.http.access.callers import CALLER, Caller
+from dynafs.files import FileName, Version
+from dynafs.http.access.proxies import client_address
 from dynafs.http.access.refusals import RefusalCount
+from dynafs.http.recording.record import RequestRecord, Subject, is_refusal
+from dynafs.http.recording.redaction import FIELD_SIZE_MAX, bounded, redacted
 from dynafs.http.request import ClientRequest
-from dynafs.observe import metrics
 from dynafs.observe.pace import EventPace
 from dynafs.observe.recent_entries import RecentEntries
 
 #: What a request changes besides its path: a JSON body, or the files of a form.
 DETAILS = web.RequestKey[Any]("details", object)
+SUBJECT = web.RequestKey("subject", Subject)
+#: While reads are recorded: adds a line for one of the many files that a request reads, with the bytes that it got.
+NOTE_READ = web.RequestKey[Callable[[web.BaseRequest, FileName, Version, int], None]]("note_read")
 
 READ_METHODS = ("GET", "HEAD", "OPTIONS")
-REFUSED_STATUSES = (401, 403, 429)
 PATH_SIZE_MAX = 4096
 #: Refusals of an address within a minute that have a line each; after that, one line a second stands for all.
 REFUSAL_LINES_MAX = 100
 #: Wrong keys of an address within a minute that are refused at once, and the delay of each further one.
 WRONG_KEYS_MAX, WRONG_KEY_DELAY_S = 10, 1.0
-
-
-def is_refusal(status: int, error: DynafsError | None) -> bool:
-    """Return whether a request was refused for its key, its origin or a limit. S3 gives a bad session token a 400."""
-    return status in REFUSED_STATUSES or isinstance(error, Unauthorized)
-
-
-class Subject(msgspec.Struct):
-    """What a request acts on, where method and path do not show it; see `AuditEntry`. It is filled in from the values
-    that the handler uses, as soon as they are known, so that failed requests have it too.
-
-    is_inquiry: the request changes nothing, in spite of its method. Unless it is refused, only the file gets its line.
-    """
-
-    operation: str = ""
-    bucket: str = ""
-    file: str = ""
-    source: str = ""
-    deleted: list[str] = []
-    is_inquiry: bool = False
-
-    def set_file(self, name: FileName) -> None:
-        """Note the file that is written."""
-        self.bucket, self.file = name.bucket, name.path
-
-
-SUBJECT = web.RequestKey("subject", Subject)
 
 
 def subject_of(request: web.BaseRequest) -> Subject:
@@ -72,97 +51,85 @@ def subject_of(request: web.BaseRequest) -> Subject:
     return subject
 
 
-class Sent(msgspec.Struct, frozen=True):
-    """What a client has sent. path: percent-encoded, without a query. details: see `AuditEntry`."""
-
-    request_id: str
-    caller: Caller | None
-    address: str
-    method: str
-    path: str
-    size_bytes: int
-    details: object = None
-    subject: Subject | None = None
-
-
 class AuditLog:
     """The audit log of one node, and the pace of clients that guess keys."""
 
-    def __init__(self, logs: AuditLogs, latest: RecentEntries) -> None:
+    def __init__(self, settings: Settings, logs: AuditLogs, latest: RecentEntries) -> None:
         """latest: gets the entries of changes and refusals, too."""
-        self._latest = latest
-        self._changes = logs.changes
+        self._http, self._latest = settings.http, latest
+        self._changes, self._reads = logs.changes, logs.reads
+        self.has_reads, self._read_buckets = logs.reads is not None, frozenset(settings.audit.read_buckets)
         self._refusals, self._wrong_keys, self._pace = RefusalCount(), RefusalCount(), EventPace()
 
-    def add(self, request: ClientRequest, status: int, error: DynafsError | None = None) -> None:
-        """Add the line of a request, if it gets one."""
-        if request.method not in READ_METHODS or is_refusal(status, error):
-            sent = Sent(
-                request.request_id,
-                request.get(CALLER),
-                request.client.address,
-                request.method,
-                request.raw_path.partition("?")[0],
-                request.content.total_bytes,
-                request.get(DETAILS),
-                request.get(SUBJECT),
-            )
-            self.add_line(sent, status, error)
-
-    def add_line(self, sent: Sent, status: int, error: DynafsError | None = None) -> None:
-        """Add the line of a request that gets one, unless its address was refused too often."""
+    def add(self, record: RequestRecord) -> None:
+        """Add the line of a change or a refusal, unless its client was refused too often."""
         if self._changes is None:
             return
-        suppressed, subject = 0, sent.subject or Subject()
+        address, suppressed = client_address(self._http, record.peer.address, record.headers), 0
         # A form can be refused, by a quota, after some of its files were stored.
-        has_stored = isinstance(sent.details, list) and bool(sent.details)
-        is_refused = is_refusal(status, error)
+        has_stored = isinstance(record.details, list) and bool(record.details)
+        is_refused = record.status >= 400 and is_refusal(record.status, record.error)
         if is_refused and not has_stored:
             now_s = time.monotonic()
-            if self._refusals.add(sent.address, now_s) > REFUSAL_LINES_MAX:
-                admitted = self._pace.admit(sent.address, now_s)
+            if self._refusals.add(address, now_s) > REFUSAL_LINES_MAX:
+                admitted = self._pace.admit(address, now_s)
                 if admitted is None:
                     return
                 suppressed = admitted
-        entry = AuditEntry(
-            datetime.now(UTC),
-            sent.request_id,
-            "" if sent.caller is None else sent.caller.key.id,
-            sent.address,
-            sent.method,
-            _loggable(sent.path),
-            status,
-            sent.size_bytes,
-            "" if error is None else error.code,
-            None if sent.details is None else _without_secrets(sent.details),
-            suppressed,
-            subject.operation,
-            _loggable(subject.bucket),
-            _loggable(subject.file),
-            subject.source and _loggable(subject.source),
-            subject.deleted,
-        )
-        if sent.caller is not None and isinstance(sent.caller.key, SessionKey):
-            session = sent.caller.key.session
-            entry.session, entry.session_name = session.id, session.terms.name
-            entry.roles = list(session.granting) if session.terms.subject else []
+        entry = _entry_of(record, address)
+        entry.suppressed = suppressed
         self._changes.add(entry)
-        if is_refused or not subject.is_inquiry:
+        if is_refused or not record.subject.is_inquiry:
             self._latest.add(entry)
+
+    def add_read(self, record: RequestRecord) -> None:
+        """Add the line of a read that was not refused, if it is about a bucket whose reads are recorded."""
+        if self._reads is None or record.method == "OPTIONS" or record.is_stream:
+            return
+        bucket = record.subject.bucket
+        is_wanted = bucket in self._read_buckets if self._read_buckets else bool(bucket)
+        # A chunk may belong to any bucket.
+        if is_wanted or record.subject.operation == "GetChunk":
+            entry = _entry_of(record, client_address(self._http, record.peer.address, record.headers))
+            entry.error, entry.sent_bytes = entry.error or record.cut, record.sent_bytes
+            entry.range = bounded(record.headers.get("Range", ""), FIELD_SIZE_MAX)
+            self._reads.add(entry)
 
     async def slow_down(self, request: ClientRequest, error: DynafsError) -> None:
         """Delay the response to a wrong key when its address had many."""
-        if isinstance(error, Unauthorized) and error.is_wrong:
-            metrics.credentials_refused.inc()
-            if self._wrong_keys.add(request.client.address, time.monotonic()) > WRONG_KEYS_MAX:
-                await asyncio.sleep(WRONG_KEY_DELAY_S)
+        is_wrong = isinstance(error, Unauthorized) and error.is_wrong
+        if is_wrong and self._wrong_keys.add(request.client.address, time.monotonic()) > WRONG_KEYS_MAX:
+            await asyncio.sleep(WRONG_KEY_DELAY_S)
 
 
-def _loggable(text: str) -> str:
-    """Return a client's text with a bounded length, and without the surrogates that JSON encoders refuse."""
-    if text.isascii():
-        return text[:PATH_SIZE_MAX]
-    return text[:PATH_SIZE_MAX].encode("utf-8", "backslashreplace").decode()
+def _entry_of(record: RequestRecord, address: str) -> AuditEntry:
+    subject, key = record.subject, None if record.caller is None else record.caller.key
+    path = record.target.partition("?")[0]
+    is_plain = 200 <= record.status < 300 and path.startswith("/") and path.isascii()
+    entry = AuditEntry(
+        datetime.now(UTC),
+        record.request_id,
+        "" if key is None else key.id,
+        address,
+        record.method,
+        path[:PATH_SIZE_MAX] if is_plain else bounded(redacted(path), PATH_SIZE_MAX),
+        record.status,
+        record.received_bytes,
+        error="" if record.error is None else record.error.code,
+        details=None if record.details is None else _without_secrets(record.details),
+        operation=subject.operation or record.method,
+        deleted=subject.deleted,
+        version="" if subject.version is None else subject.version.version_id,
+        key_name="" if key is None else key.name,
+    )
+    entry.bucket, entry.file, entry.source = record.names(PATH_SIZE_MAX)
+    if record.error is not None or record.part_error is not None:
+        entry.denied_by, entry.claimed_key = record.denied_by, record.claimed_key
+    if isinstance(key, SessionKey):
+        session = key.session
+        entry.session, entry.session_name = session.id, session.terms.name
+        entry.roles = list(session.granting) if session.terms.subject else []
+    return entry
 
 
 def _without_secrets(details: object) -> object:

@@ -9,7 +9,8 @@ ID.TOKEN.
 """
 
 import hmac
-from collections.abc import Mapping
+import re
+from collections.abc import Mapping, Sequence
 from typing import Self
 from urllib.parse import unquote
 
@@ -24,7 +25,7 @@ from dynafs.access.signed_url import SIGNATURE_FIELDS, SIGNED_AT
 from dynafs.catalog.access_keys import AccessKeys, KnownKey
 from dynafs.catalog.buckets import MAKER
 from dynafs.catalog.sessions import Sessions
-from dynafs.errors import QuorumError, RequestInvalid, SessionRefused, Unauthorized
+from dynafs.errors import DynafsError, QuorumError, RequestInvalid, SessionRefused, Unauthorized
 from dynafs.gateway.authorization import NO_KEY, ROOT_KEY
 from dynafs.http.access.session import CookieSession, mark_of, session_cookie, session_of, signing_key
 from dynafs.http.routing.parameters import query_pairs
@@ -37,6 +38,8 @@ TOKEN_ID = ROOT_KEY.id
 #: The response to a login has the value to send: the mark of the session.
 CONSOLE_HEADER = "X-Dynafs-Console"
 PURPOSE = b"dynafs: signatures by http.token, 1"
+#: Of http.token, or of a temporary key without the session token that may follow it.
+_UNSTORED_ID = re.compile(rf"{TOKEN_ID}$|{ID_PREFIX}[A-Z2-7]{{1,32}}(?=\.|$)")
 
 
 class Caller(msgspec.Struct, frozen=True):
@@ -173,7 +176,35 @@ class Callers:
                 known = await self._valid(key_id)
                 if known is not None and _is_same(secret, known.secret):
                     return Caller(known.key, known.secret)
-        raise Unauthorized("the key is unknown, expired or revoked, or its secret is wrong", is_wrong=True)
+        ids = [] if credential is None else [one.key_id for one in readings_of(".".join(credential))]
+        message = "the key is unknown, expired or revoked, or its secret is wrong"
+        raise await self.explained(Unauthorized(message, is_wrong=True), ids, "the secret is wrong")
+
+    async def explained(
+        self, error: DynafsError, key_ids: Sequence[str], mismatch: str = "the signature does not match"
+    ) -> DynafsError:
+        """Return the refusal of a credential, with what only administrators may learn. key_ids: that it may name. An
+        unknown one is not repeated, since it may be a secret in the wrong place. mismatch: the rule for a valid key.
+        """
+        is_wrong = isinstance(error, Unauthorized) and error.is_wrong and not isinstance(error, SessionRefused)
+        if is_wrong:
+            error.rule = "the key or token is unknown, or was revoked"
+        for key_id in key_ids:
+            if own := _UNSTORED_ID.match(key_id):
+                error.claimed_key, rule = own[0], mismatch
+            elif known := self._keys.recent(key_id) if is_wrong else await self._valid_if_readable(key_id):
+                has_expired = known.key.is_expired(self._clock.wall_ms())
+                error.claimed_key, rule = key_id, "the key has expired" if has_expired else mismatch
+            else:
+                continue
+            return error.by_rule(rule) if is_wrong else error
+        return error
+
+    async def _valid_if_readable(self, key_id: str) -> KnownKey | None:
+        try:
+            return await self._valid(key_id)
+        except DynafsError:
+            return None
 
     async def again(self, caller: Caller) -> Caller:
         """Return a caller that was found earlier, with its key as it is now. Raises Unauthorized, ReadQuorumLost."""
@@ -211,10 +242,11 @@ class Callers:
         if claim is None:
             raise RequestInvalid("signature", "the query has no signature that can be read")
         if claim.expires_unix_s * 1000 <= self._clock.wall_ms():
-            raise Unauthorized("the signed URL has expired; ask for a new one")
+            raise await self.explained(Unauthorized("the signed URL has expired; ask for a new one"), [claim.key_id])
         caller = await self.holder(claim.key_id)
         if caller is None or not claim.is_valid(caller.secret, method, unquote(path), fields):
-            raise Unauthorized("the URL was not signed for this request, or its key was revoked", is_wrong=True)
+            message = "the URL was not signed for this request, or its key was revoked"
+            raise await self.explained(Unauthorized(message, is_wrong=True), [claim.key_id])
         return caller
 
     async def _of_session(self, session: CookieSession) -> Caller | None:

@@ -33,6 +33,15 @@ def source_address(settings: HttpSettings, peer: str, headers: Headers) -> str:
     return address
 
 
+def client_address(settings: HttpSettings, peer: str, headers: Headers) -> str:
+    """Return the address under which a request is recorded: the one that policies see, or the proxy's if its header is
+    malformed."""
+    try:
+        return source_address(settings, peer, headers) if settings.trusted_proxies else _hop(peer, ())[0]
+    except RequestInvalid:
+        return peer
+
+
 def is_secure(settings: HttpSettings, peer: str, headers: Headers) -> bool:
     """Return whether the client has connected with TLS, to this node or to a trusted proxy."""
     if _forwards_protocol(settings, peer, headers):

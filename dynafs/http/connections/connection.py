@@ -1,46 +1,34 @@
-"""One client connection: aiohttp's, with limits before a request is complete, half-closed clients, and our errors."""
+"""One client connection: aiohttp's, with limits before a request is complete, and half-closed clients.
+
+Its errors are in `rejections`, and its limits on a client that does not read in `reading_watch`.
+"""
 
 import asyncio
 import contextlib
 import time
-from collections.abc import Callable, Mapping
-from email.utils import formatdate
-from http import HTTPStatus
-from socket import IPPROTO_TCP
+from collections.abc import Mapping
 from typing import Any, cast
 
 from aiohttp import EMPTY_PAYLOAD, StreamReader, web
 from aiohttp.http import RawRequestMessage
-from aiohttp.http_exceptions import HttpProcessingError, LineTooLong
 
 from dynafs.aiohttp_internals import HandlerInternals, Parsed
-from dynafs.api.headers import REQUEST_ID, SCHEME
+from dynafs.api.headers import SCHEME
 from dynafs.config import HttpSettings
-from dynafs.errors import DynafsError, HeadersTooLarge, Overloaded, RequestInvalid, RequestMalformed, TargetTooLong
-from dynafs.errors.tracebacks import drop_tracebacks
-from dynafs.http.common_fields import COMMON_HEADERS, DEFAULT_CONTENT_SECURITY_POLICY
+from dynafs.errors import DynafsError, HeadersTooLarge, Overloaded, RequestInvalid
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
 from dynafs.http.connections.intake import Intake
-from dynafs.http.errors import error_parts
-from dynafs.http.failures import count_overload
-from dynafs.http.request_log import redacted
+from dynafs.http.connections.reading_watch import UNSENT_SIZE_BYTES_MAX, ReadingWatch, limit_unsent
+from dynafs.http.connections.rejections import Rejections
+from dynafs.http.overload import count_overload
 from dynafs.observe import metrics
-from dynafs.observe.assertions import note_bug
-from dynafs.observe.events import get_logger
-from dynafs.threads.sockets import reset, unacknowledged_bytes
 
-log = get_logger()
+__all__ = ["UNSENT_SIZE_BYTES_MAX", "ClientConnection"]
 
 #: After a response that ends the connection, the node reads what the client still sends for this long, so that the
 #: client gets the response instead of a reset.
 LINGER_S = 1.0
-#: Bytes of a response that the kernel takes before the client's window lets them go (TCP_NOTSENT_LOWAT of Linux).
-#: Without it the kernel keeps megabytes for each client that does not read, and the node spends its time on filling
-#: them. With less than a slice, such a client keeps its reservation, so a crowd of them gets in a few at a time.
-#: A third of this costs a download of 1 MiB a tenth more processor time.
-UNSENT_SIZE_BYTES_MAX = 768 << 10
-_TCP_NOTSENT_LOWAT = 25
 #: Pause between checks whether a stopping node has finished a request.
 FINISH_CHECK_S = 0.01
 #: Least time for a handler to clean up after its request was cut off.
@@ -61,12 +49,12 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         "_is_cut",
         "_is_half_closed",
         "_limits",
-        "_next_id",
         "_payload",
+        "_reading",
+        "_rejections",
         "_settings",
         "_size_bytes_max",
         "_socket",
-        "_stall_timer",
         "address",
         "has_large_headers",
         "is_ending",
@@ -80,14 +68,14 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         limits: ConnectionLimits,
         events: ConnectionEvents,
         settings: HttpSettings,
-        next_id: Callable[[], str],
+        rejections: Rejections,
         loop: asyncio.AbstractEventLoop,
         **options: Any,
     ) -> None:
-        """next_id: returns an id for a response. options: of aiohttp's RequestHandler."""
+        """options: of aiohttp's RequestHandler."""
         super().__init__(server, loop=loop, **options)
         self.loop = loop
-        self._limits, self._events, self._settings, self._next_id = limits, events, settings, next_id
+        self._limits, self._events, self._settings, self._rejections = limits, events, settings, rejections
         self._socket: asyncio.Transport | None = None
         self._payload: StreamReader = EMPTY_PAYLOAD
         self._is_admitted = self._is_busy = self._is_counted = self._is_cut = self._is_half_closed = False
@@ -95,7 +83,7 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         self.is_ending = False
         self._head_size_bytes = 0
         self._header_timer: asyncio.TimerHandle | None = None
-        self._stall_timer: asyncio.TimerHandle | None = None
+        self._reading: ReadingWatch | None = None
         self._end: asyncio.Future[None] | None = None
         self._size_bytes_max = settings.headers_total_size_bytes_max
         #: whether the header section of a request may be larger than the limit: bytes came that allow it
@@ -139,10 +127,7 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
             return
         self._is_admitted = True
         metrics.http_connections.inc()
-        if (socket := transport.get_extra_info("socket")) is not None:
-            # A kernel without this limit keeps more data.
-            with contextlib.suppress(OSError):
-                socket.setsockopt(IPPROTO_TCP, _TCP_NOTSENT_LOWAT, UNSENT_SIZE_BYTES_MAX)
+        limit_unsent(transport)
         super().connection_made(transport)
         if self._is_cut:
             error = RequestInvalid("URL", "this port serves HTTPS; use https:// instead of http://")
@@ -159,35 +144,13 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         assert self._socket is not None
         self._is_cut = True
         self._stop_timers()
-        status, own_fields, body = self._rendered(error)
-        fields = {
-            **own_fields,
-            **COMMON_HEADERS,
-            "Content-Security-Policy": DEFAULT_CONTENT_SECURITY_POLICY,
-            REQUEST_ID: self._next_id(),
-            "Date": formatdate(usegmt=True),
-            "Content-Length": str(len(body)),
-            "Connection": "close",
-            **(headers or {}),
-        }
-        head = f"HTTP/1.1 {status} {HTTPStatus(status).phrase}\r\n" + "".join(
-            f"{n}: {v}\r\n" for n, v in fields.items()
-        )
-        self._socket.write(head.encode() + b"\r\n" + body)
+        self._socket.write(self._rejections.last_response(self, error, headers or {}))
         if not linger_s:
             self._socket.close()
             return
         if self._socket.can_write_eof():
             self._socket.write_eof()
         self._header_timer = self.loop.call_later(linger_s, self._socket.abort)
-
-    def _rendered(self, error: DynafsError) -> tuple[int, dict[str, str], bytes]:
-        """Return the status, the header fields and the body for an error, as the clients of this API expect it."""
-        return error_parts(error)
-
-    def _error_response(self, error: DynafsError) -> web.Response:
-        status, fields, body = self._rendered(error)
-        return web.Response(status=status, headers=fields, body=body)
 
     def drop(self, reason: str) -> None:
         """Close the connection at once. reason: a short word for the metrics."""
@@ -371,35 +334,25 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
     def pause_writing(self) -> None:
         """Start to check that the client reads."""
         super().pause_writing()
-        self._watch_reading()
+        assert self._socket is not None
+        self._reading = ReadingWatch(self._socket, self._settings, self.drop)
 
     def resume_writing(self) -> None:
         """Stop checking: the client has read."""
-        if self._stall_timer is not None:
-            self._stall_timer.cancel()
-            self._stall_timer = None
+        if self._reading is not None:
+            self._reading.stop()
+            self._reading = None
         super().resume_writing()
 
-    def _watch_reading(self) -> None:
-        assert self._socket is not None
-        unread = self._socket.get_write_buffer_size(), unacknowledged_bytes(self._socket)
-        # Later than the timeout of a download, whose log event has more details.
-        timeout_s = 1.25 * self._settings.body_stall_timeout_s
-        self._stall_timer = self.loop.call_later(timeout_s, self._check_reading, *unread)
-
-    def _check_reading(self, buffered_bytes: int, queued_bytes: int) -> None:
-        assert self._socket is not None
-        # The kernel's queue was full, so it also grows only after a read.
-        if self._socket.get_write_buffer_size() < buffered_bytes or unacknowledged_bytes(self._socket) != queued_bytes:
-            self._watch_reading()
-        else:
-            reset(self._socket)
-            self.drop("client_stalled")
+    @property
+    def unsent_bytes(self) -> int:
+        """What was written and is not known to have left, also after the connection has ended."""
+        return 0 if self._reading is None else self._reading.buffered_bytes
 
     def _stop_timers(self) -> None:
-        for timer in (self._header_timer, self._stall_timer):
-            if timer is not None:
-                timer.cancel()
+        self._stop_header_timer()
+        if self._reading is not None:
+            self._reading.stop()
 
     def handle_error(
         self,
@@ -408,41 +361,9 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         exc: BaseException | None = None,
         message: str | None = None,  # noqa: ARG002
     ) -> web.StreamResponse:
-        """Return the response to a request that aiohttp could not parse, or whose handling failed.
-
-        Raises ConnectionError when the client is gone or has a part of another response.
-        """
-        if isinstance(exc, ConnectionError):
-            raise exc
-        if isinstance(exc, HttpProcessingError):
-            self._events.malformed(type(exc).__name__, self.address)
-            response = self._error_response(self._refusal_of(exc))
-        else:
-            if note_bug(exc):
-                log.error("http.failed", method=request.method, path=redacted(request.raw_path)[:500], exc_info=exc)
-            response = self._error_response(DynafsError("internal error; see the node's log"))
-        if request.writer.output_size > 0:
-            raise ConnectionError("a part of another response was sent")
-        response.force_close()
-        return response
-
-    def _refusal_of(self, error: HttpProcessingError) -> DynafsError:
-        """Return the error for a request that aiohttp's parser rejects (RFC 9112 section 3, RFC 6585 section 5)."""
-        if not isinstance(error, LineTooLong):
-            return RequestMalformed(type(error).__name__)
-        size_bytes_max = self._settings.header_size_bytes_max
-        if error.args[1] == size_bytes_max:
-            return TargetTooLong(size_bytes_max)
-        return HeadersTooLarge(size_bytes_max, is_single=True)
+        """See `Rejections.response_to`."""
+        return self._rejections.response_to(self, request, exc)
 
     def log_exception(self, *args: object, **kw: Any) -> None:  # noqa: ARG002  aiohttp's signature
-        """Log what aiohttp reports besides `handle_error`; an incomplete body is the client's fault."""
-        error = kw.get("exc_info")
-        if isinstance(error, web.RequestPayloadError):
-            if not self._is_half_closed:
-                self._events.malformed(type(error).__name__, self.address)
-        elif not isinstance(error, ConnectionError) and note_bug(error):
-            log.error("http.failed", method="", path="", exc_info=error)
-        if isinstance(error, BaseException):
-            # The stream of a broken body holds its error.
-            drop_tracebacks(error)
+        """Log what aiohttp reports besides `handle_error`."""
+        self._rejections.report(self, kw.get("exc_info"), has_left=self._is_half_closed)

@@ -14,8 +14,10 @@ from dynafs.http.connections.certificate import ServerCertificate
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
+from dynafs.http.connections.rejections import Rejections
 from dynafs.http.connections.shared_port import BACKLOG_COUNT, SharedPort
 from dynafs.http.connections.tls.handshake import Handshakes
+from dynafs.http.dialect import Dialect
 from dynafs.http.request import ClientRequest
 from dynafs.http.request_log import RequestLog
 from dynafs.observe.events import get_logger
@@ -154,7 +156,12 @@ class Listener:
 
 
 def connecting(
-    kind: Connect, settings: HttpSettings, requests: RequestLog, limits: ConnectionLimits, events: ConnectionEvents
+    kind: Connect,
+    settings: HttpSettings,
+    requests: RequestLog,
+    limits: ConnectionLimits,
+    events: ConnectionEvents,
+    dialect: Dialect,
 ) -> Connect:
     """Return what makes connections of a kind, within the node's limits."""
     return partial(
@@ -162,7 +169,7 @@ def connecting(
         limits=limits,
         events=events,
         settings=settings,
-        next_id=requests.next_id,
+        rejections=Rejections(dialect, settings, requests, events),
         access_log=None,
         auto_decompress=False,
         keepalive_timeout=settings.idle_timeout_s,

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
+from functools import partial
 from typing import Self, TypeVar
 
 from aiohttp import web
@@ -14,10 +15,15 @@ from dynafs.errors.tracebacks import drop_tracebacks
 from dynafs.files import FileName
 from dynafs.http.access.callers import share_of
 from dynafs.http.access.permit import recheck
+from dynafs.http.access.proxies import client_address
+from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outlet import Data, Sent, send_data, send_ranges
 from dynafs.http.connections.pace import Pace
 from dynafs.http.errors import status_of
 from dynafs.http.failures import note_failure
+from dynafs.http.fields import Headers
+from dynafs.http.recording.record import CLIENT_LEFT, Delivery
+from dynafs.http.request import ClientRequest
 from dynafs.observe.events import get_logger
 from dynafs.ports import CachedRange
 from dynafs.system import CYCLE_BACKSTOP
@@ -35,14 +41,22 @@ LOOK_EVERY_S = 0.5
 class Outflow(Pace):
     """A client that reads a response. One that reads too slowly is cut off, with one event."""
 
-    __slots__ = ("_connection", "_download", "_fields", "_offered_bytes", "_taken_bytes", "_timer")
+    __slots__ = ("_client", "_code", "_connection", "_download", "_fields", "_offered_bytes", "_taken_bytes", "_timer")
 
     def __init__(
-        self, connection: web.RequestHandler, address: str, settings: HttpSettings, name: FileName | None = None
+        self,
+        connection: ClientConnection,
+        address: str,
+        settings: HttpSettings,
+        headers: Headers,
+        name: FileName | None,
     ) -> None:
-        """address: see `Client`. name: what is sent, for the event."""
+        """address: see `Client`. headers, name: of the request and of what is sent, for the event."""
         super().__init__(address, settings)
         self._connection = connection
+        self._client = partial(client_address, settings, connection.address, headers)
+        #: why the node has cut the response off
+        self._code = ""
         self._fields = {} if name is None else {"bucket": name.bucket, "path": name.path}
         self._offered_bytes = self._taken_bytes = 0
         self._download: Download | None = None
@@ -51,7 +65,8 @@ class Outflow(Pace):
     @classmethod
     def of(cls, request: web.BaseRequest, settings: HttpSettings, name: FileName | None = None) -> Self:
         """Return the client of a request."""
-        return cls(request.protocol, share_of(request), settings, name)
+        assert isinstance(request, ClientRequest)
+        return cls(request.client, share_of(request), settings, request.headers, name)
 
     async def send(
         self,
@@ -62,7 +77,8 @@ class Outflow(Pace):
     ) -> web.StreamResponse:
         """Send a body; return the response even when the connection ended before it was complete. download: where the
         pieces come from."""
-        self._download = download
+        assert isinstance(request, ClientRequest)
+        self._download, is_whole = download, request.method == "HEAD"
         self._schedule()
         try:
             await response.prepare(request)
@@ -76,6 +92,7 @@ class Outflow(Pace):
                     await self._write(response, data)
                 del data  # its reservation now covers other bytes
             await self._end(response)
+            is_whole = self._connection.transport is not None or not self._connection.unsent_bytes
         except DynafsError as error:
             note_failure(request, status_of(error), error)
             self._abort(error.code)
@@ -88,10 +105,18 @@ class Outflow(Pace):
             self._abort("internal_error")
             raise
         finally:
+            status = response.status
+            request.delivery = (
+                Delivery(status, self._offered_bytes) if is_whole else Delivery(status, *self.shortfall())
+            )
             self._download = None  # it refers to its client
             if self._timer is not None:
                 self._timer.cancel()
         return response
+
+    def shortfall(self) -> tuple[int, str]:
+        """Return how many bytes of a body that broke off are known to have been sent, and the code of why it did."""
+        return max(self._offered_bytes - self._connection.unsent_bytes, self._taken_bytes, 0), self._code or CLIENT_LEFT
 
     def _free(self, error: Exception) -> None:
         """Free what a failed download held."""
@@ -133,8 +158,8 @@ class Outflow(Pace):
             sent_bytes, rest = await job
             self._offered_bytes += sent_bytes
         if rest:
-            self._offered_bytes += len(rest)
             self._open_transport().write(rest)
+            self._offered_bytes += len(rest)
         if rest or transport.get_write_buffer_size():
             await self._flush()
         return size_bytes
@@ -175,10 +200,11 @@ class Outflow(Pace):
             self.end_wait()
             if self._timer is not None:
                 self._timer.cancel()
-        return not self.is_cut
+        return not self.is_cut and self._connection.transport is not None
 
     async def _write(self, response: web.StreamResponse, data: Data) -> None:
         """Write bytes and wait until the client has read most of them. Raises ConnectionError when it is gone."""
+        self._open_transport()
         self._offered_bytes += len(data)
         self.begin_wait()
         try:
@@ -230,6 +256,7 @@ class Outflow(Pace):
 
     def _abort(self, code: str) -> None:
         """Close the connection in the middle of the body, so that the client does not take it for complete."""
-        log.warning("download.aborted", **self._fields, code=code)
+        self._code = code
+        log.warning("download.aborted", **self._fields, code=code, address=self._client())
         if self._connection.transport is not None:
             self._connection.transport.abort()

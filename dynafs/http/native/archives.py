@@ -13,6 +13,7 @@ from dynafs.files import FileName, Version
 from dynafs.files.envelope import Envelope
 from dynafs.files.name import folders_of
 from dynafs.files.ranges import ByteRange
+from dynafs.http.access.audit import NOTE_READ
 from dynafs.http.access.conditions import (
     VERSION_ID,
 )
@@ -29,6 +30,7 @@ from dynafs.wire import features
 #: Files in one archive: its directory is kept in memory until the end.
 FILES_MAX = 100_000
 LISTED_AT_ONCE = 1000
+_Call = Call[str, ArchiveQuery, None]
 
 
 class ArchiveRoutes:
@@ -37,14 +39,14 @@ class ArchiveRoutes:
     def __init__(self, services: Services) -> None:
         self._services = services
 
-    async def get(self, call: Call[str, ArchiveQuery, None]) -> web.StreamResponse:
+    async def get(self, call: _Call) -> web.StreamResponse:
         """Send an archive, made on the way. Errors up to the first file have a response of their own; a later one cuts
         the connection, so that half an archive does not pass for a whole one."""
         services, bucket, query = self._services, call.target, call.query
         await services.buckets.find(bucket)
         outflow = Outflow.of(call.request, services.settings.http)
         at_ms = None if query.at is None else time_of(services, query.at)
-        source = _Source(services, bucket, call.access, outflow, at_ms)
+        source = _Source(services, bucket, call, outflow, at_ms)
         names = _names_of(query.names)
         await source.check(query.prefix, names)
         async with aclosing(source.archive(query.prefix, names)) as pieces:
@@ -68,9 +70,10 @@ async def _chained(first: Data, others: AsyncIterator[Data]) -> AsyncIterator[Da
 class _Source:
     """Reads the files of one archive."""
 
-    def __init__(self, services: Services, bucket: str, access: Access, outflow: Outflow, at_ms: int | None) -> None:
+    def __init__(self, services: Services, bucket: str, call: _Call, outflow: Outflow, at_ms: int | None) -> None:
         """at_ms: read them as they were at this time."""
-        self._services, self._bucket, self._access, self._outflow = services, bucket, access, outflow
+        self._services, self._bucket, self._access, self._outflow = services, bucket, call.access, outflow
+        self._request = call.request
         self._at_ms, self._action = at_ms, Action.GET_FILE if at_ms is None else Action.GET_VERSION
 
     async def check(self, prefix: str, names: list[str]) -> None:
@@ -125,12 +128,18 @@ class _Source:
             count += 1
             if count > FILES_MAX:
                 raise RequestInvalid("prefix", f"an archive has at most {FILES_MAX} files")
-            with archive.open(path[len(prefix) :], version.size_bytes, version.modified_ms) as entry:
-                async for data in self._contents(name, version):
-                    await access.permit.recheck()
-                    entry.write(data)
-                    for piece in archive.take():
-                        yield piece
+            sent_bytes = 0
+            try:
+                with archive.open(path[len(prefix) :], version.size_bytes, version.modified_ms) as entry:
+                    async for data in self._contents(name, version):
+                        await access.permit.recheck()
+                        entry.write(data)
+                        sent_bytes += len(data)
+                        for piece in archive.take():
+                            yield piece
+            finally:
+                if self._request.method == "GET" and (note_read := self._request.get(NOTE_READ)):
+                    note_read(self._request, name, version, sent_bytes)
         if count:
             archive.close()
             for piece in archive.take():

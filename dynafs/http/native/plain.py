@@ -9,14 +9,13 @@ from dynafs.access.session import limit_of
 from dynafs.errors import DynafsError, Forbidden, NameInvalid, NotFound, Unauthorized
 from dynafs.events.event import Actor
 from dynafs.files import FileName, Version
-from dynafs.http.access.audit import Sent
 from dynafs.http.access.callers import Caller, Callers
 from dynafs.http.access.origins import Gatekeeper
 from dynafs.http.access.permissions import Access
-from dynafs.http.access.proxies import Peer
 from dynafs.http.common_fields import completed
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.pace import Pace
+from dynafs.http.dialect import NATIVE
 from dynafs.http.errors import error_parts
 from dynafs.http.exchange import Exchange
 from dynafs.http.fields import conditions_of
@@ -28,6 +27,8 @@ from dynafs.http.plain.plain_reads import PlainRead, plain_read
 from dynafs.http.plain.plain_writes import PlainWrite, plain_write
 from dynafs.http.plain.ready import rendered
 from dynafs.http.plain.whole_files import FoundFile, WholeFiles, WholeResponse
+from dynafs.http.recording.record import RequestRecord, Subject
+from dynafs.http.request import OBJECTS
 from dynafs.http.routing.parameters import file_name
 from dynafs.services import Services
 
@@ -53,6 +54,8 @@ class PlainFiles:
 class NativeReads:
     """A `PlainApi`."""
 
+    dialect = NATIVE
+
     def __init__(self, services: Services, exchange: Exchange, gatekeeper: Gatekeeper, callers: Callers) -> None:
         self._services, self._exchange, self._gatekeeper, self._callers = services, exchange, gatekeeper, callers
         self._routes, self._head_size_bytes_max = FileRoutes(services), head_size_bytes_max(services.settings.http)
@@ -61,25 +64,26 @@ class NativeReads:
         """See `plain_read`."""
         return plain_read(data, self._head_size_bytes_max)
 
-    async def find(self, read: PlainRead, peer: Peer) -> FoundFile | None:
+    async def find(self, read: PlainRead, record: RequestRecord) -> FoundFile | None:
         """Return the file if the caller may read it. Raises DynafsError."""
-        self._gatekeeper.check(read.method, read.headers["Host"], read.headers)
-        caller = await self._callers.find(read.method, read.path, "", read.headers)
-        self._exchange.note_use(caller)
         try:
             name = file_name(read.path[len(_FILES) :])
         except NameInvalid:
             return None  # the router reports a missing right first
+        record.subject = Subject("GetObject" if read.method == "GET" else "HeadObject", name.bucket, name.path)
+        self._gatekeeper.check(read.method, read.headers["Host"], read.headers)
+        record.caller = caller = await self._callers.find(read.method, read.path, "", read.headers)
+        self._exchange.note_use(caller)
         if self._services.authorizer.is_granted(caller.key, Action.GET_FILE, name.bucket, name.path):
             try:
                 found = await self._routes.get_plain(name)
             except NotFound as error:
                 if limit_of(caller.key):
-                    access = access_of(self._services, caller, peer, read.headers)
+                    access = access_of(self._services, caller, record.peer, read.headers)
                     await access.check_absence(error, Action.GET_FILE, name.bucket, name.path)
                 raise
         else:
-            found = await self._get_checked(access_of(self._services, caller, peer, read.headers), name)
+            found = await self._get_checked(access_of(self._services, caller, record.peer, read.headers), name)
         preconditions = conditions_of(read.headers) if read.has_preconditions else None
         return None if found is None else FoundFile(name, found[1], found[0], caller, preconditions)
 
@@ -119,37 +123,43 @@ class NativeWrites:
         was stored then."""
         requests, began_s = self._exchange.requests, time.monotonic()
         try:
-            self._gatekeeper.check("PUT", write.headers["Host"], write.headers)
-            caller = await self._callers.find("PUT", write.path, "", write.headers)
-        except DynafsError:
-            return None
-        if not caller.is_known or self._services.local_nodes.is_founding:
-            return None
-        self._exchange.note_use(caller)
-        sent = Sent(requests.next_id(), caller, connection.address, "PUT", write.path, len(write.body))
-        error: DynafsError | None = None
+            name = file_name(write.path[len(_FILES) :])
+        except NameInvalid:
+            return None  # the router reports a missing right first
+        request_id, subject = requests.next_id(), Subject("PutObject", name.bucket, name.path)
+        record = RequestRecord(
+            request_id, NATIVE, connection, "PUT", write.path, write.headers, subject, began_s, OBJECTS
+        )
+        record.received_bytes = len(write.body)
         try:
-            status, (fields, body) = 201, await self._store(write, caller, connection)
-        except DynafsError as refusal:
-            error, (status, fields, body) = refusal, error_parts(refusal)
-            if isinstance(refusal, Unauthorized | Forbidden | NameInvalid):
-                return None  # the slow path audits refusals, and reports a missing right first
+            self._gatekeeper.check("PUT", write.headers["Host"], write.headers)
+            record.caller = caller = await self._callers.find("PUT", write.path, "", write.headers)
+            if not caller.is_known or self._services.local_nodes.is_founding:
+                return None
+            self._exchange.note_use(caller)
+            status, (fields, body) = 201, await self._store(write, name, caller, connection)
+        except DynafsError as error:
+            is_refused = record.caller is None or isinstance(error, Unauthorized | Forbidden | NameInvalid)
+            if is_refused and connection.transport is not None:
+                return None  # the general way slows down those who guess keys
+            status, fields, body = error_parts(error)
+            self._exchange.fail_write(record, status, error)
         except asyncio.CancelledError:
-            self._exchange.add_write(sent, 0, began_s)
+            requests.add_abandoned(record)
             raise
         except Exception as unexpected:  # noqa: BLE001  it is logged
-            failure = requests.add_failure(unexpected, sent.method, sent.path, sent.request_id)
-            status, fields, body = error_parts(failure)
-        self._exchange.add_write(sent, status, began_s, len(body), error)
-        data = rendered(status, completed(fields, sent.request_id), body, is_head=False)
+            record.error = requests.add_failure(unexpected, record)
+            status, fields, body = error_parts(record.error)
+        record.status, record.sent_bytes = status, len(body)
+        requests.add(record)
+        data = rendered(status, completed(fields, request_id), body, is_head=False)
         assert data is not None, "a field of a response of ours is not printable"
         return WholeResponse(data)
 
     async def _store(
-        self, write: PlainWrite, caller: Caller, connection: ClientConnection
+        self, write: PlainWrite, name: FileName, caller: Caller, connection: ClientConnection
     ) -> tuple[dict[str, str], bytes]:
         """Store the file; return the fields and the body of the response. Raises DynafsError."""
-        name = file_name(write.path[len(_FILES) :])
         creates_bucket = True
         if not self._services.authorizer.is_granted(caller.key, Action.PUT_FILE, name.bucket, name.path):
             access = access_of(self._services, caller, connection, write.headers)

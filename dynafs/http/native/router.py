@@ -9,7 +9,7 @@ from aiohttp import web
 
 from dynafs.access import Action
 from dynafs.errors import DynafsError, MethodNotAllowed, NotFound
-from dynafs.http.access.audit import DETAILS, subject_of
+from dynafs.http.access.audit import DETAILS, SUBJECT, subject_of
 from dynafs.http.access.callers import Caller, without_signature
 from dynafs.http.access.conditions import (
     VERSION_ID,
@@ -21,8 +21,10 @@ from dynafs.http.access.permit import PERMIT
 from dynafs.http.bodies import json_body, small_body
 from dynafs.http.errors import error_response
 from dynafs.http.fields import check_fields
+from dynafs.http.native.operation_names import operation_name
 from dynafs.http.native.permissions import access_of
 from dynafs.http.native.route_table import ALIASES, RESOURCES
+from dynafs.http.recording.record import Subject
 from dynafs.http.request import OBJECTS, ClientRequest
 from dynafs.http.routing.parameters import QueryParser, file_name, limits_of, query_pairs
 from dynafs.http.routing.path_tree import PathTree
@@ -43,6 +45,7 @@ class _Operation(NamedTuple):
     handler: Callable[[Call[Any, Any, Any]], Awaitable[web.StreamResponse]]
     query: QueryParser[Any]
     takes_conditions: bool
+    name: str
 
 
 class _Place(NamedTuple):
@@ -66,9 +69,23 @@ class Router:
                 by_path.setdefault(route.path, {})[route.method] = _operation(route, owner, limits)
         self._paths = PathTree({path: _place(path, operations) for path, operations in by_path.items()})
 
-    async def route(self, request: ClientRequest, caller: Caller, path: str, query: str) -> web.StreamResponse:
-        """Return the response. Raises DynafsError. path and query: raw, still percent-encoded."""
+    def locate(self, request: ClientRequest, path: str) -> _Place | None:
+        """Return the routes of a path, and note what the request asks for: it is recorded even if its key is wrong."""
         place = self._paths.find(ALIASES.get(path, path))
+        if place is not None and (operation := place.operations.get(request.method)) is not None:
+            subject = request[SUBJECT] = Subject(operation.name)
+            if "{bucket}" in operation.route.path:
+                bucket, _, file = path[place.fixed_size :].partition("/")
+                subject.bucket, subject.file = (
+                    unquote(bucket),
+                    unquote(file) if "{path}" in operation.route.path else "",
+                )
+        return place
+
+    async def route(
+        self, request: ClientRequest, place: _Place | None, caller: Caller, path: str, query: str
+    ) -> web.StreamResponse:
+        """Return the response. Raises DynafsError. place: from `locate`. path and query: raw, still percent-encoded."""
         operation = None if place is None else place.operations.get(request.method)
         access = access_of(
             self._services, caller, request.client, request.headers, query, is_put=request.method == "PUT"
@@ -168,7 +185,8 @@ def allowed_methods(methods: Iterable[str]) -> str:
 def _operation(route: AnyRoute, owner: object, limits: Mapping[str, int]) -> _Operation:
     takes_conditions = any(one.name == "If-Match" for one in route.headers)
     query = QueryParser(route.query, limits, is_read=route.method in ("GET", "HEAD"))
-    return _Operation(route, MethodType(route.handler, owner), query, takes_conditions)
+    name = operation_name(route.method, route.path)
+    return _Operation(route, MethodType(route.handler, owner), query, takes_conditions, name)
 
 
 def _place(path: str, operations: dict[str, _Operation]) -> _Place:

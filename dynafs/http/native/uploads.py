@@ -172,6 +172,7 @@ class UploadRoutes:
         attributes = _attributes(wanted)
 
         async def confirmed(version: Version) -> Attributes:
+            subject.version = version
             await reader.confirm(reading, source, version)
             await writer.check_copied_tags(source, version, target)
             return attributes._replace(acl=await acl_of_copy(writer, origin, target, version))

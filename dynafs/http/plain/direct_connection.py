@@ -17,7 +17,7 @@ from aiohttp.http import StreamWriter
 from dynafs.aiohttp_internals import Parsed
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outlet import Data
-from dynafs.http.plain.whole_files import WholeResponse
+from dynafs.http.plain.whole_files import ChunkResponse, WholeResponse
 from dynafs.http.request import CONTINUE
 from dynafs.observe import metrics
 
@@ -181,12 +181,18 @@ class DirectConnection(ClientConnection):
 
     async def _send(self, response: WholeResponse) -> bool:
         """Send a response, and wait while the client takes too little; return whether the client is still there."""
-        chunk = response.chunk
-        if chunk is not None:
-            with chunk.reservation:
-                return self._write(response.data, *chunk.parts) and (
-                    not self.writing_paused or await chunk.client.drain(chunk.size_bytes)
-                )
+        if isinstance(response, ChunkResponse):
+            chunk, record, is_sent = response.chunk, response.record, False
+            try:
+                with chunk.reservation:
+                    is_sent = self._write(response.data, *chunk.parts) and (
+                        not self.writing_paused or await chunk.client.drain(record.sent_bytes)
+                    )
+            finally:
+                if not is_sent:
+                    record.sent_bytes, record.cut = chunk.client.shortfall()
+                response.requests.add(record)
+            return is_sent
         if not self._write(response.data):
             return False
         if self.writing_paused:

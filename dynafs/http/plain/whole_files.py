@@ -1,6 +1,7 @@
 """Files for plain reads that a node sends in one piece: from the request to the bytes of the response, without
 aiohttp's objects."""
 
+import asyncio
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
@@ -13,14 +14,14 @@ from dynafs.errors import DynafsError, RangeNotSatisfiable
 from dynafs.files import FileName, Version
 from dynafs.files.conditions import Conditions, Validators, needs_contents
 from dynafs.files.ranges import ByteRange, parse_ranges
-from dynafs.http.access.audit import is_refusal
 from dynafs.http.access.callers import Caller
-from dynafs.http.access.proxies import Peer
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outflow import Outflow
+from dynafs.http.dialect import Dialect
 from dynafs.http.failures import count_failed_request
 from dynafs.http.plain.plain_reads import PlainRead
 from dynafs.http.plain.ready import ReadyResponse, rendered
+from dynafs.http.recording.record import RequestRecord, Subject, is_refusal
 from dynafs.http.request_log import RequestLog
 from dynafs.http.responses import not_modified_fields
 from dynafs.services import Services
@@ -42,10 +43,17 @@ class Chunk(NamedTuple):
 
 
 class WholeResponse(msgspec.Struct, frozen=True):
-    """A response that is complete before it is sent. chunk: the rest of the body, if it is not in `data`."""
+    """A response that is complete before it is sent."""
 
     data: bytes
-    chunk: Chunk | None = None
+
+
+class ChunkResponse(WholeResponse, frozen=True):
+    """One whose body follows `data`. The client may not take all of it, so the sender adds `record` to `requests`."""
+
+    chunk: Chunk
+    record: RequestRecord
+    requests: RequestLog
 
 
 class FoundFile(msgspec.Struct, frozen=True):
@@ -63,12 +71,15 @@ class FoundFile(msgspec.Struct, frozen=True):
 class PlainApi(Protocol[Read]):
     """What differs between the APIs of a node."""
 
+    dialect: Dialect
+
     def parse(self, data: bytes) -> Read | None:
         """Return the plain read that these bytes are, None when they are, or may be, anything else."""
         ...
 
-    async def find(self, read: Read, peer: Peer) -> FoundFile | ReadyResponse | None:
-        """Return the file, or the response to a listing; None for the general way. Raises DynafsError."""
+    async def find(self, read: Read, record: RequestRecord) -> FoundFile | ReadyResponse | None:
+        """Return the file, or the response to a listing; None for the general way. Fill in the record's subject and
+        caller. Raises DynafsError."""
         ...
 
     def refusal(self, error: DynafsError, read: PlainRead, request_id: str, /) -> tuple[int, dict[str, str], bytes]:
@@ -95,34 +106,49 @@ class WholeFiles(Generic[Read]):
     async def respond(self, read: Read, connection: ClientConnection) -> WholeResponse | None:
         """Return the response; None when the request's headers matter for it, when it is refused, and when its body is
         longer than a chunk or in encrypted chunks."""
-        requests, method, path = self._requests, read.method, read.path
+        api, requests, method = self._api, self._requests, read.method
         began_s, request_id, is_head = time.monotonic(), requests.next_id(), method == "HEAD"
+        record = RequestRecord(
+            request_id, api.dialect, connection, method, read.path, read.headers, Subject(), began_s, read.kind
+        )
         try:
-            found = await self._find(read, connection)
+            found = await self._find(read, record, connection)
             if found is None:
+                if connection.transport is None:  # the general way will not see it
+                    requests.add_abandoned(record)
                 return None
             status, fields, body = found
         except DynafsError as error:
-            status, fields, body = self._api.refusal(error, read, request_id)
-            if is_refusal(status, error):
-                return None  # the general way adds refusals to the audit log
+            status, fields, body = api.refusal(error, read, request_id)
+            if is_refusal(status, error) and connection.transport is not None:
+                return None  # the general way slows down those who guess keys
             count_failed_request(method, status, error, read.kind)
+            record.error = error
+        except asyncio.CancelledError:
+            requests.add_abandoned(record)
+            raise
         except Exception as error:  # noqa: BLE001  it is logged
-            failure = requests.add_failure(error, method, path, request_id, read.kind)
-            status, fields, body = self._api.refusal(failure, read, request_id)
+            record.error = requests.add_failure(error, record)
+            status, fields, body = api.refusal(record.error, read, request_id)
         chunk, inline = (body, b"") if isinstance(body, Chunk) else (None, body)
-        data = rendered(status, self._api.completed(fields, request_id) | read.page_fields, inline, is_head=is_head)
-        if data is not None:
-            sent_bytes = 0 if is_head else len(inline) if chunk is None else chunk.size_bytes
-            requests.add_response(method, path, request_id, status, began_s, 0, sent_bytes, read.kind)
-            return WholeResponse(data, chunk)
+        data = rendered(status, api.completed(fields, request_id) | read.page_fields, inline, is_head=is_head)
+        if data is None:
+            if chunk is not None:
+                chunk.reservation.release()
+            return None
+        record.status = status
         if chunk is not None:
-            chunk.reservation.release()
-        return None
+            record.sent_bytes = chunk.size_bytes
+            return ChunkResponse(data, chunk, record, requests)
+        record.sent_bytes = 0 if is_head else len(inline)
+        requests.add(record)
+        return WholeResponse(data)
 
-    async def _find(self, read: Read, connection: ClientConnection) -> tuple[int, dict[str, str], bytes | Chunk] | None:
+    async def _find(
+        self, read: Read, record: RequestRecord, connection: ClientConnection
+    ) -> tuple[int, dict[str, str], bytes | Chunk] | None:
         """Return the status, the fields and the body of the response, None as `respond` does."""
-        found = await self._api.find(read, connection)
+        found = await self._api.find(read, record)
         if found is None:
             return None
         if not isinstance(found, FoundFile):
@@ -141,6 +167,7 @@ class WholeFiles(Generic[Read]):
             start, stop = wanted
         if found.whole_fields and stop - start == version.size_bytes:
             fields = {**found.whole_fields, **fields}
+        record.subject.version = version
         fields["Content-Length"] = str(stop - start)
         if read.method == "HEAD":
             return status, fields, b""
@@ -149,7 +176,7 @@ class WholeFiles(Generic[Read]):
         if version.inline is not None:
             download = await self._files.open(name, version, [(start, stop)])
             return status, fields, b"".join([piece.data async for piece in download.pieces()])
-        client = Outflow(connection, found.caller.share(connection.address), self._settings, name)
+        client = Outflow(connection, found.caller.share(connection.address), self._settings, read.headers, name)
         loaded = await self._files.read_whole(name, version, client, wanted)
         return None if loaded is None else (status, fields, Chunk(*loaded, client))
 

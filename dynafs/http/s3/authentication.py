@@ -7,7 +7,7 @@ from typing import NoReturn
 import msgspec
 
 from dynafs.access.signature_v4 import SESSION_TOKEN, UNSIGNED, signing_key
-from dynafs.errors import RequestInvalid
+from dynafs.errors import RequestInvalid, Unauthorized
 from dynafs.http.access.callers import Caller, Callers
 from dynafs.http.fields import Headers
 from dynafs.http.s3.bodies import FRAMINGS, Payload, check_payload_kind
@@ -47,7 +47,7 @@ class Authenticator:
             case Scheme.V2_HEADER:
                 return await self._signed_by_old(request, OldClaim.in_headers(headers, time.time()))
             case Scheme.V2_QUERY:
-                return await self._signed_by_old(request, OldClaim.in_query(request.pairs, time.time()))
+                return await self._signed_by_old(request, await self._claim_of_old_link(request))
             case Scheme.NONE:
                 return Signer(await self._callers.everyone(), _unsigned_payload(headers), is_signed=False)
 
@@ -61,22 +61,37 @@ class Authenticator:
         if kind is None:
             raise S3Error("InvalidRequest", "Missing required header for this request: x-amz-content-sha256")
         check_payload_kind(kind)
-        claim.check_time(time.time())
-        caller = await self.holder(claim.key_id, request.headers.get(SESSION_TOKEN, ""))
-        if not is_signed(claim, caller.secret, request, kind):
-            refuse_signature(mismatch_of(claim, request, kind))
-        check_signed_headers(claim, request)
+        try:
+            claim.check_time(time.time())
+            caller = await self.holder(claim.key_id, request.headers.get(SESSION_TOKEN, ""))
+            if not is_signed(claim, caller.secret, request, kind):
+                refuse_signature(mismatch_of(claim, request, kind))
+            check_signed_headers(claim, request)
+        except (S3Error, Unauthorized) as error:
+            await self._callers.explained(error, [claim.key_id])
+            raise
         signer = None
         if FRAMINGS.get(kind, (False, False))[0]:
             key = signing_key(caller.secret, claim.scope.date, claim.scope.region)
             signer = ChunkSigner(key, claim.scope, claim.signature)
         return Signer(caller, Payload(kind, signer), region=claim.scope.region)
 
+    async def _claim_of_old_link(self, request: S3Request) -> OldClaim:
+        try:
+            return OldClaim.in_query(request.pairs, time.time())
+        except S3Error as error:
+            await self._callers.explained(error, [dict(request.pairs).get("AWSAccessKeyId", "")])
+            raise
+
     async def _signed_by_old(self, request: S3Request, claim: OldClaim) -> Signer:
         """Return the sender of a request that is signed by version 2."""
-        caller = await self.holder(claim.key_id, request.headers.get(SESSION_TOKEN, ""))
-        if not claim.is_signed(caller.secret, request):
-            refuse_signature(old_mismatch_of(claim, request))
+        try:
+            caller = await self.holder(claim.key_id, request.headers.get(SESSION_TOKEN, ""))
+            if not claim.is_signed(caller.secret, request):
+                refuse_signature(old_mismatch_of(claim, request))
+        except (S3Error, Unauthorized) as error:
+            await self._callers.explained(error, [claim.key_id])
+            raise
         return Signer(caller, _unsigned_payload(request.headers))
 
     async def holder(self, key_id: str, token: str) -> Caller:

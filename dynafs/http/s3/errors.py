@@ -5,6 +5,7 @@ from http import HTTPStatus
 from typing import NamedTuple
 
 from dynafs import errors
+from dynafs.http.dialect import Dialect
 from dynafs.http.errors import status_of
 from dynafs.http.responses import http_date
 from dynafs.http.s3.documents import XmlRefused, document
@@ -211,3 +212,6 @@ def error_parts(error: errors.DynafsError, path: str = "", request_id: str = "")
     elif isinstance(error, errors.NotFound) and error.marker_id:
         fields |= {MARKER_HEADER: "true", VERSION_HEADER: error.marker_id}
     return status, fields, document("Error", body, has_namespace=False)
+
+
+S3 = Dialect("s3", lambda error: refusal_of(error).code, error_parts)

@@ -6,18 +6,18 @@ from dynafs.access import Action
 from dynafs.errors import DynafsError, NotFound
 from dynafs.files import FileName
 from dynafs.http.access.callers import Callers
-from dynafs.http.access.proxies import Peer
 from dynafs.http.exchange import Exchange
 from dynafs.http.plain.header_section import head_size_bytes_max
 from dynafs.http.plain.plain_reads import PlainRead, plain_s3_read
 from dynafs.http.plain.plain_writes import PlainWrite
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.plain.whole_files import FoundFile
+from dynafs.http.recording.record import RequestRecord, Subject
 from dynafs.http.request import OBJECTS
 from dynafs.http.responses import SANDBOX_FIELDS
 from dynafs.http.s3.authentication import Authenticator
 from dynafs.http.s3.call import S3Head, checksums_of, read_conditions_of, wants_checksum
-from dynafs.http.s3.errors import error_parts
+from dynafs.http.s3.errors import S3, error_parts
 from dynafs.http.s3.exact_attributes import exact_values
 from dynafs.http.s3.files.objects import ObjectOperations
 from dynafs.http.s3.header_names import KEY_HEADERS
@@ -65,6 +65,8 @@ def completed(fields: Mapping[str, str], request_id: str) -> dict[str, str]:
 class S3Reads:
     """A `PlainApi`."""
 
+    dialect = S3
+
     def __init__(self, services: Services, exchange: Exchange, callers: Callers) -> None:
         self._services, self._exchange = services, exchange
         self._objects, self._authenticator = ObjectOperations(services), Authenticator(callers)
@@ -88,14 +90,16 @@ class S3Reads:
         head = read.method, read.path, read.headers, read.has_preconditions
         return S3Read(*head, OBJECTS if parsed.key else name, parsed=parsed, route=route, operation=name)
 
-    async def find(self, read: S3Read, peer: Peer) -> FoundFile | ReadyResponse:
+    async def find(self, read: S3Read, record: RequestRecord) -> FoundFile | ReadyResponse:
         """Return the file or the listing, if the sender may read it. Raises DynafsError."""
         parsed = read.parsed
+        record.subject = Subject(read.operation, parsed.bucket, parsed.key)
         if "Origin" in parsed.headers:
             read.page_fields.update(await self._pages.fields_for(parsed.headers, parsed.method, parsed.bucket))
         sender = await self._authenticator.find(parsed)
+        record.caller = sender.caller
         self._exchange.note_use(sender.caller)
-        access = access_of(self._services, sender.caller, peer, parsed, read.operation)
+        access = access_of(self._services, sender.caller, record.peer, parsed, read.operation)
         await check_request(access, read.route, parsed)
         if not parsed.key:
             return await self._listings[read.operation](S3Head(parsed, sender, access))

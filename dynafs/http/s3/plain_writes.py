@@ -10,8 +10,6 @@ from collections.abc import AsyncIterator
 from functools import partial
 
 from dynafs.errors import BodyIncomplete, DynafsError, RequestInvalid
-from dynafs.http.access.audit import Sent, Subject
-from dynafs.http.access.callers import Caller
 from dynafs.http.connections.pace import Pace
 from dynafs.http.exchange import Exchange
 from dynafs.http.heartbeat import PlainHeartbeat
@@ -19,9 +17,12 @@ from dynafs.http.plain.direct_connection import DirectConnection, Respond
 from dynafs.http.plain.plain_writes import PlainWrite, chunked_body, plain_s3_write
 from dynafs.http.plain.ready import rendered
 from dynafs.http.plain.whole_files import WholeResponse
+from dynafs.http.recording.record import RequestRecord, Subject
+from dynafs.http.request import OBJECTS
 from dynafs.http.s3.authentication import Authenticator
 from dynafs.http.s3.bodies import AnnouncedBody
 from dynafs.http.s3.call import S3Head
+from dynafs.http.s3.errors import S3
 from dynafs.http.s3.files.deletion import DeletionOperations
 from dynafs.http.s3.files.objects import ObjectOperations
 from dynafs.http.s3.parsing import S3Request, parse_request
@@ -43,16 +44,17 @@ _PLAIN_QUERY = frozenset({"x-id"})
 class _Attempt:
     """One plain write."""
 
-    __slots__ = ("caller", "connection", "is_handed_over", "page_fields", "size_bytes", "subject", "write")
+    __slots__ = ("connection", "is_handed_over", "page_fields", "record", "write")
 
-    def __init__(self, write: PlainWrite, parsed: S3Request, connection: DirectConnection) -> None:
+    def __init__(self, write: PlainWrite, parsed: S3Request, connection: DirectConnection, request_id: str) -> None:
         self.write, self.connection = write, connection
-        self.subject = Subject(_OPERATIONS[write.method].name, parsed.bucket, parsed.key)
-        self.caller: Caller | None = None
+        subject = Subject(_OPERATIONS[write.method].name, parsed.bucket, parsed.key)
+        self.record = RequestRecord(
+            request_id, S3, connection, write.method, write.path, write.headers, subject, time.monotonic(), OBJECTS
+        )
+        self.record.received_bytes = len(write.body)
         #: the CORS headers of the response
         self.page_fields: dict[str, str] = {}
-        #: of the body, as far as it has been read
-        self.size_bytes = len(write.body)
         #: whether the gateway has the contents or the delete
         self.is_handed_over = False
 
@@ -72,7 +74,7 @@ class _Attempt:
         except TimeoutError:
             raise BodyIncomplete("the body broke off") from None
         self.connection.end_body(end)
-        self.size_bytes = len(whole)
+        self.record.received_bytes = len(whole)
         if contents := self._hand_over(body, whole):
             yield contents
 
@@ -127,24 +129,26 @@ class S3Writes:
         """Carry out the write and return the response; None when the request has to go the general way. Nothing has
         changed then."""
         requests = self._exchange.requests
-        attempt, heartbeat = _Attempt(write, parsed, connection), PlainHeartbeat(connection)
-        began_s, request_id = time.monotonic(), requests.next_id()
-        error: DynafsError | None = None
+        request_id = requests.next_id()
+        attempt, heartbeat = _Attempt(write, parsed, connection, request_id), PlainHeartbeat(connection)
+        record = attempt.record
         try:
             (status, fields), body = await self._carry_out(attempt, parsed), b""
-        except DynafsError as refusal:
+        except DynafsError as error:
             if attempt.can_be_left:
                 return None
-            error, (status, fields, body) = refusal, self._api.refusal(refusal, write, request_id)
+            status, fields, body = self._api.refusal(error, write, request_id)
+            self._exchange.fail_write(record, status, error)
         except asyncio.CancelledError:
-            self._exchange.add_write(_sent(attempt, parsed, request_id), 0, began_s)
+            requests.add_abandoned(record)
             raise
         except Exception as unexpected:  # noqa: BLE001  it is logged
-            failure = requests.add_failure(unexpected, write.method, write.path, request_id)
-            status, fields, body = self._api.refusal(failure, write, request_id)
+            record.error = requests.add_failure(unexpected, record)
+            status, fields, body = self._api.refusal(record.error, write, request_id)
         finally:
             heartbeat.stop()
-        self._exchange.add_write(_sent(attempt, parsed, request_id), status, began_s, len(body), error)
+        record.status, record.sent_bytes = status, len(body)
+        requests.add(record)
         fields = self._api.completed(fields, request_id) | attempt.page_fields
         # What is left of a body must not pass for the next request.
         if heartbeat.has_sent_interim or not attempt.is_handed_over or connection.is_ending:
@@ -163,20 +167,15 @@ class S3Writes:
                 raise RequestInvalid("Origin", "its CORS rule has characters that only the general path sends")
             attempt.page_fields = fields
         sender = await self._authenticator.find(parsed)
-        attempt.caller = caller = sender.caller
+        attempt.record.caller = caller = sender.caller
         self._exchange.note_use(caller)
-        access = access_of(services, caller, connection, parsed, attempt.subject.operation)
+        access = access_of(services, caller, connection, parsed, attempt.record.subject.operation)
         await check_request(access, _ROUTES[write.method], parsed)
         if write.method == "DELETE":
             attempt.is_handed_over = True
-            return 204, await self._deletions.delete_one(S3Head(parsed, sender, access), attempt.subject)
+            return 204, await self._deletions.delete_one(S3Head(parsed, sender, access), attempt.record.subject)
         put = await self._objects.asked_put(S3Head(parsed, sender, access))
         length = None if write.missing_bytes is None else len(write.body) + write.missing_bytes
         body = AnnouncedBody(length, parsed.headers, sender.payload, put.metadata)
         pace = Pace(caller.share(connection.address), services.settings.http)
         return 200, await self._objects.store(put, body, pace, attempt.contents(body))
-
-
-def _sent(attempt: _Attempt, parsed: S3Request, request_id: str) -> Sent:
-    address, subject = attempt.connection.address, attempt.subject
-    return Sent(request_id, attempt.caller, address, parsed.method, parsed.path, attempt.size_bytes, subject=subject)

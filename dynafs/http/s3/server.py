@@ -25,7 +25,7 @@ from dynafs.http.responses import SANDBOX_FIELDS
 from dynafs.http.s3 import sts
 from dynafs.http.s3.authentication import Authenticator
 from dynafs.http.s3.call import S3Call
-from dynafs.http.s3.errors import error_parts
+from dynafs.http.s3.errors import S3, error_parts
 from dynafs.http.s3.forms import FormUploads, is_form
 from dynafs.http.s3.minio import check_is_s3
 from dynafs.http.s3.parsing import parse_request
@@ -54,17 +54,10 @@ class S3Surroundings(NamedTuple):
     certificate: ServerCertificate | None
 
 
-class _Connection(DirectConnection):
-    """A connection whose errors are XML."""
-
-    __slots__ = ()
-
-    def _rendered(self, error: DynafsError) -> tuple[int, dict[str, str], bytes]:
-        return error_parts(error)
-
-
 class _Request(ClientRequest):
     """A request whose response has the header fields of S3, and none that keep web pages from using files."""
+
+    dialect = S3
 
     def completed(self, fields: Mapping[str, str]) -> dict[str, str]:
         """Return the header fields of a response with those that every response of this API has."""
@@ -97,11 +90,11 @@ class S3Server:
         plain = reads(services, own.exchange, own.callers)
         self._reads = WholeFiles(services, plain, requests)
         self._writes = S3Writes(services, own.exchange, self._authenticator, plain)
-        direct = partial(_Connection, take=self._take)
+        direct = partial(DirectConnection, take=self._take)
         self._listener = Listener(
             self._handle,
             request_factory(request, requests),
-            connecting(direct, http, requests, own.limits, own.events),
+            connecting(direct, http, requests, own.limits, own.events, S3),
             own.certificate,
             http.header_timeout_s,
             services.settings.timeouts.shutdown_s,
@@ -135,6 +128,7 @@ class S3Server:
             check_transfer_coding(request.headers["Transfer-Encoding"], request.version)
         parsed = parse_request(request.method, request.raw_path, request.headers, self._settings.domains)
         if await is_probe(self._services, self._callers, parsed, request.client):
+            subject_of(request).operation = f"GET {parsed.path}"
             self._exchange.admit(request, UNKNOWN, is_limited=False)
             return await probe_response(self._services, parsed)
         route, subject = route_of(parsed), subject_of(request)
@@ -160,7 +154,7 @@ class S3Server:
         return await self._router.dispatch(route, S3Call(parsed, sender, access, request=request))
 
     def _refuse(self, request: ClientRequest, error: DynafsError) -> web.StreamResponse:
-        if sts.IS_STS in request:
+        if request.dialect is sts.STS:
             return sts.error_response(error, request.request_id)
         path = request.raw_path.partition("?")[0]
         status, fields, body = error_parts(error, path, request.request_id)

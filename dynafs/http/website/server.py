@@ -19,18 +19,20 @@ from dynafs.http.access.permissions import Access
 from dynafs.http.access.permit import Permit
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.listener import Listener, connecting, request_factory
+from dynafs.http.dialect import Dialect
 from dynafs.http.download import Sender
 from dynafs.http.failures import note_failure
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.request import OBJECTS, ClientRequest
 from dynafs.http.routing.parameters import decoded
-from dynafs.http.s3.errors import error_parts, refusal_of
+from dynafs.http.s3.errors import S3, error_parts, refusal_of
 from dynafs.http.s3.server import PAGE_FIELDS, S3Surroundings
 from dynafs.http.s3.subresources.cors import Pages
 from dynafs.http.website.hosts import SiteHosts
 from dynafs.http.website.reader import SiteReader
 from dynafs.services import Services
 
+_WEBSITE = Dialect("website", S3.code_of)
 _METHODS = ("GET", "HEAD", "OPTIONS")
 #: The failures that mean that a visitor finds no file here: 404 and 403.
 _ABSENT = (NotFound, Unauthorized)
@@ -44,6 +46,8 @@ _HINTS = {
 
 class _SiteRequest(ClientRequest):
     """A request whose response has no header fields that restrict pages."""
+
+    dialect = _WEBSITE
 
     def completed(self, fields: Mapping[str, str]) -> dict[str, str]:
         return {**fields, "Server": "dynafs", REQUEST_ID: self.request_id, **self.get(PAGE_FIELDS, {})}
@@ -64,7 +68,7 @@ class WebsiteServer:
         self._listener = Listener(
             partial(shared.exchange.respond, answer=self._answer, refuse=_built_in_page),
             request_factory(_SiteRequest, requests),
-            connecting(ClientConnection, http, requests, shared.limits, shared.events),
+            connecting(ClientConnection, http, requests, shared.limits, shared.events, _WEBSITE),
             None,
             http.header_timeout_s,
             services.settings.timeouts.shutdown_s,
@@ -103,6 +107,7 @@ class WebsiteServer:
             request[PAGE_FIELDS] = await self._cors.fields_for(headers, request.method, bucket)
         path, _, query = target.partition("?")
         visit = Visit(host, path, decoded(path[1:], "path"), query)
+        subject.file = site.page(visit.key)
         access = Access(services, Permit(services, caller), partial(client_values, self._http, request.client, headers))
         return await _serve(request, site, visit, SiteReader(request, access, bucket, self._sender))
 
@@ -118,6 +123,7 @@ async def _serve(request: ClientRequest, site: Website, visit: Visit, reader: Si
             note_failure(request, status, error)
             return _redirected(redirect)
         if site.error and isinstance(error, _ABSENT):
+            note_failure(request, status, error)
             with suppress(DynafsError):
                 return await reader.send_as_error(await reader.find(site.error), status)
         raise

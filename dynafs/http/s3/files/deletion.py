@@ -16,7 +16,7 @@ from dynafs.files.history.changes import Purge
 from dynafs.files.write_condition import WriteCondition
 from dynafs.gateway import Write
 from dynafs.gateway.deletion import Removal
-from dynafs.http.access.audit import Subject, subject_of
+from dynafs.http.access.audit import subject_of
 from dynafs.http.access.conditions import (
     IF_MATCH,
     present,
@@ -24,6 +24,7 @@ from dynafs.http.access.conditions import (
 from dynafs.http.deletes import note_failed, note_purged
 from dynafs.http.failures import note_failure
 from dynafs.http.plain.ready import ReadyResponse
+from dynafs.http.recording.record import Subject
 from dynafs.http.s3.call import S3Call, S3Head, retry_key_of, write_condition_of, xml_response
 from dynafs.http.s3.documents import Content, Element
 from dynafs.http.s3.errors import MARKER_HEADER, VERSION_HEADER, S3Error, refusal_of

@@ -77,7 +77,9 @@ class FormPolicy(NamedTuple):
             raise _refused("Policy expired.")
         for condition in self.conditions:
             if not condition.is_met(fields.get(condition.field)):
-                raise _refused(f"Policy Condition failed: {condition}")
+                # The value may be a session token or an SSE-C key.
+                rule = f"the form does not meet the condition of its policy on {condition.field}"
+                raise _refused(f"Policy Condition failed: {condition}").by_rule(rule)
         allowed = {condition.field for condition in self.conditions} | _FREE
         for name in fields:
             if name not in allowed and not name.startswith(_FREE_PREFIXES):

@@ -11,7 +11,7 @@ from multidict import CIMultiDict
 from dynafs.access import Action
 from dynafs.access.signature_v4 import SESSION_TOKEN
 from dynafs.coordinator.forwarding import Receipt
-from dynafs.errors import NotSupported
+from dynafs.errors import NotSupported, Unauthorized
 from dynafs.files import FileName, Version
 from dynafs.files.notifications import POST
 from dynafs.files.tags import FILE_TAGS_MAX
@@ -113,9 +113,13 @@ class FormUploads:
         """Return the caller whose key signed a form, or everyone. Raises SignatureRefused."""
         if claim is None:
             return await self._callers.everyone()
-        caller = await self._authenticator.holder(claim.key_id, token)
-        if not claim.is_signed(caller.secret):
-            refuse_signature()
+        try:
+            caller = await self._authenticator.holder(claim.key_id, token)
+            if not claim.is_signed(caller.secret):
+                refuse_signature()
+        except (S3Error, Unauthorized) as error:
+            await self._callers.explained(error, [claim.key_id])
+            raise
         return caller
 
     async def _store(

@@ -20,7 +20,7 @@ from dynafs.http.s3.authentication import Authenticator
 from dynafs.http.s3.parsing import S3Request, Scheme
 from dynafs.http.s3.permissions import access_of
 from dynafs.http.s3.sts.call import Result, StsCall
-from dynafs.http.s3.sts.errors import VERSION, StsError, sts_response
+from dynafs.http.s3.sts.errors import STS, VERSION, StsError, sts_response
 from dynafs.http.s3.sts.signed_actions import assume_role, get_caller_identity
 from dynafs.http.s3.sts.web_identity import assume_role_with_client_grants, assume_role_with_web_identity
 from dynafs.services import Services
@@ -28,8 +28,6 @@ from dynafs.services import Services
 #: It is read before its sender is known.
 BODY_SIZE_BYTES_MAX = 32 * 1024
 FIELDS_MAX = 200
-#: Set for a request whose errors are those of STS.
-IS_STS = web.RequestKey("is_sts", bool)
 
 
 class StsAction(NamedTuple):
@@ -57,7 +55,7 @@ class StsEndpoint:
 
     async def answer(self, request: ClientRequest, parsed: S3Request) -> web.StreamResponse:
         """Return the response. Raises DynafsError."""
-        request[IS_STS], subject = True, subject_of(request)
+        request.dialect, subject = STS, subject_of(request)
         body = await self._body(request)
         fields = _fields(parsed, body)
         name = fields.get("Action", "")

@@ -13,6 +13,7 @@ from dynafs.errors import (
     RateLimited,
     SessionTooLarge,
 )
+from dynafs.http.dialect import Dialect
 from dynafs.http.s3.documents import PROLOG, Content, rendered
 from dynafs.http.s3.errors import S3Refusal, refusal_of
 
@@ -58,11 +59,19 @@ def sts_response(root: str, content: Content, status: int = 200) -> web.Response
     return web.Response(status=status, headers=headers, body=text.encode("utf-8", "replace"))
 
 
-def error_response(error: DynafsError, request_id: str) -> web.Response:
-    """Return the response for any error of an STS request."""
+def _sts_refusal_of(error: DynafsError) -> S3Refusal:
     status, code, message = error.refusal if isinstance(error, StsError) else refusal_of(error)
     status, code = _CODES.get(code, (status, code))
     if type(error) in _BY_CLASS:
         status, code, message = 400, _BY_CLASS[type(error)], error.message
+    return S3Refusal(status, code, message)
+
+
+def error_response(error: DynafsError, request_id: str) -> web.Response:
+    """Return the response for any error of an STS request."""
+    status, code, message = _sts_refusal_of(error)
     shown = {"Type": "Sender" if status < 500 else "Receiver", "Code": code, "Message": message}
     return sts_response("ErrorResponse", {"Error": shown, "RequestId": request_id}, status)
+
+
+STS = Dialect("sts", lambda error: _sts_refusal_of(error).code)

@@ -1,0 +1,21 @@
+"""What the code that all APIs share has to know about one of them."""
+
+from collections.abc import Callable
+from operator import attrgetter
+from typing import NamedTuple
+
+from dynafs.api.operating.trace import Api
+from dynafs.errors import DynafsError
+from dynafs.http.errors import error_parts
+
+
+class Dialect(NamedTuple):
+    """code_of: returns the code that clients get for an error. rejection: returns the status, the header fields and the
+    body for an error that precedes a request."""
+
+    api: Api
+    code_of: Callable[[DynafsError], str] = attrgetter("code")
+    rejection: Callable[[DynafsError], tuple[int, dict[str, str], bytes]] = error_parts
+
+
+NATIVE, CONSOLE = Dialect("native"), Dialect("console")

@@ -1,0 +1,46 @@
+"""The names of native routes in traces and the audit log: those of S3, so that one search finds both APIs."""
+
+_FILE, _BUCKET, _UPLOAD = "{bucket}/{path}", "/v1/buckets/{bucket}", "/v1/uploads/{upload}"
+#: {path: what follows the method in the name, as in GetObject}
+NOUNS = {
+    f"/v1/files/{_FILE}": "Object",
+    f"/v1/acls/{_FILE}": "ObjectAcl",
+    f"/v1/legal-holds/{_FILE}": "ObjectLegalHold",
+    f"/v1/metadata/{_FILE}": "ObjectAttributes",
+    f"/v1/retention/{_FILE}": "ObjectRetention",
+    f"/v1/tags/{_FILE}": "ObjectTagging",
+    "/v1/archives/{bucket}": "Archive",
+    "/v1/chunks/{id}": "Chunk",
+    _BUCKET: "Bucket",
+    f"{_BUCKET}/cors": "BucketCors",
+    f"{_BUCKET}/encryption": "BucketEncryption",
+    f"{_BUCKET}/lifecycle": "BucketLifecycleConfiguration",
+    f"{_BUCKET}/notifications": "BucketNotificationConfiguration",
+    f"{_BUCKET}/object-lock": "ObjectLockConfiguration",
+    f"{_BUCKET}/policy": "BucketPolicy",
+    f"{_BUCKET}/tags": "BucketTagging",
+    f"{_BUCKET}/versioning": "BucketVersioning",
+}
+NAMES = {
+    ("GET", "/v1/buckets"): "ListBuckets",
+    ("GET", "/v1/files"): "ListBuckets",
+    ("PUT", _BUCKET): "CreateBucket",
+    ("GET", "/v1/files/{bucket}"): "ListObjects",
+    ("POST", "/v1/files/{bucket}"): "PostObject",
+    ("POST", "/v1/copies"): "CopyObject",
+    ("POST", "/v1/deletes/{bucket}"): "DeleteObjects",
+    ("GET", "/v1/versions/{bucket}"): "ListObjectVersions",
+    ("GET", f"/v1/versions/{_FILE}"): "ListObjectVersions",
+    ("GET", "/v1/watch/{bucket}"): "ListenBucketNotification",
+    ("GET", f"{_BUCKET}/uploads"): "ListMultipartUploads",
+    ("POST", "/v1/uploads"): "CreateMultipartUpload",
+    ("GET", _UPLOAD): "ListParts",
+    ("PUT", f"{_UPLOAD}/parts/{{number}}"): "UploadPart",
+    ("POST", f"{_UPLOAD}/complete"): "CompleteMultipartUpload",
+    ("DELETE", _UPLOAD): "AbortMultipartUpload",
+}
+
+
+def operation_name(method: str, path: str) -> str:
+    """Return the name of a route. path: its template."""
+    return NAMES.get((method, path)) or (method.title() + NOUNS[path] if path in NOUNS else f"{method} {path}")

@@ -1,0 +1,58 @@
+"""A client's text as logs and traces may show it. Pure.
+
+Their readers must not be able to use signed URLs, nor see tokens, passwords, keys or the codes of logins. Clients spell
+these in many ways, so a query shows only the values of fields that are known to be harmless.
+"""
+
+import re
+from urllib.parse import unquote
+
+HIDDEN = "..."
+#: Of a request target in the log of a failure, and of the value of a header anywhere.
+LOGGED_SIZE_MAX, FIELD_SIZE_MAX = 500, 200
+_HARMLESS = frozenset({
+    "action", "after", "at", "bucket", "bypass_governance", "consistency", "deep", "delimiter", "dry_run",
+    "durationseconds", "encoding-type", "events", "expires", "fetch-owner", "force", "key-marker", "ldapusername",
+    "limit", "list-type", "marker", "max-buckets", "max-keys", "max-parts", "max-uploads", "names", "node",
+    "part-number-marker", "partnumber", "path", "prefix", "r", "response-content-disposition", "response-content-type",
+    "rolearn", "rolesessionname", "size", "start-after", "suffix", "upload-id-marker", "uploadid", "version",
+    "version-id-marker", "version_id", "versionid", "w", "watch", "x-amz-algorithm", "x-amz-date", "x-amz-expires",
+    "x-amz-signedheaders", "x-id",
+})  # fmt: skip
+#: Short words. Anything else in the place of a name may be a value that has lost its own.
+_NAME = re.compile(r"(?:[a-z]{1,18}[-_]){0,8}(?:[a-z]{1,18}|md5|sha256)|", re.IGNORECASE)
+#: A client that encodes a signed URL once too often sends its query as a part of the path, or of another value.
+_STRAY_FIELD = re.compile(
+    r"(?:[?&;#]|%(?:25){0,3}(?:3F|26|3B|23))(?:[a-z_-]{0,50}"
+    r"(?:signature|token|password|secret|credential|keyid|customer-key(?:-md5)?)|key|code)(?:=|%(?:25){0,3}3D)",
+    re.IGNORECASE,
+)
+#: A name means the same with percent-encoded letters, digits or dashes.
+_NEEDLESS_ESCAPE = re.compile("%(2D|5F|3[0-9]|[46][1-9A-F]|[57][0-9A])", re.IGNORECASE)
+_USER = re.compile(r"^([a-z]+://)[^/]*@", re.IGNORECASE)
+
+
+def redacted(target: str) -> str:
+    """Return a request target without secrets."""
+    path, mark, query = _NEEDLESS_ESCAPE.sub(lambda escape: unquote(escape[0]), target).partition("?")
+    return without_stray_query(_USER.sub(r"\1", path)) + mark + "&".join(map(_redacted_field, query.split("&")))
+
+
+def _redacted_field(field: str) -> str:
+    name, mark, value = field.partition("=")
+    if name.lower() in _HARMLESS:
+        return name + mark + without_stray_query(value)
+    return name + mark + (value and HIDDEN) if _NAME.fullmatch(name) else HIDDEN
+
+
+def without_stray_query(text: str) -> str:
+    """Return a path or value up to the first secret field of a query that has slipped into it."""
+    found = _STRAY_FIELD.search(text)
+    return text if found is None else text[: found.end()] + HIDDEN
+
+
+def bounded(text: str, size_max: int) -> str:
+    """Return a text with a bounded length, and without the surrogates that encoders refuse."""
+    if text.isascii():
+        return text[:size_max]
+    return text[:size_max].encode("utf-8", "backslashreplace").decode()[:size_max]
