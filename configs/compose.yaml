@@ -1,7 +1,7 @@
 # Three nodes on one machine, with TLS. Make secrets first, then start:
 #   configs/make-secrets.sh
 #   docker-compose -f configs/compose.yaml up -d --build
-# A file goes in by:
+# An object goes in by:
 #   curl --cacert configs/secrets/tls.pem -H "Authorization: Bearer $(cat configs/secrets/http-token)" \
 #     -T FILE https://127.0.0.1:8081/v1/files/demo/FILE
 # For another base image, or one pinned by its digest: BASE=python:3.11-slim-bookworm@sha256:... docker-compose ... build

@@ -155,7 +155,7 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         """Return the key after `rights` are added to what it may do in the cluster."""
         if self.is_anonymous:
             raise RequestInvalid(
-                "rights", "requests without a key get no rights in the cluster; name a bucket, or make a key"
+                "rights", "requests without a key get no permissions in the cluster; name a bucket, or make a key"
             )
         held = {*self.rights, *rights}
         return msgspec.structs.replace(self, rights=tuple(right for right in CLUSTER_RIGHTS if right in held))

@@ -37,11 +37,11 @@ NewBucketBody = Annotated[NewBucket, Meta(extra_json_schema={"if": _KEEP_BOTH, "
 
 
 class Bucket(Result, frozen=True):
-    """A bucket, its consistency settings (`policy`), its quota, what it holds, and the rules that delete its files.
+    """A bucket, its consistency settings (`policy`), its quota, what it holds, and the rules that delete its objects.
 
-    size_bytes: of all its files, with all their versions, without copies. files and size_bytes are null while no owner
-    of some files can be reached, and for a key that may not list the whole bucket. Writes of the last moment may be
-    missing.
+    size_bytes: of all its objects, with all their versions, without replicas. files and size_bytes are null while no
+    owner of some objects can be reached, and for a key that may not list the whole bucket. Writes of the last moment
+    may be missing.
 
     public: what everyone may do in it without a key; null while that cannot be read. full_lifecycle: present if
     rules have clauses about versions, which `lifecycle` omits for older clients. lifecycle_with_filters: all rules,
@@ -49,7 +49,7 @@ class Bucket(Result, frozen=True):
 
     has_public_folders: some folder has a grant for everyone. has_public_policy: its access policy has a public
     statement in effect that needs no key. has_deny: that policy has a Deny, which may restrict public access.
-    has_public_files: everyone may read those of its files that have the ACL public-read, if there are any.
+    has_public_files: everyone may read those of its objects that have the ACL public-read, if there are any.
     website_urls: present if it is a website; empty if this node does not serve it.
     quota_counts_uploads: incomplete multipart uploads count towards the size of its quota.
     """

@@ -14,8 +14,8 @@ DELETES_MAX, DELETES_SIZE_BYTES_MAX = 1000, 1 << 20
 
 
 class FileToDelete(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """One delete. version_id: remove this version for good. if_match: the ETag that the file or the version must have,
-    without quotes. bypass_governance: remove the version even under governance retention."""
+    """One delete. version_id: remove this version for good. if_match: the ETag that the object or the version must
+    have, without quotes. bypass_governance: remove the version even under governance retention."""
 
     path: FilePath
     version_id: VersionId | UnsetType = UNSET
@@ -32,7 +32,7 @@ class FilesToDelete(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class DeleteResult(Result, frozen=True):
     """The outcome of one delete.
 
-    status: that a DELETE of this file would have had; 204 if it succeeded. version_id: of the delete marker that was
+    status: that a DELETE of this object would have had; 204 if it succeeded. version_id: of the delete marker that was
     added, or of the version that was removed; empty without versioning. error: null if it succeeded. evidence: the
     further fields of the error.
     """

@@ -14,7 +14,7 @@ BY_MASTER_KEY, BY_CUSTOMER_KEY = "SSE-S3", "SSE-C"
 
 
 class StoredFile(Result, frozen=True):
-    """A file after its PUT. stored_on: nodes that have confirmed it. version_id: empty without versioning."""
+    """An object after its PUT. stored_on: nodes that have confirmed it. version_id: empty without versioning."""
 
     bucket: str
     path: str
@@ -26,16 +26,16 @@ class StoredFile(Result, frozen=True):
 
 
 class StoredFiles(Result, frozen=True):
-    """The files of a form after its POST."""
+    """The objects that the POST of a form has stored."""
 
     files: list[StoredFile]
 
 
 class FileVersion(Result, frozen=True):
-    """One version of a file.
+    """One version of an object.
 
     version: its stamp. kind: "file" or "tombstone". metadata: X-Meta-* fields without the prefix. headers: other fields
-    that the file was stored with and is served with, such as Content-Encoding and X-Dynafs-Encryption.
+    that the object was stored with and is served with, such as Content-Encoding and X-Dynafs-Encryption.
     """
 
     version: str
@@ -49,7 +49,7 @@ class FileVersion(Result, frozen=True):
 
 
 class ListedFile(Result, frozen=True):
-    """A file in a listing: its newest version, as in FileVersion. siblings: concurrent versions beside it."""
+    """An object in a listing: its newest version, as in FileVersion. siblings: concurrent versions beside it."""
 
     path: str
     version: str
@@ -65,7 +65,7 @@ class ListedFile(Result, frozen=True):
 
 
 class FilePage(Result, frozen=True, omit_defaults=True):
-    """A page of a bucket's files. prefixes: names folded at the delimiter. cursor: of the next page, null at the last
+    """A page of a bucket's objects. prefixes: names folded at the delimiter. cursor: of the next page, null at the last
     one.
 
     Only in a listing of the past: at_unix_ms: how `at` was understood. unavailable: paths whose version of that time is
@@ -97,7 +97,7 @@ class Sibling(FileVersion, frozen=True):
 
 
 class Siblings(Result, frozen=True):
-    """The concurrent versions of a file, the newest first. context: sent with a write, it replaces all of them."""
+    """The concurrent versions of an object, the newest first. context: sent with a write, it replaces all of them."""
 
     bucket: str
     path: str
@@ -106,7 +106,7 @@ class Siblings(Result, frozen=True):
 
 
 class Fragment(Result, frozen=True):
-    """One fragment of an erasure-coded chunk. slot: 0 to 3 for data, 4 and 5 for parity. state: as of a copy."""
+    """One fragment of an erasure-coded chunk. slot: 0 to 3 for data, 4 and 5 for parity. state: as of a replica."""
 
     slot: Count
     node: str
@@ -114,8 +114,8 @@ class Fragment(Result, frozen=True):
 
 
 class ChunkCopies(Result, frozen=True):
-    """One chunk of a file. copies: {owner: "present", "missing", "quarantined", or the code of an error}.
-    size_bytes: null from nodes of earlier releases, and in an encrypted file, whose chunks are no pieces of its
+    """One chunk of an object. copies: {owner: "present", "missing", "quarantined", or the code of an error}.
+    size_bytes: null from nodes of earlier releases, and in an encrypted object, whose chunks are no pieces of its
     contents. fragments: empty unless it is erasure-coded; `copies` then has their holders, each with the state of its
     worse fragment."""
 
@@ -127,7 +127,7 @@ class ChunkCopies(Result, frozen=True):
 
 
 class FileMetadata(Result, frozen=True):
-    """A version of a file, as in FileVersion, its locks, and where its data lies.
+    """A version of an object, as in FileVersion, its locks, and where its data lies.
 
     is_inline: the contents are in the record, there are no chunks. record: {owner: "current", "stale", "missing", or
     the code of an error}. next: number of the first chunk of the next page, null at the last one. tags: null if the

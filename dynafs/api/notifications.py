@@ -10,8 +10,8 @@ from dynafs.files.notifications import Rules
 
 
 class FileEvent(Result, frozen=True):
-    """One change of a file. event: its name in S3. sequencer: sorts the writes of one file. key_id, address: of the
-    client. Only a stored file has a size, a type, metadata and s3_etag, the ETag as S3 shows it."""
+    """One change of an object. event: its name in S3. sequencer: sorts the writes of one object. key_id, address: of
+    the client. Only a stored object has a size, a type, metadata and s3_etag, the ETag as S3 shows it."""
 
     event: str
     bucket: str

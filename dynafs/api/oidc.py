@@ -30,7 +30,7 @@ class ProviderSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
 
 
 class RoleSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Rights as in `KeySpec`, for users of a provider. provider: as in `Trust`.
+    """Permissions as in `KeySpec`, for users of a provider. provider: as in `Trust`.
     match, like: as in `Trust`; giving `match` or a pattern replaces both.
     open_to_world: confirms a change after which any stranger can get the role; it is not stored."""
 

@@ -40,8 +40,8 @@ class PolicyProblems(Result, frozen=True):
 class AccessQuestion(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A request to evaluate without carrying it out.
 
-    action: a right such as read, or an action such as s3:GetObject. path: a file, a folder with its slash, or empty for
-    the bucket. context: the values of condition keys, such as aws:SourceIp.
+    action: a permission such as read, or an action such as s3:GetObject. path: an object, a folder with its slash, or
+    empty for the bucket. context: the values of condition keys, such as aws:SourceIp.
     """
 
     action: Annotated[str, Meta(max_length=100)]
@@ -69,7 +69,7 @@ class AccessAnswer(Result, frozen=True):
 
 
 class PathAccess(Result, frozen=True):
-    """actions: those that the caller may take on a file, in a folder, and on their bucket. folders: the topmost ones
+    """actions: those that the caller may take on an object, in a folder, and on their bucket. folders: the topmost ones
     that it may list; [""] for the whole bucket. writable_folders: the same for uploads. may_watch: whether it may
     receive the bucket's change events."""
 

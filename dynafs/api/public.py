@@ -18,7 +18,7 @@ class PublicEntry(Result, frozen=True):
     places: the name under which a grant was made, or a statement's resources. rights: of a grant, or a statement's
     actions. statement: as JSON, with its conditions and exceptions. suspended_by: a switch of the bucket's public
     access block, or the expiry of the key `anonymous`; empty while it is in effect. has_deny: the bucket's policy has a
-    Deny, which may refuse some of this. The source file_acls stands for all files of a bucket that have the ACL
+    Deny, which may refuse some of this. The source file_acls stands for all objects of a bucket that have the ACL
     public-read; they are not searched for.
     """
 

@@ -30,11 +30,11 @@ Place = tuple[str | Count, ...]
 class BucketSpec(NewBucket, frozen=True, kw_only=True):
     """A bucket. A field that is given replaces that setting as a whole; the others stay as they are.
 
-    for_copies: r and w apply only if the cluster has this many copies. owner: the key that may do everything in it, as
-    if it had created it. public: the rights of everyone. ownership: S3's object ownership, empty for none.
+    for_copies: r and w apply only if the cluster has this many replicas. owner: the key that may do everything in it,
+    as if it had created it. public: the permissions of everyone. ownership: S3's object ownership, empty for none.
     object_lock: also enables versioning; it cannot be turned off. default_retention: null for none.
-    policy: JSON text, empty for none. encryption: the default for new files, empty for none. blocked_encryption: what
-    new files must not have, empty for none. quota_counts_uploads: as in `Bucket`. Pruning removes neither these nor
+    policy: JSON text, empty for none. encryption: the default for new objects, empty for none. blocked_encryption: what
+    new objects must not have, empty for none. quota_counts_uploads: as in `Bucket`. Pruning removes neither these nor
     the website.
     """
 

@@ -6,7 +6,7 @@ from dynafs.api.result import Result
 
 
 class Tags(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """All tags of a file (at most 10) or a bucket (at most 50).
+    """All tags of an object (at most 10) or a bucket (at most 50).
 
     tags: {key: value}. A key has 1 to 128 and a value up to 256 letters, digits, spaces and `_.:/=+-@`.
     """
@@ -15,7 +15,7 @@ class Tags(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class FileTags(Result, frozen=True):
-    """The tags of a version of a file. etag: of its contents. version_id: empty without versioning."""
+    """The tags of a version of an object. etag: of its contents. version_id: empty without versioning."""
 
     tags: dict[str, str]
     etag: str

@@ -20,7 +20,7 @@ MetadataValue = Annotated[str, Meta(extra_json_schema={"format": "label"})]
 
 
 class NewUpload(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A file that will arrive in parts.
+    """An object that will arrive in parts.
 
     content_type: by default what the path suggests. metadata: X-Meta-* fields without the prefix.
     """
@@ -42,9 +42,9 @@ class UploadPart(Result, frozen=True):
 class Upload(Result, frozen=True):
     """An upload in parts.
 
-    part_unit_bytes: size of the file's chunks. If all parts but the last have a multiple of it, the file has the ETag
-    that it would have after one PUT. expires_unix_ms: what is left then is deleted. file: the result, null until the
-    upload is complete; then its parts are gone.
+    part_unit_bytes: size of the object's chunks. If all parts but the last have a multiple of it, the object has the
+    ETag that it would have after one PUT. expires_unix_ms: what is left then is deleted. file: the result, null until
+    the upload is complete; then its parts are gone.
     """
 
     id: str
@@ -81,7 +81,7 @@ class UploadPage(Result, frozen=True):
 
 
 class Copy(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A copy of a file, whose contents do not move. is_move: delete the source afterwards.
+    """A copy of an object, whose contents do not move. is_move: delete the source afterwards.
 
     content_type, metadata: of the copy; what is left out stays as it is. Both names may be the same, to change these.
     from_version_id: copy this version; onto its own path, that makes it current again.

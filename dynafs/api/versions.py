@@ -38,7 +38,7 @@ class VersioningChange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class VersionEntry(Result, frozen=True):
-    """A version or delete marker in a listing. Locks are shown only to a key that may read the file."""
+    """A version or delete marker in a listing. Locks are shown only to a key that may read the object."""
 
     path: str
     version_id: str
@@ -66,8 +66,8 @@ class VersionPage(Result, frozen=True):
 class RestoreRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One page of a restore.
 
-    path: "" is the bucket, "a/" a folder, "a" the file a and the folder a/. cursor: of the page before; it carries the
-    time that `at` meant on the first page. limit: files to examine.
+    path: "" is the bucket, "a/" a folder, "a" the object a and the folder a/. cursor: of the page before; it carries
+    the time that `at` meant on the first page. limit: objects to examine.
     """
 
     at: PastTime
@@ -78,7 +78,7 @@ class RestoreRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class RestoreChange(Result, frozen=True):
-    """A file that differed from its earlier state.
+    """An object that differed from its earlier state.
 
     action: "restored" from `version_id`; "deleted", because it did not exist then; or left alone as "unavailable" (its
     version of that time is not kept), "conflict" (it was written meanwhile) or "failed" (see `error`).
@@ -96,7 +96,7 @@ class RestoreProgress(Result, frozen=True):
 
     at_unix_ms: how `at` was understood. started_unix_ms: a restore to this time undoes all pages. warnings: why the
     history of that time may be incomplete. cursor: of the next page, null at the last one. absent: those of the
-    unchanged files that exist neither then nor now. bucket_created_unix_ms: null from nodes before 0.3.
+    unchanged objects that exist neither then nor now. bucket_created_unix_ms: null from nodes before 0.3.
     """
 
     bucket: str

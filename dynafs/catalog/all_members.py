@@ -27,7 +27,7 @@ def check_none_hidden(cluster: Cluster, doing: str, quorum: QuorumPolicy, defaul
     if (away := cluster.view.away) and quorum.may_hide(default, cluster.view.n):
         why = "has consistency 'available'" if quorum.is_available else "acknowledges writes at too few replicas"
         names = ", ".join(sorted(away))
-        raise NotSafe(doing, [f"the bucket {why}, so {names} may have the only record of a file; {BRING_BACK}"])
+        raise NotSafe(doing, [f"the bucket {why}, so {names} may have the only record of an object; {BRING_BACK}"])
 
 
 def check_all_upgraded(cluster: Cluster, doing: str, feature: Feature | GatedFeature) -> None:

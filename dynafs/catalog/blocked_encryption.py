@@ -25,7 +25,7 @@ class BlockedEncryption:
         read = self._settings.find if self._gate.is_enabled(features.BLOCKED_SSE_C) else self._settings.shown
         with suppress(NotFound):  # the write may create it
             if SETTING in await read(bucket):
-                raise CustomerKeyBlocked(f"the bucket {bucket} blocks new files with a customer key (SSE-C)")
+                raise CustomerKeyBlocked(f"the bucket {bucket} blocks new objects with a customer key (SSE-C)")
 
     async def set(self, bucket: str, *, is_on: bool) -> bool:
         """Store the setting, and return whether it has changed; all nodes follow after `wait_out_caches`. Raises

@@ -69,4 +69,4 @@ class FileAclSwitch(NamedTuple):
 
 
 def _doing(bucket: str) -> str:
-    return f"turning on the ACLs of files in bucket {bucket}"
+    return f"turning on the ACLs of objects in bucket {bucket}"

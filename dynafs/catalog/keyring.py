@@ -99,7 +99,7 @@ class Keyring:
         """Return the id and the key for new files. Raises NotSupported, MasterKeyUnavailable."""
         self.check_on()
         if self.stored.is_giving_up:
-            raise MasterKeyUnavailable("there is no key for new files until `dynafs encryption give-up` has finished")
+            raise MasterKeyUnavailable("there is no key for new objects until `dynafs encryption give-up` has finished")
         key_id = self.stored.current_id
         return key_id, self.find(key_id)
 
@@ -139,7 +139,7 @@ class Keyring:
         cause = "has the wrong master key" if self.opened.closed_with(key_id) else f"does not know store key {key_id}"
         return MasterKeyUnavailable(
             f"{self._cluster.me} {cause if self.master_keys else 'has no master key'}, so it cannot read or write "
-            "encrypted files; use another node, or see `dynafs encryption status`"
+            "encrypted objects; use another node, or see `dynafs encryption status`"
         )
 
     def _on_ring_learned(self, _: RingState, state: RingState) -> None:

@@ -61,11 +61,11 @@ class Moment(NamedTuple):
         """Yield what the heads of some files reveal about versions that were removed for good."""
         heads = [(one, one.head.history) for one in files if one.head.history is not None]
         if any(one.is_unavailable and head.first <= self.number for one, head in heads):
-            yield f"some files existed then, but their versions of that time were removed for good, {_REMOVED_BY}"
+            yield f"some objects existed then, but their versions of that time were removed for good, {_REMOVED_BY}"
         # Only the removal of a newer version makes an older one current again, and that changes the head.
         if any(head.has_row and head.number <= self.number < head.revision for _, head in heads):
             yield (
-                "the newest versions of some files were removed for good; if one of those was current then, an older "
+                "the newest versions of some objects were removed for good; if one of those was current then, an older "
                 "version stands in for it"
             )
 
@@ -82,7 +82,7 @@ class Moment(NamedTuple):
         for rule in lifecycle.rules:
             is_related = rule.prefix.startswith(prefix) or prefix.startswith(rule.prefix)
             if is_related and rule.expires_versions and now_ms - self.at_ms >= (rule.noncurrent_days or 0) * DAY_MS:
-                yield f"lifecycle rule {rule.id!r} may have removed versions and deleted files from that time"
+                yield f"lifecycle rule {rule.id!r} may have removed versions and deleted objects from that time"
 
 
 class PastFile(NamedTuple):

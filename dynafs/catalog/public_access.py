@@ -117,6 +117,6 @@ def _check(key: AccessKey, bucket: str, rights: Sequence[BucketRight], now_ms: i
         scopes = " and ".join(scope for scope in key.grants if scope != bucket and covers(scope, bucket))
         raise RequestInvalid(
             "bucket",
-            f"an operator has granted everyone rights in all buckets named {scopes}; `dynafs key deny anonymous` takes "
-            "them",
+            f"an operator has granted everyone permissions in all buckets named {scopes}; `dynafs key deny anonymous` "
+            "takes them",
         )

@@ -22,7 +22,7 @@ from dynafs.errors import DynafsError
 @connected_without_json
 def lock(
     connection: Connection,
-    name: Annotated[str, path_argument("The lock: a file that exists while it is held.")],
+    name: Annotated[str, path_argument("The lock: an object that exists while it is held.")],
     command: Annotated[list[str], typer.Argument(metavar="-- COMMAND", help="The command and its arguments.")],
     wait: Annotated[bool, typer.Option("--wait", help="Wait while another client holds the lock.")] = False,
 ) -> None:

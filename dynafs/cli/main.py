@@ -21,7 +21,7 @@ app = typer.Typer(
     pretty_exceptions_enable=False,
     rich_markup_mode=None,
     context_settings={"help_option_names": ["--help", "-h"]},
-    help="A replicated file store. Exit codes: 0 done, 1 not found or refused, 2 wrong usage, unreachable or unsafe.",
+    help="A replicated object store. Exit codes: 0 done, 1 not found or refused, 2 wrong usage, unreachable or unsafe.",
 )
 
 

@@ -171,7 +171,7 @@ CaOption = Annotated[
 ]
 IfMatchOption = Annotated[
     str | None,
-    typer.Option("--if-match", metavar="ETAG", help="Only while the file has this ETag, as `dynafs stat` shows it."),
+    typer.Option("--if-match", metavar="ETAG", help="Only while the object has this ETag, as `dynafs stat` shows it."),
 ]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON.", callback=_inherited)]
 YesOption = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]

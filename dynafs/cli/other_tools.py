@@ -12,8 +12,8 @@ _ADVICE = {
     "s3 s3api": "leave out s3, as in: dynafs ls s3://BUCKET",
     "presign": "dynafs share prints a presigned URL",
     "pipe": "dynafs put - BUCKET/PATH uploads standard input",
-    "find": "dynafs ls -r lists all files",
-    "head": "dynafs cat prints a file",
+    "find": "dynafs ls -r lists all objects",
+    "head": "dynafs cat prints an object",
     "ilm": "see dynafs lifecycle",
     "undo": "see dynafs restore",
     "anonymous": "see dynafs public, and dynafs key allow anonymous",
@@ -49,8 +49,8 @@ _ADVICE = {
 }
 #: Likewise, for words in the place of the first command.
 _COMMAND_ADVICE = {
-    "version": "use dynafs --version; for the versions of files, see dynafs versioning",
-    "versions history": "dynafs ls --versions lists the versions of files",
+    "version": "use dynafs --version; for the versions of objects, see dynafs versioning",
+    "versions history": "dynafs ls --versions lists the versions of objects",
     "health healthcheck info check doctor ping ready df": _HEALTH,
     "heal repair resync fsck": "nodes repair data by themselves: see dynafs status; dynafs scrub verifies a disk",
     "event events webhook webhooks notification notifications": (
@@ -61,9 +61,9 @@ _COMMAND_ADVICE = {
     "admin": "see dynafs status, dynafs key and dynafs ring",
     "user users keys accesskey": "see dynafs key",
     "sso idp": "see dynafs oidc",
-    "bucket buckets list": "dynafs ls lists buckets and files, dynafs mb makes a bucket, and dynafs rb deletes one",
+    "bucket buckets list": "dynafs ls lists buckets and objects, dynafs mb makes a bucket, and dynafs rb deletes one",
     "upload download": "use dynafs put and dynafs get",
-    "delete remove": "use dynafs rm for files, and dynafs rb for buckets",
+    "delete remove": "use dynafs rm for objects, and dynafs rb for buckets",
     "backup replicate replication": "see dynafs mirror",
     "nodes disks": "dynafs ring status lists them",
     "join": _JOIN,

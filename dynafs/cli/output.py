@@ -141,5 +141,5 @@ def split_target(target: str, *, has_recursive: bool = False) -> tuple[str, str]
     if not bucket or not path:
         example = f", such as {bucket}/photo.jpg" if bucket else ""
         whole = ", or add -r for the whole bucket" if bucket and has_recursive else ""
-        fail(f"'{target}': name a file as BUCKET/PATH{example}{whole}", EXIT_USAGE)
+        fail(f"'{target}': name an object as BUCKET/PATH{example}{whole}", EXIT_USAGE)
     return bucket, path

@@ -48,4 +48,4 @@ def bucket_argument(meaning: str) -> Any:
 
 
 BucketArgument = Annotated[str, bucket_argument("A bucket.")]
-FileArgument = Annotated[str, path_argument("A file in the cluster.")]
+FileArgument = Annotated[str, path_argument("An object in the cluster.")]

@@ -77,7 +77,7 @@ class DeleteCalls(Connection):
                 return None
             raise
         if [one.path for one in found.files] != [one.path for one in files]:
-            raise AnswerUnexpected(f"unexpected response from {self.url}: the outcomes of other files", url=self.url)
+            raise AnswerUnexpected(f"unexpected response from {self.url}: the outcomes of other objects", url=self.url)
         return found.files
 
     async def _delete_singly(self, bucket: str, files: list[FileToDelete]) -> list[DeleteResult]:

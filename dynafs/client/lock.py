@@ -117,7 +117,7 @@ class Lock:
             return None
         except (msgspec.MsgspecError, UnicodeDecodeError):
             pass
-        raise AnswerUnexpected(f"{self._bucket}/{self._path} is a file, but no lock")
+        raise AnswerUnexpected(f"{self._bucket}/{self._path} is an object, but no lock")
 
     async def _replace(self, etag: str) -> bool:
         """Replace the entry with this ETag, empty for none, by the next one; return whether that certainly worked."""

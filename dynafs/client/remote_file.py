@@ -22,7 +22,7 @@ class RemoteFile:
     one version. version_id: empty without versioning. encryption: "SSE-S3", "SSE-C", or empty.
     """
 
-    def __init__(self, response: aiohttp.ClientResponse, name: str = "the file") -> None:
+    def __init__(self, response: aiohttp.ClientResponse, name: str = "the object") -> None:
         """name: for messages."""
         self._response, self._name = response, name
         headers = response.headers

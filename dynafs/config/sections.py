@@ -52,7 +52,7 @@ class MemberSettings(Section, frozen=True):
     address: str
     """HOST:PORT for its peers. Host names are resolved again at every connection."""
     zone: str = "default"
-    """Failure domain (host, rack, site). Copies go to distinct zones if there are enough."""
+    """Failure domain (host, rack, site). Replicas go to distinct zones if there are enough."""
     weight: Weight = 1.0
     """Share of data relative to the other nodes, above 0."""
 
@@ -76,12 +76,12 @@ class NodeSettings(Section, frozen=True):
     """TCP and UDP port for gossip, on the host of `listen`. 0: any free port; set one if there is a firewall between
     nodes. Default with --data, or for a single node without cluster.members: the peer port plus 100."""
     one_round_writes: bool = True
-    """Replace files in one round of requests to their owners where that is safe, instead of two."""
+    """Replace objects in one round of requests to their owners where that is safe, instead of two."""
     machine: str = ""
     """Nodes with the same machine are shown, drained and restarted together. `dynafs serve` sets it, and `disk`, when
     it runs several nodes."""
     disk: str = ""
-    """Name of the node's disk on its machine. A ring change never puts two copies on one disk. Empty: its own."""
+    """Name of the node's disk on its machine. A ring change never puts two replicas on one disk. Empty: its own."""
 
 
 class ClusterSettings(Section, frozen=True):
@@ -98,7 +98,7 @@ class ClusterSettings(Section, frozen=True):
     secret_previous_file: str = ""
     """File that has the secret before, instead of `secret_previous`."""
     n: Copies = 3
-    """Copies of all data when the cluster is founded. Keep it as it is; `dynafs ring stage copies` adds copies."""
+    """Replicas of all data when the cluster is founded. Keep it as it is; `dynafs ring stage copies` adds replicas."""
     partitions: Annotated[int, Meta(ge=1, le=PARTITION_COUNT_MAX)] = 1024
     """Slices of the hash space: a power of two up to 65536. Fixed for the lifetime of the cluster."""
     members: tuple[MemberSettings, ...] = ()
@@ -115,7 +115,7 @@ class ClusterSettings(Section, frozen=True):
     chunk_size_bytes: Annotated[int, Meta(ge=CHUNK_SIZE_BYTES_MIN, le=CHUNK_SIZE_BYTES_MAX)] = 4 * MIB
     """Size of a chunk in new buckets: a power of two from 64 KiB to 16 MiB."""
     inline_limit_bytes: Annotated[int, Meta(ge=0, le=64 * KIB)] = 64 * KIB
-    """Files up to this size are stored in their record instead of in chunks; 0 to 64 KiB."""
+    """Objects up to this size are stored in their record instead of in chunks; 0 to 64 KiB."""
     max_clock_skew_ms: Annotated[int, Meta(ge=1, le=DAY_S * 1000)] = 60_000
     """Writes with a time further in the future are rejected. A lower value detects wrong clocks sooner."""
     founding_quorum: Literal["majority", "all"] = "majority"
@@ -146,7 +146,7 @@ class HttpSettings(Section, frozen=True):
     them need the same host here. Empty: none."""
     advertise: str = ""
     """HOST:PORT for clients if it differs from `listen`, for example behind address translation. Clients use it to send
-    requests directly to the owners of a file."""
+    requests directly to the owners of an object."""
     tls_certificate: str = ""
     """PEM file with the certificate for HTTPS, followed by those of intermediate authorities. Read again when it
     changes. Empty: HTTP without TLS."""
@@ -163,7 +163,7 @@ class HttpSettings(Section, frozen=True):
     """File that has the token, instead of `token`. Only the node's user may be able to read it."""
     insecure: bool = False
     """Serve a public address without a token or without TLS. Without a token, anyone with access to it can read and
-    delete all files; without TLS, anyone on the way to it can read files and keys."""
+    delete all objects; without TLS, anyone on the way to it can read objects and keys."""
     allowed_hosts: tuple[str, ...] = ()
     """Host names, besides the listen address, that browsers may use for a node without a token."""
     header_size_bytes_max: Annotated[int, Meta(ge=KIB, le=MIB)] = 16 * KIB
@@ -230,7 +230,7 @@ class S3Settings(Section, frozen=True):
     allowed_origins: tuple[str, ...] = ()
     """Web pages whose scripts may use the API in browsers, for example "https://app.example.com"; "*" for all."""
     has_encrypted_disks: bool = False
-    """The disks of all nodes are encrypted: accept files for which clients ask for encryption by the server (AES256),
+    """The disks of all nodes are encrypted: accept objects for which clients ask for encryption by the server (AES256),
     instead of refusing them."""
     shared_listen: str = ""
     """HOST:PORT that several nodes on one machine share, like http.shared_listen; with or without `listen`."""
@@ -284,7 +284,7 @@ class StorageSettings(Section, frozen=True):
     """Refuse to start unless node.data_dir and index_dir are each a mount point, or directly inside one, other than
     the root file system."""
     checkpoint_interval_s: Annotated[float, Meta(ge=0, le=3650 * DAY_S)] = 3600.0
-    """How often the index is copied while the cluster keeps a single copy of each file. 0: never."""
+    """How often the index is copied while the cluster keeps a single replica of each object. 0: never."""
 
 
 class LimitSettings(Section, frozen=True):
@@ -342,7 +342,7 @@ class TimeoutSettings(Section, frozen=True):
 
 
 class HealingSettings(Section, frozen=True):
-    """Background jobs that bring copies together and remove unused data."""
+    """Background jobs that bring replicas together and remove unused data."""
 
     handoff_interval_s: Period = 60.0
     """How often a node tries to deliver its hints. It also does so as soon as a peer comes up."""
@@ -424,7 +424,7 @@ class EncryptionSettings(Section, frozen=True):
     master_key_previous_file: str = ""
     """File that has the key before. Or DYNAFS_MASTER_KEY_PREVIOUS_FILE."""
     is_keyless: bool = False
-    """This node gets no master key on purpose: it stores and repairs encrypted files, but cannot read them."""
+    """This node gets no master key on purpose: it stores and repairs encrypted objects, but cannot read them."""
 
 
 class LogSettings(Section, frozen=True):

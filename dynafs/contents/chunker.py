@@ -213,7 +213,9 @@ class Chunker:
         """Start storing the chunk that ends with these pieces; waits while too many are in flight. Raises
         RequestInvalid for too large a file. is_final: nothing follows, so a file's only chunk needs no task."""
         if len(self._ids) >= FILE_CHUNKS_MAX:
-            raise RequestInvalid("body", f"a file has at most {FILE_CHUNKS_MAX} chunks; use a bucket with larger ones")
+            raise RequestInvalid(
+                "body", f"an object has at most {FILE_CHUNKS_MAX} chunks; use a bucket with larger ones"
+            )
         if self.lease.is_due and not is_final:
             self._renew_in_background()
         while len(self._sends) >= self._sends_max and len(self._sends) >= self._services.chunks.writes_in_flight_min:

@@ -58,8 +58,8 @@ def customer_file_key(envelope: Envelope | None, customer_key: bytes | None) -> 
     CustomerKeyWrong."""
     if envelope is None or not envelope.has_customer_key:
         if customer_key is not None:
-            raise CustomerKeyUnexpected("the request has a customer key, but the file is not encrypted with one")
+            raise CustomerKeyUnexpected("the request has a customer key, but the object is not encrypted with one")
         return None
     if customer_key is None:
-        raise CustomerKeyRequired("the file is encrypted with a customer key (SSE-C); send that key, through S3")
+        raise CustomerKeyRequired("the object is encrypted with a customer key (SSE-C); send that key, through S3")
     return FileKey.of(envelope, customer_key)

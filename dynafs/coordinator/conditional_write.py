@@ -44,7 +44,7 @@ class Turns:
             async with asyncio.timeout(timeout_s):
                 await self.lock.acquire()
         except TimeoutError:
-            raise Overloaded("too many writes of this file are waiting") from None
+            raise Overloaded("too many writes of this object are waiting") from None
         try:
             yield self
         finally:

@@ -233,7 +233,7 @@ def _remote_error(error: PeerRefused, policy: QuorumPolicy) -> DynafsError:
         case RetentionInvalid.code:
             return RetentionInvalid("retention", error.remote_message.removeprefix("retention: "))
         case Overloaded.code:
-            return Overloaded(f"{error.node} has too many writes of this file")
+            return Overloaded(f"{error.node} has too many writes of this object")
         case OutcomeUnknown.code:
             return OutcomeUnknown()
         case NotSupported.code | BucketStateInvalid.code:

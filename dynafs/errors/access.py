@@ -37,7 +37,7 @@ class Forbidden(DynafsError):
             if right in ("inspect", "operate")
             else " of the cluster"
         )
-        lack = reason or f"the key lacks the right to {right}{where}"
+        lack = reason or f"the key lacks permission to {right}{where}"
         super().__init__(
             "this needs http.token, not an access key" if right == "token" else lack, right=right, bucket=bucket
         )

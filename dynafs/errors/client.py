@@ -21,7 +21,7 @@ class VersionSummary(Protocol):
 
 
 class SiblingsFound(DynafsError):
-    """A file has concurrent versions, and the read named none of them. context: for the write that replaces them."""
+    """An object has concurrent versions, and the read named none of them. context: for the write that replaces them."""
 
     code = "siblings_found"
 
@@ -48,7 +48,7 @@ class SourceChanged(DynafsError):
 
 
 class TargetChanged(DynafsError):
-    """A file that a command would replace or delete was written after the command had looked at it, and stays."""
+    """An object that a command would replace or delete was written after the command had looked at it, and stays."""
 
     code = "target_changed"
 

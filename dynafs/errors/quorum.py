@@ -70,17 +70,17 @@ class Promised(DynafsError):
 
 
 class NewerStored(DynafsError):
-    """This owner has a newer version of the file, and never had the one that was sent."""
+    """This owner has a newer version of the object, and never had the one that was sent."""
 
     code = "newer_stored"
     retryable = True
 
     def __init__(self) -> None:
-        super().__init__("this owner has a newer version of the file")
+        super().__init__("this owner has a newer version of the object")
 
 
 class Replaced(NewerStored):
-    """This owner has a newer version of the file, and may have had the one that was sent before it."""
+    """This owner has a newer version of the object, and may have had the one that was sent before it."""
 
     code = "replaced"
 
@@ -92,13 +92,13 @@ class OutcomeUnknown(DynafsError):
 
     def __init__(self) -> None:
         super().__init__(
-            "other writes hide whether this one took effect before them; read the file before you repeat it",
+            "other writes hide whether this one took effect before them; read the object before you repeat it",
             outcome="unknown",
         )
 
 
 class SessionBehind(DynafsError):
-    """No live node has the client's own write of this file yet; retry after `retry_after_s`."""
+    """No live node has the client's own write of this object yet; retry after `retry_after_s`."""
 
     code = "session_behind"
     retryable = True
@@ -113,40 +113,40 @@ class SessionBehind(DynafsError):
 
 
 class TooManySiblings(DynafsError):
-    """The file has the maximum number of concurrent versions; a client must resolve them before it adds another."""
+    """The object has the maximum number of concurrent versions; a client must resolve them before it adds another."""
 
     code = "too_many_siblings"
 
     def __init__(self, siblings_max: int) -> None:
         super().__init__(
-            f"the file has {siblings_max} concurrent versions; read it and send its X-Dynafs-Context with the write",
+            f"the object has {siblings_max} concurrent versions; read it and send its X-Dynafs-Context with the write",
             siblings_max=siblings_max,
         )
 
 
 class TooManyActors(DynafsError):
     """The record lists the maximum number of actors, and this write would add one more. An owner, or a node that has
-    written the file before, can still write it."""
+    written the object before, can still write it."""
 
     code = "too_many_actors"
     retryable = True
 
     def __init__(self, actors_max: int) -> None:
         super().__init__(
-            f"{actors_max} actors have written the file; an owner of it must coordinate this write",
+            f"{actors_max} actors have written the object; an owner of it must coordinate this write",
             actors_max=actors_max,
         )
 
 
 class ChunkUnavailable(DynafsError):
-    """No reachable owner has an intact copy of the chunk."""
+    """No reachable owner has an intact replica of the chunk."""
 
     code = "chunk_unavailable"
     retryable = True
 
     def __init__(self, chunk_id: str, failures: Mapping[str, str]) -> None:
         super().__init__(
-            f"no reachable node has an intact copy of chunk {chunk_id}", chunk=chunk_id, failures=dict(failures)
+            f"no reachable node has an intact replica of chunk {chunk_id}", chunk=chunk_id, failures=dict(failures)
         )
         self.failures = dict(failures)
 

@@ -82,7 +82,7 @@ class UploadInProgress(RequestInvalid):
 
 
 class PartsIncomplete(RequestInvalid):
-    """The parts of an upload do not make a file yet."""
+    """The parts of an upload do not make an object yet."""
 
     code = "parts_incomplete"
 
@@ -106,25 +106,26 @@ class PartTooSmall(PartsIncomplete):
 
 
 class RangeNotSatisfiable(DynafsError):
-    """The requested ranges lie behind the end of a file of `size_bytes`."""
+    """The requested ranges lie behind the end of an object of `size_bytes`."""
 
     code = "range_not_satisfiable"
 
     def __init__(self, size_bytes: int) -> None:
         super().__init__(
-            f"the requested range lies behind the end of the file, which has {size_bytes} bytes", size_bytes=size_bytes
+            f"the requested range lies behind the end of the object, which has {size_bytes} bytes",
+            size_bytes=size_bytes,
         )
         self.size_bytes = size_bytes
 
 
 class PreconditionFailed(DynafsError):
-    """The condition in `field` does not hold for the file, so nothing was sent or written. etag: None if there is no
-    file."""
+    """The condition in `field` does not hold for the object, so nothing was sent or written. etag: None if there is no
+    object."""
 
     code = "precondition_failed"
 
     def __init__(self, field: str, etag: str | None) -> None:
-        found = "there is no such file" if etag is None else f'the ETag is "{etag}"'
+        found = "there is no such object" if etag is None else f'the ETag is "{etag}"'
         super().__init__(f"{field}: the condition does not hold; {found}", field=field, etag=etag)
 
 
@@ -183,7 +184,8 @@ class NotFound(DynafsError):
 
     def __init__(self, what: str, name: str, marker_id: str = "") -> None:
         """marker_id: the version id of the delete marker that hides a file."""
-        super().__init__(f"{what} not found: {name}", what=what, name=name)
+        # Programs read `what`, in which an object is a "file".
+        super().__init__(f"{what.replace('file', 'object')} not found: {name}", what=what, name=name)
         self.marker_id = marker_id
         if marker_id:
             self.evidence["marker_id"] = marker_id
@@ -196,13 +198,13 @@ class MethodNotAllowed(DynafsError):
 
 
 class FileChanged(DynafsError):
-    """The file was written while it was moved; both the copy and the changed file stay."""
+    """The object was written while it was moved; both the copy and the changed object stay."""
 
     code = "file_changed"
 
     def __init__(self, name: str) -> None:
         super().__init__(
-            f"{name} changed while it was moved: the copy is stored, and the changed file stays", name=name
+            f"{name} changed while it was moved: the copy is stored, and the changed object stays", name=name
         )
 
 
@@ -213,7 +215,7 @@ class BucketExists(DynafsError):
 
 
 class BucketNotEmpty(DynafsError):
-    """The bucket has files, versions or delete markers, so it cannot be deleted. `path` is one of them."""
+    """The bucket has objects, versions or delete markers, so it cannot be deleted. `path` is one of them."""
 
     code = "bucket_not_empty"
 
@@ -221,23 +223,23 @@ class BucketNotEmpty(DynafsError):
         found = (
             f"versions or delete markers of {path!r}; remove them first (dynafs rm -r --all-versions {bucket})"
             if is_versioned
-            else f"{path!r}; delete its files first (dynafs rm -r {bucket})"
+            else f"{path!r}; delete its objects first (dynafs rm -r {bucket})"
         )
         super().__init__(f"bucket {bucket} is not empty: it has {found}", bucket=bucket, path=path)
 
 
 class BucketInUse(DynafsError):
-    """Files are being written to the bucket, so it cannot be deleted now."""
+    """Objects are being written to the bucket, so it cannot be deleted now."""
 
     code = "bucket_in_use"
     retryable = True
 
     def __init__(self, bucket: str) -> None:
-        super().__init__(f"files are being uploaded to bucket {bucket}; delete it when they are done", bucket=bucket)
+        super().__init__(f"objects are being uploaded to bucket {bucket}; delete it when they are done", bucket=bucket)
 
 
 class BucketClosing(DynafsError):
-    """The bucket is being deleted and takes no files now."""
+    """The bucket is being deleted and takes no objects now."""
 
     code = "bucket_closing"
     retryable = True
@@ -266,11 +268,11 @@ class QuotaExceeded(DynafsError):
         size_bytes: int,
         uploads_bytes: int = 0,
     ) -> None:
-        limits = [] if files_max is None else [counted(files_max, "file")]
+        limits = [] if files_max is None else [counted(files_max, "object")]
         limits += [] if size_bytes_max is None else [counted(size_bytes_max, "byte")]
         uploads = f", and {counted(uploads_bytes, 'byte')} in incomplete uploads" if uploads_bytes else ""
         super().__init__(
-            f"bucket {bucket} may hold {' and '.join(limits)}, and has {counted(files, 'file')} with "
+            f"bucket {bucket} may hold {' and '.join(limits)}, and has {counted(files, 'object')} with "
             f"{counted(size_bytes, 'byte')}{uploads}; delete some (old versions count, too), "
             "or ask an operator for a larger quota",
             bucket=bucket,

@@ -75,7 +75,7 @@ class NotApproved(RingError):
 
 
 class NotSafe(RingError):
-    """The operation would leave data with fewer copies than a write needs."""
+    """The operation would leave data with fewer replicas than a write needs."""
 
     code = "not_safe"
     retryable = True
@@ -93,14 +93,14 @@ class NodesApart(RingError):
 
 
 class NewcomerHoldsRecords(RingError):
-    """A node that is to join holds records from when it was a member, which could bring deleted files back."""
+    """A node that is to join holds records from when it was a member, which could bring deleted objects back."""
 
     code = "newcomer_holds_records"
     retryable = True
 
     def __init__(self, node: str) -> None:
         super().__init__(
-            f"{node} holds records from when it was a member, which could bring deleted files back. It sends them to "
+            f"{node} holds records from when it was a member, which could bring deleted objects back. It sends them to "
             "their owners now: wait until `dynafs jobs` shows no hints of it and try again, or stop it, delete its "
             "data directory and start it",
             node=node,
@@ -130,13 +130,13 @@ class RingUndecided(RingError):
 
 
 class RingTooSmall(RingError):
-    """The ring has fewer nodes than copies."""
+    """The ring has fewer nodes than replicas."""
 
     code = "ring_too_small"
 
     def __init__(self, node_count: int, n: int) -> None:
         super().__init__(
-            f"{counted(n, 'copy needs', 'copies need')} at least {counted(n, 'node')} with weight, "
+            f"{counted(n, 'replica needs', 'replicas need')} at least {counted(n, 'node')} with weight, "
             f"the ring has {node_count}",
             nodes=node_count,
             n=n,

@@ -39,13 +39,13 @@ class StoreCorrupt(StoreError):
 
 
 class ChunkMissing(StoreError):
-    """This node has no copy of the chunk."""
+    """This node has no replica of the chunk."""
 
     code = "chunk_missing"
 
 
 class ChunkCorrupt(StoreError):
-    """This node's copy of the chunk is damaged and was quarantined."""
+    """This node's replica of the chunk is damaged and was quarantined."""
 
     code = "chunk_corrupt"
 

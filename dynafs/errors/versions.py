@@ -55,13 +55,13 @@ class VersionIsMarker(DynafsError):
 
 
 class ClocksDisagree(DynafsError):
-    """No majority of a file's owners agrees on the time, which versions and locks depend on; nothing was changed."""
+    """No majority of an object's owners agrees on the time, which versions and locks depend on; nothing was changed."""
 
     code = "clocks_disagree"
     retryable = True
 
     def __init__(self, clocks_unix_ms: dict[str, int]) -> None:
         super().__init__(
-            f"no majority of the file's owners agrees on the time; check the clocks of {', '.join(clocks_unix_ms)}",
+            f"no majority of the object's owners agrees on the time; check the clocks of {', '.join(clocks_unix_ms)}",
             clocks_unix_ms=clocks_unix_ms,
         )

@@ -27,14 +27,14 @@ def check_coverage(sources: Sequence[Source], copies: int) -> Iterator[Entry]:
     if state is not None and (gaps := _uncovered(state, sources)):
         reason = (
             f"{len(gaps)} of {state.ring.partition_count} partitions have no intact owner among these directories, "
-            f"so files may be missing without being listed; add up-to-date directories of {absent or 'the owners'}"
+            f"so objects may be missing without being listed; add up-to-date directories of {absent or 'the owners'}"
         )
         yield Entry("incomplete", reason=reason, partitions=gaps)
     elif not intact:
-        yield Entry("incomplete", reason="no directory is intact, so files may be missing without being listed")
+        yield Entry("incomplete", reason="no directory is intact, so objects may be missing without being listed")
     elif state is None and len(members - intact) >= copies:
         reason = (
-            f"files of {absent} may be missing: these directories do not record which partitions they own; "
+            f"objects of {absent} may be missing: these directories do not record which partitions they own; "
             "add the other directories, or pass cluster.n as --copies"
         )
         yield Entry("incomplete", reason=reason)
@@ -44,7 +44,7 @@ def check_coverage(sources: Sequence[Source], copies: int) -> Iterator[Entry]:
 
 def why_missing(sources: Sequence[Source], chunk_id: bytes, slots: Collection[int]) -> str:
     """Return why a chunk cannot be read, and which directories may help. slots: of the fragments that were found."""
-    reason = f"no directory has an intact copy of chunk {chunk_id.hex()}"
+    reason = f"no directory has an intact replica of chunk {chunk_id.hex()}"
     if len(slots) >= DATA_SLOTS:
         reason = f"the {len(slots)} fragments of chunk {chunk_id.hex()} do not decode to it"
     elif slots:

@@ -55,7 +55,7 @@ def export_files(
 
 
 def _warning(former: Source) -> Entry:
-    reason = f"{former.path} is included: a former member has kept it, with files that may have been deleted since"
+    reason = f"{former.path} is included: a former member has kept it, with objects that may have been deleted since"
     return Entry("warning", reason=reason + (former.damage and f"; it may lack records: {former.damage}"))
 
 
@@ -80,7 +80,7 @@ class _Export:
 
     def _export_record(self, name: FileName, record: Record | None, bucket: Version | None) -> Iterator[Entry]:
         if record is None:
-            yield Entry("incomplete", str(name), "every copy of its record is damaged")
+            yield Entry("incomplete", str(name), "every replica of its record is damaged")
             return
         for number, version in enumerate(self._versions_in(name, record)):
             # A file that is newer than the deletion belongs to a new bucket, whose record is in another directory.

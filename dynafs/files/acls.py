@@ -59,6 +59,6 @@ def _enforced_ownership(settings: Mapping[str, str]) -> Literal["", "BucketOwner
 def ignored_acls_warning(bucket: str) -> str:
     """Return what to tell whoever makes a bucket public while its mode is "off". bucket: or a prefix* of names."""
     return (
-        "files stored with the ACL private are public too; to keep new ones private, run: "
+        "objects stored with the ACL private are public too; to keep new ones private, run: "
         f"dynafs acl {'BUCKET' if '*' in bucket else bucket} on"
     )

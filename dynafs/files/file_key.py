@@ -67,12 +67,12 @@ class FileKey:
     def of(cls, envelope: Envelope, by: bytes) -> Self:
         """Return the key in an envelope. Raises CustomerKeyWrong, DecryptionFailed."""
         if envelope.format != ENVELOPE_FORMAT:
-            raise DecryptionFailed(f"the file is encrypted in format {envelope.format}, which needs a later release")
+            raise DecryptionFailed(f"the object is encrypted in format {envelope.format}, which needs a later release")
         if (data_key := unwrap_key(envelope.wrapped_key, by, envelope.salt)) is not None:
             return cls(envelope, data_key)
         if envelope.has_customer_key:
-            raise CustomerKeyWrong("the file is encrypted with another customer key")
-        raise DecryptionFailed(f"store key {envelope.key_id} does not open the key of the file")
+            raise CustomerKeyWrong("the object is encrypted with another customer key")
+        raise DecryptionFailed(f"store key {envelope.key_id} does not open the key of the object")
 
     def encrypt_block(self, part: int, number: int, nonce: bytes, plain: Buffer, room: memoryview) -> None:
         """Write a block into room of its exact size. nonce: random, since a part may be sent more than once."""
@@ -105,7 +105,7 @@ class FileKey:
             encrypted = b64decode(text)
             plain = self._cipher.decrypt(encrypted[:NONCE_SIZE_BYTES], encrypted[NONCE_SIZE_BYTES:], _CHECKSUMS)
         except (InvalidTag, ValueError):
-            raise DecryptionFailed("the checksums of the file were changed") from None
+            raise DecryptionFailed("the checksums of the object were changed") from None
         return msgspec.structs.replace(version, metadata=metadata | msgspec.json.decode(plain))
 
 
@@ -137,4 +137,4 @@ class RangeDecryptor:
     def finish(self) -> None:
         """Raise DecryptionFailed unless exactly the blocks of the range were fed."""
         if self._next is not None or self._rest:
-            raise DecryptionFailed("the file has other blocks than its envelope lists")
+            raise DecryptionFailed("the object has other blocks than its envelope lists")

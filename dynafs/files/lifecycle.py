@@ -198,7 +198,7 @@ class Lifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         for index, rule in enumerate(self.rules):
             if rule.expires_files and policy.is_available:
                 raise NotSupported(
-                    "an available bucket cannot expire files: a rule might delete a version it has not seen",
+                    "an available bucket cannot expire objects: a rule might delete a version it has not seen",
                     at=[index, "expire_on" if rule.expire_on else "expire_days"],
                 )
 

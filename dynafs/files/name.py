@@ -159,7 +159,7 @@ def check_key(key: bytes) -> None:
 
 def _check_path(path: str, size_bytes: int) -> None:
     if not path:
-        raise NameInvalid("path", "name the file after the bucket: /v1/files/BUCKET/PATH")
+        raise NameInvalid("path", "name the object after the bucket: /v1/files/BUCKET/PATH")
     if size_bytes > PATH_SIZE_BYTES_MAX:
         raise NameInvalid("path", f"the name has {size_bytes} bytes, at most {PATH_SIZE_BYTES_MAX} are allowed")
     if "\0" in path:

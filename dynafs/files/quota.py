@@ -14,7 +14,7 @@ Limit = Annotated[int, Meta(ge=0, le=1 << 62)]
 
 
 class Quota(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The most files and bytes that a bucket may hold; null: no limit."""
+    """The most objects and bytes that a bucket may hold; null: no limit."""
 
     files_max: Limit | None = None
     size_bytes_max: Limit | None = None

@@ -80,7 +80,7 @@ class Planner:
         if key is not None:
             limit = limit // BLOCK_SIZE_BYTES * PLAIN_SIZE_BYTES
         if (body.size_bytes or 0) > limit:
-            message = f"a file of {body.size_bytes} bytes is too large; the limit in this bucket is {limit}"
+            message = f"an object of {body.size_bytes} bytes is too large; the limit in this bucket is {limit}"
             raise RequestInvalid("Content-Length", message, size_bytes_max=limit)
         return UploadPlan(target, chunk_size_bytes, body, None if key is None else EncryptionPlan(key))
 

@@ -55,7 +55,7 @@ class FormerRecords:
         held = self._held(key)
         if any(may_be_deleted(version, held, reaped_ms) for version in incoming.versions):
             self._fence.check_held(key)
-            raise RingOutdated("the sender is no member of the ring, and the file may have been deleted since")
+            raise RingOutdated("the sender is no member of the ring, and the object may have been deleted since")
 
     def _held(self, key: bytes) -> Record:
         return stored_record(self._store.latest_record(key))

@@ -39,7 +39,7 @@ class HiddenVersions:
                 kept += some
                 continue
             if hidden:
-                job.note(PeerUnreachable(min(out), f"it may have the only record of a file in bucket {bucket}"))
+                job.note(PeerUnreachable(min(out), f"it may have the only record of an object in bucket {bucket}"))
                 kept += hidden
         return kept
 

@@ -59,8 +59,8 @@ async def acl_of_copy(access: Access, source: CopySource, target: FileName, vers
         policies = access.services.bucket_policies
         old, new = [(await policies.acl_rules(one.bucket)).follows_acls for one in (source.name, target)]
         if old and not new and await policies.is_public(target.bucket):
-            reason = f"{source.name} is private, but {target.bucket} has public access and ignores the ACLs of files"
-            raise RequestInvalid("to_bucket", f"{reason}; copy the file, or first run: dynafs acl {target.bucket} on")
+            reason = f"{source.name} is private, but {target.bucket} has public access and ignores the ACLs of objects"
+            raise RequestInvalid("to_bucket", f"{reason}; copy the object, or first run: dynafs acl {target.bucket} on")
     return None
 
 

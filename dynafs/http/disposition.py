@@ -25,7 +25,7 @@ def boundary_of(content_type: str) -> str:
     """Return the boundary that the Content-Type of a request names. Raises RequestInvalid."""
     kind, parameters = parse_options_header(content_type, unquote=header_unquote)
     if kind != "multipart/form-data":
-        raise RequestInvalid("Content-Type", "use multipart/form-data here, or PUT to store one file")
+        raise RequestInvalid("Content-Type", "use multipart/form-data here, or PUT to store one object")
     boundary = str(parameters.get("boundary", ""))
     if not _BOUNDARY.fullmatch(boundary):
         raise RequestInvalid("Content-Type", "needs a boundary of 1 to 70 characters of RFC 2046")

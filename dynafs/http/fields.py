@@ -126,13 +126,13 @@ def check_write_fields(headers: Headers, *, takes_conditions: bool) -> None:
     headers of a request or a form's part."""
     names = {name.lower() for name in headers}
     if "content-range" in names:
-        raise RequestInvalid("Content-Range", "a part of a file cannot be written; send the whole file without it")
+        raise RequestInvalid("Content-Range", "a part of an object cannot be written; send the whole object without it")
     if refused := names & (_WRITE_CONDITIONS - _TAG_CONDITIONS if takes_conditions else _WRITE_CONDITIONS):
-        _refuse(refused, "not supported here; the writes of single files take If-Match and If-None-Match")
+        _refuse(refused, "not supported here; the writes of single objects take If-Match and If-None-Match")
     if not names.isdisjoint(_FOREIGN):
         _refuse(
             names & _FOREIGN,
-            "S3 clients use the address in the setting s3.listen; here, send the plain contents of the file",
+            "S3 clients use the address in the setting s3.listen; here, send the plain contents of the object",
         )
 
 
@@ -142,7 +142,7 @@ def check_plain_body(headers: Headers) -> None:
         raise NotSupported("Content-Encoding: no coding is undone; send the body as it is", field="Content-Encoding")
     names = {name.lower() for name in headers}
     if not names.isdisjoint(_ALL_DIGESTS):
-        _refuse(names & _ALL_DIGESTS, "it is checked for files only; leave it out")
+        _refuse(names & _ALL_DIGESTS, "it is checked for objects only; leave it out")
 
 
 def check_transfer_coding(value: str, version: HttpVersion) -> None:

@@ -96,7 +96,7 @@ def _lost_part(settings: Settings) -> str:
     if identity is None and has_index:
         return (
             f"{data} is empty although {home} has an index, and no other node has its chunks; mount its disk, or save "
-            f"the small files with `dynafs storage export` and empty {home}"
+            f"the small objects with `dynafs storage export` and empty {home}"
         )
     if identity is None:
         return ""
@@ -106,12 +106,12 @@ def _lost_part(settings: Settings) -> str:
             return ""
         return (
             f"{home / 'index'} is truncated or out of date: it lacks records that its checkpoint has"
-            f"{restore_advice(data)}. To start without those files instead, delete {checkpoint.path}"
+            f"{restore_advice(data)}. To start without those objects instead, delete {checkpoint.path}"
         )
     problem = f"is not the current index of {data}" if has_index else "is missing or empty"
     return (
-        f"{home / 'index'} {problem}, and with a single copy no other node has its records; mount its disk or put "
-        f"it back{restore_advice(data)}. `dynafs storage rebuild-index --from-scratch` gives up this node's files"
+        f"{home / 'index'} {problem}, and with a single replica no other node has its records; mount its disk or put "
+        f"it back{restore_advice(data)}. `dynafs storage rebuild-index --from-scratch` gives up this node's objects"
     )
 
 

@@ -21,8 +21,8 @@ from dynafs.mirror.settings.exposure import access_before_listing, with_acls_che
 VERSIONS_IN_FLIGHT = 50_000
 #: After this many files in a row have used up their retries, an endpoint counts as down.
 OUTAGE_FILES = 32
-_DENIED_HINT = "; check the key's rights, and whether a copied policy denies this (see --skip-setting policy)"
-_TAKEN_HINT = "; check the key's rights, or if the bucket is someone else's, choose another name with --map-bucket"
+_DENIED_HINT = "; check the key's permissions, and whether a copied policy denies this (see --skip-setting policy)"
+_TAKEN_HINT = "; check the key's permissions, or if the bucket is someone else's, choose another name with --map-bucket"
 
 
 def mirror_bucket(context: Context) -> None:
@@ -129,4 +129,4 @@ class _Files:
                     self._outages += 1
                 self.may_follow |= is_denied or error.is_transient or error.is_stale or error.is_full
         if self._outages >= OUTAGE_FILES:
-            raise MirrorFailed(f"gave up for this pass after {OUTAGE_FILES} files failed in a row")
+            raise MirrorFailed(f"gave up for this pass after {OUTAGE_FILES} objects failed in a row")

@@ -21,7 +21,7 @@ _IDLE_MARKERS = "not carried: delete markers that hide nothing, which the target
 _FOLDER_HISTORY = "not carried: the history of folder markers, of which the target makes no versions"
 _HELD_MARKERS = "not carried: delete markers that could replace the target's only copy, which it has not versioned"
 _NO_VERSION = (
-    "the target lacks older versions, since it made no version of this file; once its versioning covers the key, "
+    "the target lacks older versions, since it made no version of this object; once its versioning covers the key, "
     "--delete rebuilds the history"
 )
 
@@ -158,7 +158,7 @@ class _Attempt:
         elif sum(not (one.is_marker and self._spares_files) for one in self._originals) > 1:
             raise MirrorFailed(_NO_VERSION)
         else:
-            self._context.note(self._key, "not versioned: files that the target's next write replaces for good")
+            self._context.note(self._key, "not versioned: objects that the target's next write replaces for good")
         return [] if self._top and self._top.is_marker else self._added[-1:]
 
     def _report_gaps(self) -> None:
@@ -272,7 +272,7 @@ class _Attempt:
             return []
         may_delete = (self._deletable or set()).issuperset(_identities(extras))
         if not may_delete or self._omissions.may_include(extras) or not self._is_source_confirmed():
-            self._context.note(self._key, "kept: files or versions that only the target has")
+            self._context.note(self._key, "kept: objects or versions that only the target has")
             self._settings.has_surplus = True
             return []
         doomed = [copy for copy in extras if not self._is_locked(copy)]
@@ -299,7 +299,7 @@ class _Attempt:
     def _delete(self, doomed: list[Entry]) -> None:
         for copy in doomed:
             if self._options.dry_run:
-                differs(self._context, self._key, "only the target has this file or version")
+                differs(self._context, self._key, "only the target has this object or version")
             elif self._context.has_history and copy.version_id != NULL_ID:
                 self._target.call("delete_object", copy)
             else:
@@ -312,7 +312,7 @@ class _Attempt:
         again first, since some stores ignore the condition of a delete."""
         has_history, found = self._context.has_history, _identities(self._target.history(self._key))
         if identity_of(copy) not in (found if has_history else found[-1:]):
-            raise RequestFailed("target: the file was written or deleted meanwhile", 412)
+            raise RequestFailed("target: the object was written or deleted meanwhile", 412)
         # Stores differ in whether a condition is about the named version or the current one.
         current = copy if found[-1] == identity_of(copy) else None
         self._delete_if(current, self._target.selecting(copy) if has_history else self._target.at(self._key))

@@ -42,6 +42,6 @@ def check_deletions(totals: Totals) -> None:
     """Raise MirrorFailed if --delete would remove most of the target, as it would with an empty or wrong source."""
     if 2 * totals.surplus > totals.copies:
         raise MirrorFailed(
-            f"--delete would remove at least {totals.surplus} of the target's {totals.copies} files and versions, so "
+            f"--delete would remove at least {totals.surplus} of the target's {totals.copies} objects and versions, so "
             f"nothing was changed; if the source, which has {totals.originals}, is the right one, add --force"
         )

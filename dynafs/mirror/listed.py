@@ -29,5 +29,5 @@ def check_listed(context: Context, settings: BucketSettings, inventory: Inventor
 def _cause(context: Context, inventory: Inventory, key: str) -> str:
     parents = (key[:at] for at, character in enumerate(key) if character == "/")
     if parent := next(filter(inventory.target_has, parents), None):
-        return f"; the file {parent!r} hides all keys below its name there, so rename one of them"
+        return f"; the object {parent!r} hides all keys below its name there, so rename one of them"
     return "; it may have dropped the leading slash" if (context.target.prefix + key).startswith("/") else ""

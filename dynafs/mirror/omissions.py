@@ -109,7 +109,7 @@ class Omissions:
     def explained(self, error: RequestFailed, history: list[Entry]) -> MirrorFailed:
         """Return the error that ends the work on a key, with its cause if the current version is unreadable."""
         cause = self._cause(history[-1]) if history and error.status in (400, 403) else ""
-        return MirrorFailed(f"{error}; the file is {cause}") if cause else error
+        return MirrorFailed(f"{error}; the object is {cause}") if cause else error
 
     def _cause(self, version: Entry) -> str:
         error = self._read_error(version)

@@ -10,7 +10,7 @@ import msgspec
 ERRORS_MAX, NAMES_MAX, EXAMPLES_MAX = 1000, 1000, 5
 NEVER_CARRIED = (
     "version ids and modification times: the target assigns its own, and the order of versions is kept",
-    "owners of files, and their ACLs unless the target is a bucket of dynafs that follows them",
+    "owners of objects, and their ACLs unless the target is a bucket of dynafs that follows them",
     "incomplete multipart uploads, and all but the newest sibling in a keep-both bucket",
     "access keys, quotas and other settings outside the S3 API: see `dynafs export`",
 )

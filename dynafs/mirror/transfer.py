@@ -241,7 +241,7 @@ class Transfer:
         finally:
             wait([future for future in futures if not future.cancel()])
         if sum(size for size, _ in parts) != self._entry.size_bytes:
-            raise _PartsDiffer("source: the parts do not add up to the size of the file")
+            raise _PartsDiffer("source: the parts do not add up to the size of the object")
         return [part for _, part in parts]
 
     def _part(

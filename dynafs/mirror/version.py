@@ -21,7 +21,7 @@ from dynafs.mirror.updates import OUTRANKED, TAGS, Update, is_outranked, stricte
 
 #: How many sets of attributes a pass remembers as kept by the target.
 PROVEN_MAX = 10_000
-_UNCHECKED = "not checked: what the target has kept, since its access key may not read files"
+_UNCHECKED = "not checked: what the target has kept, since its access key may not read objects"
 
 
 def differs(context: Context, key: str, message: str) -> None:

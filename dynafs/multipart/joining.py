@@ -48,7 +48,9 @@ class _ChunkIds:
         self._last += ids
         self.count += len(ids) // CHUNK_ID_SIZE_BYTES
         if self.count > FILE_CHUNKS_MAX:
-            raise RequestInvalid("parts", f"a file has at most {FILE_CHUNKS_MAX} chunks; use a bucket with larger ones")
+            raise RequestInvalid(
+                "parts", f"an object has at most {FILE_CHUNKS_MAX} chunks; use a bucket with larger ones"
+            )
         while len(self._last) > _PAGE_SIZE_BYTES:
             await self._store_page()
 

@@ -63,16 +63,16 @@ def _effects(plan: Plan, before_bytes: int, after_bytes: int) -> Iterator[str]:
     if not plan.changes_code:
         return
     before, after = (OVERHEAD if ring.code else ring.n for ring in (plan.before, plan.after))
-    yield f"large files take {after:g} bytes per byte instead of {before:g}"
+    yield f"large objects take {after:g} bytes per byte instead of {before:g}"
     if before_bytes:
         sizes = f"{human_size(before_bytes)} on the disks become about {human_size(after_bytes)}"
         yield f"stored data is converted in the background: {sizes}"
     if plan.after.code:
         yield (
             f"nothing is saved on records, on chunks below {CODED_SIZE_BYTES_MIN >> 10} KiB, or on data that "
-            f"compresses well: they keep {plan.after.n} copies"
+            f"compresses well: they keep {plan.after.n} replicas"
         )
-        yield f"while a node is down, new data takes {plan.after.n} copies until it is back; keep room for that"
+        yield f"while a node is down, new data takes {plan.after.n} replicas until it is back; keep room for that"
         yield "large reads and repairs take more processor time and network traffic"
         yield "the commit rules out a downgrade to a release without erasure coding"
 
@@ -95,7 +95,7 @@ def code_warnings(plan: Plan, coding: PlannedCode, reports: Mapping[str, NodeRep
     # Where one disk is enough to lose data, that says more.
     thin = next((kind for kind, count in after.items() if 0 < count < PARITY_SLOTS), "")
     if plan.changes_code and plan.after.code and survives.disks and thin:
-        yield f"while a {thin} is down or being rebuilt, one bad sector elsewhere can lose a file"
+        yield f"while a {thin} is down or being rebuilt, one bad sector elsewhere can lose an object"
 
 
 def _by_kind(survives: Tolerance) -> dict[str, int]:

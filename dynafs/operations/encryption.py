@@ -147,7 +147,7 @@ class EncryptionControl:
         for bucket, quorum in (await self._policies.by_bucket()).items() if view.out else ():
             if quorum.is_available or quorum.at(view.n).w <= min(len(view.out), view.n // 2):
                 out = ", ".join(sorted(view.out))
-                raise NotSafe(doing, [f"{out} is out, and could store plain files in bucket {bucket}; {BRING_BACK}"])
+                raise NotSafe(doing, [f"{out} is out, and could store plain objects in bucket {bucket}; {BRING_BACK}"])
 
     async def _add_key(self, saved: str, doing: str) -> int:
         """Return the id of a new key that all members have stored."""

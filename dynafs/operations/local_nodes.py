@@ -175,7 +175,7 @@ class LocalNodes:
             return
         if (disks := len({self._status.location.disk, *(join.disk for join in joins)})) < count:
             raise RingError(
-                f"{count} copies need {count} disks, but nodes run on {disks}; nothing is stored until the others "
+                f"{count} replicas need {count} disks, but nodes run on {disks}; nothing is stored until the others "
                 f"work, or the machine is started with --copies {disks}"
             )
         changes = [*joins, Change("copies", "", copies=count)]

@@ -91,7 +91,7 @@ class MasterKeys:
     def _problems_of_new_files(self) -> list[Problem]:
         stored = self.stored
         if stored.is_giving_up:
-            text = "giving up a master key was interrupted, so no encrypted file can be written"
+            text = "giving up a master key was interrupted, so no encrypted object can be written"
             return [Problem("unavailable", text, "run `dynafs encryption give-up` again")]
         start = f"start a node with master key {stored.fingerprint} in encryption.master_key_file"
         if not stored.current_id:
@@ -99,11 +99,13 @@ class MasterKeys:
             action = again if self.holders(stored.fingerprint) else f"{start} and {again}; {_IF_LOST}"
             return [Problem("warning", "turning on encryption was interrupted", action)] if stored.is_pending else []
         if not self.holders(stored.fingerprint):
-            return [Problem("unavailable", "no running node can read or write encrypted files", f"{start}; {_IF_LOST}")]
+            return [
+                Problem("unavailable", "no running node can read or write encrypted objects", f"{start}; {_IF_LOST}")
+            ]
         states, found = {node: self._state(node) for node in sorted(self.reports)}, []
         for state in ("missing", "wrong"):
             if nodes := ", ".join(node for node in states if states[node] == state):
-                text = f"the master key is {state} on {nodes}: encrypted files need key {stored.fingerprint}"
+                text = f"the master key is {state} on {nodes}: encrypted objects need key {stored.fingerprint}"
                 found.append(Problem("warning", f"{text}, and get 503", GIVE_KEY.format(nodes=nodes)))
         if stored.is_pending or "rotating" in states.values():
             action = "when all nodes have the new key, run `dynafs encryption rotate`"

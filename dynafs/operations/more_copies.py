@@ -25,7 +25,7 @@ def as_requested(change: Change, state: RingState, first: FirstCopies) -> Change
     if change.kind != "copies":
         return change
     if change.copies == n and not state.has_raised_n:
-        raise ChangeRefused(str(change), f"the number of copies is {n} already")
+        raise ChangeRefused(str(change), f"the number of replicas is {n} already")
     is_exceeded = state.has_raised_n and 1 < change.copies < n == first.n
     return replace(change, copies=n) if is_exceeded else change
 
@@ -33,7 +33,7 @@ def as_requested(change: Change, state: RingState, first: FirstCopies) -> Change
 def copies_warnings(plan: Plan) -> list[str]:
     """Return the warning of a plan whose change of the copies changes nothing."""
     is_idle = plan.after.n == plan.before.n and any(change.kind == "copies" for change in plan.changes)
-    return [f"the cluster keeps {plan.after.n} copies already, and that number cannot be lowered"] if is_idle else []
+    return [f"the cluster keeps {plan.after.n} replicas already, and that number cannot be lowered"] if is_idle else []
 
 
 async def planned_quorums(plan: Plan, policies: PolicySurvey) -> tuple[int, list[PlannedQuorum]]:

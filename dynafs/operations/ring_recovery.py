@@ -144,7 +144,7 @@ class RingRecovery:
         if len(members) < n:
             waiting = ", ".join(node for node in self._newcomers.waiting if node not in members) or "none"
             raise _refused(
-                f"{n} copies need {n - len(members)} more than {', '.join(members)}. Start new nodes with a survivor "
+                f"{n} replicas need {n - len(members)} more than {', '.join(members)}. Start new nodes with a survivor "
                 f"in cluster.seeds, and name them: `dynafs ring recover NODE...`. Waiting to join: {waiting}"
             )
 

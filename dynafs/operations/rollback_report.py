@@ -29,7 +29,7 @@ def disk_problem(cluster: Cluster, disk: DiskHistory) -> str:
         return f"the disk of {me} went back in time{reason} and is being refilled" + (down and f"; start {down}")
     if disk.loss_reason and cluster.view.n == 1:
         return (
-            f"the disk of {me} went back in time{reason}, and no other node has copies: "
-            f"check the files written last, then restart {me} and see `dynafs status`"
+            f"the disk of {me} went back in time{reason}, and no other node has replicas: "
+            f"check the objects written last, then restart {me} and see `dynafs status`"
         )
     return ""

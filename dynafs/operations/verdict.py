@@ -141,7 +141,7 @@ def _problems(survey: Survey, standards: Standards, census: Census | None) -> li
         found.append(_census_problem(census))
     disks = len(by_file_system(survey.reports))
     if survey.view.ring.n == 1 and disks > 1:
-        text = f"every object has one copy only: losing any of the {disks} disks loses data"
+        text = f"every object has one replica only: losing any of the {disks} disks loses data"
         action = REVIEW_STAGED if survey.view.state.staged else f"run {RAISE_COPIES.format(n=min(disks, 3))}"
         found.append(Problem("warning", text, action if survey.view.is_stable else WAIT_FOR_RING))
     if (have := disk_count(survey.view.ring.members)) < (n := survey.view.ring.n):

@@ -88,7 +88,7 @@ class Credentials:
                 if needed == features.ERASURE_CODING.since
                 else "patterns in roles or other recent features"
                 if needed > features.ERASURE_CODING.since
-                else "versioning or a raised number of copies"
+                else "versioning or a raised number of replicas"
             )
             raise RemoteProtocolError(
                 f"upgrade {done.theirs.node}: the cluster uses {used}, which need wire version {needed}"

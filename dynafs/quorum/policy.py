@@ -87,12 +87,12 @@ class QuorumPolicy:
         overlap."""
         for name, value in (("r", self.r), ("w", self.w)):
             if not 1 <= value <= self.n:
-                raise PolicyRefused(name, f"use 1 to {self.n} (the number of copies), not {value}", n=self.n)
+                raise PolicyRefused(name, f"use 1 to {self.n} (the number of replicas), not {value}", n=self.n)
         if self.r + self.w <= self.n and not self.is_available:
             raise PolicyRefused(
                 "r,w",
-                f"r={self.r} and w={self.w} do not overlap on {self.n} copies, so a read could miss a confirmed write; "
-                f"r + w must be above {self.n}",
+                f"r={self.r} and w={self.w} do not overlap on {self.n} replicas, so a read could miss a confirmed "
+                f"write; r + w must be above {self.n}",
                 n=self.n,
                 r=self.r,
                 w=self.w,
@@ -113,7 +113,7 @@ class QuorumPolicy:
             if value is not None and not min(chosen, least) <= value <= now.n:
                 raise PolicyRefused(
                     name,
-                    f"use {least} (the bucket's {name}) to {now.n} (the number of copies), not {value}",
+                    f"use {least} (the bucket's {name}) to {now.n} (the number of replicas), not {value}",
                     n=now.n,
                     r=now.r,
                     w=now.w,

@@ -103,11 +103,11 @@ def copies_after(n: int, changes: Iterable[Change]) -> int:
         if change.copies < n:
             raise ChangeRefused(
                 str(change),
-                f"the number of copies is {n} and cannot be lowered: a ring with fewer copies consults fewer nodes, "
+                f"the number of replicas is {n} and cannot be lowered: a ring with fewer of them consults fewer nodes, "
                 "and could miss a version that only a fallback holds",
             )
         if change.copies > COPIES_MAX:
-            raise ChangeRefused(str(change), f"a ring keeps at most {COPIES_MAX} copies")
+            raise ChangeRefused(str(change), f"a ring keeps at most {COPIES_MAX} replicas")
         after = change.copies
     return after
 

@@ -51,7 +51,7 @@ def check_code(ring: Ring, changes: Sequence[Change]) -> None:
     if code and n < COPIES_MIN:
         raise ChangeRefused(
             str(changes[-1]),
-            f"the code needs {COPIES_MIN} copies of records and small chunks, but the ring keeps {n}; "
+            f"the code needs {COPIES_MIN} replicas of records and small chunks, but the ring keeps {n}; "
             f"run `dynafs ring stage copies {COPIES_MIN}` first",
         )
 

@@ -89,7 +89,7 @@ class Plan:
         # With a single zone, what its loss costs says more.
         if crowded and zones > 1:
             found.append(
-                f"{crowded} of {ring.partition_count} partitions have two copies in one zone: {ring.n} copies need "
+                f"{crowded} of {ring.partition_count} partitions have two replicas in one zone: {ring.n} replicas need "
                 f"{ring.n} zones with room, and the ring has {counted(zones, 'zone')}"
             )
         sizes, members = Counter(ring.zones.values()), len(ring.members)

@@ -23,7 +23,7 @@ def reason_of(
     serving: Collection[str],
     needed: int,
     away: Sequence[str],
-    pieces: str = "copies",
+    pieces: str = "replicas",
 ) -> str:
     """Return the reason why these nodes alone are not enough, empty if they are.
 

@@ -126,7 +126,7 @@ class RingState:
         if self.newest.partition_count != self.ring.partition_count:
             raise RingError("the number of partitions is fixed when the cluster is created")
         if self.newest.n < self.ring.n:
-            raise RingError("the number of copies cannot be lowered")
+            raise RingError("the number of replicas cannot be lowered")
         if self.ring.holders and not self.newest.holders:
             raise RingError("a ring change cannot remove the holders of fragments")
 
@@ -282,7 +282,7 @@ class RingState:
         members, n = changed(self.newest.members, changes), copies_after(self.newest.n, changes)
         if len(members) < n:
             more = "a node" if n - len(members) == 1 else f"{n - len(members)} more nodes"
-            needed = f"{counted(n, 'copy needs', 'copies need')} {counted(n, 'node')}"
+            needed = f"{counted(n, 'replica needs', 'replicas need')} {counted(n, 'node')}"
             raise ChangeRefused(str(changes[-1]), f"{needed}; stage {more} to join first")
         check_code(self.newest, changes)
 

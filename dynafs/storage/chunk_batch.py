@@ -405,7 +405,7 @@ class ChunkBatch:
 
     def _confirm(self, write: Confirm) -> None:
         if not self._has(write.chunk_id):
-            write.error = ChunkMissing(f"this node has no copy of chunk {write.chunk_id.hex()}")
+            write.error = ChunkMissing(f"this node has no replica of chunk {write.chunk_id.hex()}")
             return
         self._renew(write)
         self.must_sync = True

@@ -225,7 +225,7 @@ class ChunkReader:
         quarantined.add_done_callback(lambda done: done.cancelled() or done.exception())
         quarantined.add_done_callback(lambda _: self.on_damage())
         return ChunkCorrupt(
-            f"this node's copy of chunk {chunk_id.hex()} is damaged and was quarantined", chunk=chunk_id.hex()
+            f"this node's replica of chunk {chunk_id.hex()} is damaged and was quarantined", chunk=chunk_id.hex()
         )
 
 
@@ -234,4 +234,4 @@ def _part_of(place: ChunkPlace, start: int, stop: int) -> ChunkPlace:
 
 
 def _missing(chunk_id: bytes) -> ChunkMissing:
-    return ChunkMissing(f"this node has no copy of chunk {chunk_id.hex()}", chunk=chunk_id.hex())
+    return ChunkMissing(f"this node has no replica of chunk {chunk_id.hex()}", chunk=chunk_id.hex())

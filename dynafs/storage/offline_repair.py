@@ -63,15 +63,15 @@ def restore_index(directory: DataDirectory) -> bool:
         # Opening it for writing would delete the records after the damage.
         raise StoreCorrupt(
             "the index has lost writes: its log or manifest is damaged, or it is out of date. If no other node has its "
-            "records, save the files with `dynafs storage export`. Then start the node; use --from-scratch only if it "
-            "does not start" + restore_advice(directory.path)
+            "records, save the objects with `dynafs storage export`. Then start the node; use --from-scratch only if "
+            "it does not start" + restore_advice(directory.path)
         )
     return is_restored
 
 
 def _beyond_repair(directory: DataDirectory, reason: str) -> StoreCorrupt:
     return StoreCorrupt(
-        f"the index cannot be repaired in place: {reason}. If no other node has its records, save the files with "
+        f"the index cannot be repaired in place: {reason}. If no other node has its records, save the objects with "
         "`dynafs storage export`. Then replace the index with --from-scratch" + restore_advice(directory.path)
     )
 

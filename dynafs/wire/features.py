@@ -51,7 +51,7 @@ POLICIES = GatedFeature("a policy", HAS_POLICIES)
 #: See `Policy.new_feature`.
 POLICY_EXTENSIONS = GatedFeature("a newer action or condition in a policy", HAS_WIRE_6)
 EVENT_TARGETS = GatedFeature("a target of events", HAS_WIRE_6)
-FILE_ACLS = GatedFeature("an ACL on a file", HAS_WIRE_6)
+FILE_ACLS = GatedFeature("an ACL on an object", HAS_WIRE_6)
 LIFECYCLE_FILTERS = GatedFeature("a lifecycle filter by tag or size", HAS_WIRE_6)
 SINGLE_SIGN_ON = GatedFeature("single sign-on", HAS_WIRE_6)
 ENCRYPTION = GatedFeature("encryption", HAS_WIRE_7)
@@ -66,7 +66,7 @@ GIVING_UP_KEYS = GatedFeature("giving up a master key", HAS_WIRE_8)
 STORE_KEY_SETS = GatedFeature("store keys of a replaced ring", HAS_WIRE_8)
 
 # The ring change or switch that turns one of these on also makes the ring state keep older nodes out.
-RAISED_COPIES = Feature("a raised number of copies", 5)
+RAISED_COPIES = Feature("a raised number of replicas", 5)
 VERSIONING = Feature("versioning", 5)
 ERASURE_CODING = Feature("erasure coding", 6)
 CODING_IN_FEW_ZONES = Feature("erasure coding in few zones", 7)

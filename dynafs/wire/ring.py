@@ -224,7 +224,7 @@ def _pack_table(table: Table, members: tuple[Member, ...]) -> bytes:
 
 def _unpack(packed: _PackedRing) -> Ring:
     if not 1 <= packed.n <= len(packed.members) <= MEMBERS_MAX:
-        raise RingError(f"{packed.n} copies on {len(packed.members)} nodes")
+        raise RingError(f"{packed.n} replicas on {len(packed.members)} nodes")
     members = tuple(Member(*msgspec.structs.astuple(member)) for member in packed.members)
     if not all(0 < member.weight < math.inf for member in members):
         raise RingError("a member without a weight above 0")

@@ -34,7 +34,7 @@ def test_prefix_covers_buckets_that_begin_with_it() -> None:
 
 def test_requests_without_a_key_have_no_rights_in_the_cluster() -> None:
     """Neither can they be granted, nor does a record that has them from an earlier version count."""
-    with pytest.raises(RequestInvalid, match="no rights in the cluster"):
+    with pytest.raises(RequestInvalid, match="no permissions in the cluster"):
         AccessKey(id="anonymous").with_rights(("inspect",))
     earlier = AccessKey(id="anonymous", rights=("operate", "inspect"))
     assert not earlier.allows(Right.INSPECT)

@@ -319,8 +319,8 @@ async def test_generated_secrets_rights_and_rotation(store):
     out = await store.apply(
         '[buckets.mine]\n[buckets.other]\n[buckets.made]\ntags.a = ""', "--prune", token=token, code=1
     )
-    assert "store.toml:2: buckets.other: the key lacks the right" in out
-    assert "store.toml:4: buckets.made.tags: the key lacks the right" in out
+    assert "store.toml:2: buckets.other: the key lacks permission" in out
+    assert "store.toml:4: buckets.made.tags: the key lacks permission" in out
     assert "the key that you are using" in out
     assert "[buckets" not in await store.run("export", token=token)
     refusal = await store.run("export", "--secrets", "all", token=token, code=1)

@@ -76,8 +76,8 @@ async def test_restore_shows_its_counts_and_asks_before_it_deletes(client):
     code, _, err = await typed(client, line, "n")
     assert (code, await current(client, "work")) == (1, damaged)
     assert "would be 1 restored, 1 deleted, 1 unchanged\n" in err
-    assert "and delete all files that did not exist then (1 so far)? This can be undone. [y/N]" in err
-    assert "no file" not in err
+    assert "and delete all objects that did not exist then (1 so far)? This can be undone. [y/N]" in err
+    assert "no object" not in err
     code, out, _ = await typed(client, line, "y")
     assert (code, out) == (0, "1 restored, 1 deleted, 1 unchanged\n")
     assert await current(client, "work") == FILES
@@ -119,7 +119,7 @@ async def test_restore_says_when_every_file_is_younger_than_the_time(client):
     then = await moment()
     await store(client, FILES | {"gone": b"gone"})
     await client.delete("work", "gone")
-    warning = "warning: 'work' had no files then, so this deletes all 2; copies by `dynafs mirror` have the time"
+    warning = "warning: 'work' had no objects then, so this deletes all 2; copies by `dynafs mirror` have the time"
     code, _, err = await typed(client, f"dynafs restore work --at {then}", "n")
     assert code == 1
     assert err.index(warning) < err.index("[y/N]")
@@ -139,7 +139,7 @@ async def test_files_without_a_version_of_that_time_are_summed_up(client, tmp_pa
     ):
         code, _, err = await dynafs(*words, "--at", then, url=client.url)
         assert (code, err.count("not kept")) == (wanted, 1)
-        assert "12 files ('00', '01', '02' and 9 more): their versions of that time are not kept" in err
+        assert "12 objects ('00', '01', '02' and 9 more): their versions of that time are not kept" in err
 
 
 async def test_rm_says_whether_it_can_be_undone(client):

@@ -70,7 +70,7 @@ async def test_files_go_in_and_out(cluster, tmp_path: Path) -> None:
         (("get", "demo/none"), 1, "bucket not found: demo"),
         (("ls", "demo"), 1, "bucket not found: demo dynafs ls shows all buckets; dynafs mb demo makes this one"),
         (("rb", "demo"), 1, "bucket not found: demo"),
-        (("get", "demo"), 2, "name a file as BUCKET/PATH"),
+        (("get", "demo"), 2, "name an object as BUCKET/PATH"),
         (("put", "/no/such/file", "demo/x"), 2, "no such file"),
         (("put", __file__, "b d/x"), 1, "bucket: use 1 to 63"),
         (("frob",), 2, "No such command"),

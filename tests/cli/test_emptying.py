@@ -73,7 +73,7 @@ async def test_versions_and_markers_go_without_a_request_each(client, monkeypatc
     monkeypatch.setattr(DynafsClient, "request", counting)
     code, _, err = await dynafs("rm", "-r", "--all-versions", "work", url=client.url, data=b"y\n")
     assert (code, methods.count("DELETE"), await versions(client)) == (0, 0, [])
-    assert "Remove at least 5 versions of 2 files" in err
+    assert "Remove at least 5 versions of 2 objects" in err
 
 
 @pytest.mark.parametrize("options", [[], ["--all-versions"]])

@@ -109,7 +109,7 @@ async def test_folders_are_moved_copied_measured_and_deleted(cluster) -> None:
         assert (code, "'chain/b/1' is one of the files" in err) == (2, True), err
         assert await client.get("chain", "b/1") == b"b/1"
     code, _, err = await dynafs("mv", "demo/none", "demo/ab", "demo/x/", url=url)
-    assert (code, "file not found: demo/none" in err) == (1, True), err
+    assert (code, "object not found: demo/none" in err) == (1, True), err
     code, out, _ = await dynafs("du", "demo", "--json", url=url)
     assert [(row["name"], row["files"], row["size_bytes"]) for row in json.loads(out)] == [
         ("demo/c/", 1, 3000),

@@ -245,7 +245,7 @@ async def test_one_of_something_is_singular(run) -> None:
     await run("put big.bin new/a")
     said = [await run(line) for line in ("ring status", "lifecycle new --expire-days 1")]
     said.append(await run("put big.bin new/b", 1))
-    assert re.findall(r"\b1 (?:copies|nodes|days|files)", "".join(said)) == []
+    assert re.findall(r"\b1 (?:replicas|nodes|days|objects)", "".join(said)) == []
 
 
 async def test_h_is_help_except_for_sizes(run) -> None:

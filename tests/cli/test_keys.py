@@ -102,7 +102,7 @@ async def test_links_read_and_store_one_file(guarded: str, session: ClientSessio
         (("key", "create", "x", "--expires", "soon"), "--expires: 'soon' is not a valid time; write 2h, 3d"),
         (("key", "allow", "some-key", "photos"), "use inspect, operate"),
         (("share", "photos/a", "--expires", "8d"), "at most 7d"),
-        (("share", "photos"), "name a file as BUCKET/PATH"),
+        (("share", "photos"), "name an object as BUCKET/PATH"),
     ],
 )
 async def test_what_makes_no_sense_is_wrong_usage(arguments: tuple[str, ...], message: str) -> None:

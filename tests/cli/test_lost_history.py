@@ -44,7 +44,7 @@ async def test_restore_does_not_claim_that_a_wiped_bucket_was_empty(client):
     await run(client, "rm -r --all-versions work --yes")
     await client.put("work", "note", b"pay")
     code, _, err = await run(client, f"restore work --at {then} --dry-run")
-    assert (code, "a file whose versions were all removed for good leaves no trace" in err) == (0, True)
+    assert (code, "an object whose versions were all removed for good leaves no trace" in err) == (0, True)
 
 
 async def test_restore_says_why_a_version_is_missing(client):
@@ -55,7 +55,7 @@ async def test_restore_says_why_a_version_is_missing(client):
     code, out, err = await run(client, f"restore work --at {then} --json")
     assert code == 1
     for text in err, json.loads(out)["warnings"][0]:
-        assert "some files existed then, but their versions of that time were removed for good" in text
+        assert "some objects existed then, but their versions of that time were removed for good" in text
 
 
 async def test_restore_warns_when_an_older_version_stands_in(client):
@@ -63,7 +63,7 @@ async def test_restore_warns_when_an_older_version_stands_in(client):
     good, then = await client.put("work", "a", b"good"), await moment()
     await run(client, f"rm work/a --version-id {good.version_id}")
     code, _, err = await run(client, f"restore work --at {then}")
-    assert (code, "the newest versions of some files were removed for good" in err) == (0, True)
+    assert (code, "the newest versions of some objects were removed for good" in err) == (0, True)
     assert (await run(client, f"restore work --at {then} --strict"))[0] == 1
     code, _, err = await run(client, f"restore work --at {await moment()} --strict")
     assert (code, "the remaining versions show no change since then" in err) == (0, True)

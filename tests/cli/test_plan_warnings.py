@@ -15,7 +15,7 @@ async def test_growing_from_one_node_suggests_more_copies_once(make_cluster):
     def join(number):
         return warnings("join", f"n{number}", "--zone", f"z{number}", "--address", f"127.0.0.{number}:1")
 
-    risk, advice = "every file has one copy, which is lost with its node", "dynafs ring stage copies 3"
+    risk, advice = "every object has one replica, which is lost with its node", "dynafs ring stage copies 3"
     assert await join(2) == [f"{risk}; stage joins until there are 3 nodes, then run: {advice}"]
     assert await join(3) == [f"{risk}; to keep 3, run: {advice}"]
     (two_copies,) = [line for line in await warnings("copies", 2) if line.startswith("losing")]

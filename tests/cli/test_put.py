@@ -61,7 +61,7 @@ async def test_streams_of_any_name_are_read(cluster, tmp_path: Path) -> None:
         (("{dir}/caf\udce9", "demo/"), "is not valid UTF-8"),
         (("{dir}/caf\udce9", "demo/caf\udce9"), "is not valid UTF-8"),
         (("{dir}/a", "{dir}/a", "demo/x"), "several files need a name that ends in /"),
-        (("{dir}/a", "demo"), "name a file as BUCKET/PATH"),
+        (("{dir}/a", "demo"), "name an object as BUCKET/PATH"),
     ],
 )
 async def test_what_cannot_be_stored_is_wrong_usage(tmp_path: Path, arguments: tuple[str, ...], message: str) -> None:
@@ -106,7 +106,7 @@ async def test_rm_goes_on_when_one_fails(cluster) -> None:
         for name in "ac":
             await client.put("demo", name, b"")
         code, out, err = await dynafs("rm", "demo/a", "demo/missing", "demo", "demo/c", "--json", url=cluster.url())
-        assert (code, "missing" in err, "'demo': name a file" in err) == (2, True, True), err
+        assert (code, "missing" in err, "'demo': name an object" in err) == (2, True, True), err
         assert [row.get("path") for row in json.loads(out)] == ["a", None, "c"]
         assert (await dynafs("rm", "demo/missing", url=cluster.url()))[0] == 1
         assert [row async for row in client.list("demo")] == []

@@ -15,7 +15,7 @@ ABSENT = f"127.0.0.1:{free_port()}"
 IMPOSSIBLE = [
     (["join", "n1"], 1, "join n1: n1 is already a member"),
     (["leave", "n9"], 1, "leave n9: n9 is not a member; members are n1, n2, n3"),
-    (["leave", "n1"], 1, "3 copies need 3 nodes"),
+    (["leave", "n1"], 1, "3 replicas need 3 nodes"),
     (["replace", "n1", "n2", "--address", ABSENT], 1, "n2 is already a member"),
     (["join", "n 4", "--address", ABSENT], 2, "is not a node name"),
     (["join", "../x", "--address", ABSENT], 2, "is not a node name"),
@@ -31,10 +31,10 @@ IMPOSSIBLE = [
     (["join", "n4", "--address", "n4:0"], 2, "is not HOST:PORT"),
     (["join", "n4", "--weight", "0"], 2, "Invalid value for '--weight'"),
     (["weight", "n1", "heavy"], 2, "Invalid value for 'weight'"),
-    (["copies", "2"], 1, "the number of copies is 3 and cannot be lowered"),
-    (["copies", "3"], 1, "the number of copies is 3 already"),
-    (["copies", "5"], 1, "5 copies need 5 nodes; stage 2 more nodes to join first"),
-    (["copies", "256"], 1, "at most 255 copies"),
+    (["copies", "2"], 1, "the number of replicas is 3 and cannot be lowered"),
+    (["copies", "3"], 1, "the number of replicas is 3 already"),
+    (["copies", "5"], 1, "5 replicas need 5 nodes; stage 2 more nodes to join first"),
+    (["copies", "256"], 1, "at most 255 replicas"),
     (["copies", "0"], 2, "Invalid value for 'N'"),
     (["dance"], 2, "No such command"),
 ]
@@ -49,7 +49,7 @@ async def test_changes_are_staged_shown_everywhere_and_cleared(cluster) -> None:
     )
     assert code == 0
     assert "join n4" in out
-    assert "copies from n1 to n4" in out
+    assert "replicas from n1 to n4" in out
     assert "warning: losing zone default leaves" in out
     code, out, _ = await dynafs("ring", "stage", "weight", "n1", "2.5", "--json", url=cluster.url("n3"))
     plan = json.loads(out)
@@ -71,13 +71,13 @@ async def test_plan_warns_of_losses(cluster) -> None:
     for node in ("n1", "n2"):
         code, out, _ = await dynafs("ring", "stage", "zone", node, f"rack-{node}", url=cluster.url())
         assert (code, "warning" in out) == (0, node == "n1")
-    assert "after the loss of any one node or zone, 2 copies or more are left of all data" in out
+    assert "after the loss of any one node or zone, 2 replicas or more are left of all data" in out
 
 
 async def test_staged_changes_are_shown_briefly_before_they_begin(cluster) -> None:
     """`ring status` lists them. `ring commit` prints a summary before it asks, and one warning for the only zone."""
     _, out, _ = await dynafs("ring", "stage", "weight", "n1", "2", url=cluster.url())
-    assert (out.count("warning:"), "all copies are in zone default" in out) == (1, True)
+    assert (out.count("warning:"), "all replicas are in zone default" in out) == (1, True)
     _, out, _ = await dynafs("ring", "status", url=cluster.url())
     assert "staged: weight of n1 to 2; `dynafs ring commit` begins" in out
     code, out, err = await dynafs("ring", "commit", url=cluster.url(), data=b"n\n")

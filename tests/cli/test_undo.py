@@ -120,7 +120,7 @@ async def test_emptying_a_bucket_spares_locked_versions_and_brings_none_back(cli
 async def test_long_restore_logs_its_progress_without_a_terminal(client, run, monkeypatch) -> None:
     await client.put("demo", "a", b"data")
     monkeypatch.setattr("dynafs.cli.history.restore.LOG_INTERVAL_S", 0)
-    assert "1 files examined, 0 changed" in await run("restore demo --at now")
+    assert "1 objects examined, 0 changed" in await run("restore demo --at now")
 
 
 async def test_keep_without_versioning_promises_nothing(run) -> None:

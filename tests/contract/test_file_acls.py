@@ -385,7 +385,7 @@ async def test_commands_from_the_default_to_closing_and_back(site):
     await run("acl $/g public-read")
     assert "acl           private" in await run("stat $/f")
     assert "ACL is private" in await run("key check anonymous get $/f", code=1)
-    assert "public-read of single files" in await run("public list $")
+    assert "public-read of single objects" in await run("public list $")
     assert "acl $ on" in await run("public close $")
     assert (await run("public list $"), await visit(site, bucket, "g")) == ("nothing is public\n", CLOSED)
     stranger = await site.user({})

@@ -112,7 +112,7 @@ async def test_two_disks_keep_two_copies_and_lose_no_file_with_one(box, mounts):
 async def test_a_script_may_still_raise_the_copies_of_a_new_machine(box, mounts):
     await box.start([mounts.disk(name) for name in "abcd"], event="node.started")
     for count in (3, 2):
-        assert "keeps 3 copies already" in await box.ok("ring", "stage", "copies", count)
+        assert "keeps 3 replicas already" in await box.ok("ring", "stage", "copies", count)
         await box.ok("ring", "commit", "--yes")
         assert (await box.settled(4)).n == 3
     assert (await box.run("ring", "stage", "copies", "1"))[0] == 1

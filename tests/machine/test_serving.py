@@ -56,7 +56,7 @@ async def test_two_directories_serve_behind_the_same_ports_and_restart_together(
 
     (machine,) = before.machines
     assert (machine.zone, machine.disks, machine.disk_bytes) == ("box", 1, before.nodes[0].disk_bytes)
-    assert "2 copies need 2 disks" in (await box.run("ring", "stage", "copies", "2"))[1]
+    assert "2 replicas need 2 disks" in (await box.run("ring", "stage", "copies", "2"))[1]
     assert "in use by another process" in (await box.run("serve", *data_options(disks)))[1]
     assert "another process listens" in (await box.run("serve", "--data", tmp_path / "c", "--nodes-per-disk=2"))[1]
     await box.ok("serve", *data_options(disks), "--check")

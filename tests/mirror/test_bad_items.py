@@ -66,7 +66,7 @@ async def test_unreadable_current_version_is_an_error_with_its_cause(here, there
     ids = await here.write(bucket, "aX")
     async with link(here, unreadable(ids[1:], *UNREADABLE[cause])) as url:
         message = errors(await mirror(f"{url}/{bucket}", "there:", code=1))["k"]
-    assert (cause in message, "rights" in message, await there.history(bucket)) == (True, False, "a")
+    assert (cause in message, "permissions" in message, await there.history(bucket)) == (True, False, "a")
 
 
 async def test_file_with_a_customer_key_is_an_error_with_its_cause(here, garage, bucket):

@@ -38,7 +38,7 @@ async def readable(store, bucket, *more):
 async def test_bucket_stays_closed_until_its_copies_have_their_acls(here, there, bucket):
     await fill(here, bucket, versioned=True)
     await here.s3.put_bucket_policy(Bucket=bucket, Policy=policy(bucket))
-    assert "could expose private files" in notes(await mirror(f"here:{bucket}", "there:"))
+    assert "could expose private objects" in notes(await mirror(f"here:{bucket}", "there:"))
     assert await readable(there, bucket) == []
     await services(there).file_acls.set(bucket, "on")
     assert changes(await mirror(f"here:{bucket}", "there:")) == {"updated": 2, "settings": 1}
@@ -58,7 +58,7 @@ async def test_nothing_is_copied_to_a_public_target_that_ignores_acls(here, ther
     await there.create(bucket)
     await services(there).public_access.replace(bucket, ("get",))
     for flags in ([], ["--no-settings"]):
-        assert "expose private files" in str((await mirror(f"here:{bucket}", "there:", *flags, code=1))["errors"])
+        assert "expose private objects" in str((await mirror(f"here:{bucket}", "there:", *flags, code=1))["errors"])
     assert await readable(there, bucket) == []
     await mirror(f"here:{bucket}", "there:", "--skip-setting", "file-acls")
     assert await readable(there, bucket) == [*KEYS]
@@ -101,9 +101,9 @@ async def test_neither_a_backup_in_minio_nor_its_restore_is_public(here, there, 
     await with_acls(there, name)
     for store in (here, there):
         await store.s3.put_bucket_policy(Bucket=name, Policy=policy(name))
-    assert "ACLs of files" in notes(await mirror(f"here:{name}", "minio:"))
+    assert "ACLs of objects" in notes(await mirror(f"here:{name}", "minio:"))
     assert await readable(minio, name) == []
-    assert "which files are private" in str((await mirror(f"minio:{name}", "there:", code=1))["errors"])
+    assert "which objects are private" in str((await mirror(f"minio:{name}", "there:", code=1))["errors"])
     await here.s3.delete_bucket_policy(Bucket=name)
     assert changes(await mirror(f"minio:{name}", "here:")) == {}
     assert await readable(here, name) == ["public-read"]

@@ -23,7 +23,7 @@ async def test_file_that_the_target_does_not_list_is_an_error(here, minio, bucke
         first = await mirror(*command, "--verify", code=int(keys is batches[-1]))
     for report in (first, *await later_passes(lose_state, *command, code=1)):
         assert list(errors(report)) == ["a/b"]
-        assert re.search("does not list.*the file 'a'", errors(report)["a/b"])
+        assert re.search("does not list.*the object 'a'", errors(report)["a/b"])
 
 
 async def test_key_that_the_target_renames_is_an_error_in_every_pass(here, minio, bucket, lose_state):

@@ -52,7 +52,7 @@ async def test_other_stores(here, there, garage, minio, bucket):
     await publish(here, bucket)
     assert "setting website" in notes(await mirror(f"here:{bucket}", f"minio:{minio.new_bucket()}"))
     name = f"{bucket}-site"
-    assert "could make all files public" in notes(await mirror(f"here:{bucket}", f"garage:{name}"))
+    assert "could make all objects public" in notes(await mirror(f"here:{bucket}", f"garage:{name}"))
     with pytest.raises((ClientError, KeyError)):
         garage.s3.get_bucket_website(Bucket=name)["IndexDocument"]
     garage.s3.put_bucket_website(Bucket=name, WebsiteConfiguration=DOCUMENTS)

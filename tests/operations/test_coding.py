@@ -38,7 +38,7 @@ async def test_stored_data_is_converted_in_both_directions(make_cluster) -> None
     assert "now: losing one disk can lose data then: losing one disk can lose data" in plan
     assert "6.0 MiB on the disks become about 3.0 MiB" in plan
     assert plan.split(" warning: ")[1:] == ["all nodes share one disk: losing it loses data"]
-    assert ("copies slots to fetch" in plan, "0.2.0" in plan) == (True, False)
+    assert ("replicas slots to fetch" in plan, "0.2.0" in plan) == (True, False)
     for name in ("n2", "n3"):
         await request(cluster, name, "/v1/jobs/conversion/pause", "POST")
     await run(cluster, "ring throttle 50")
@@ -53,7 +53,7 @@ async def test_stored_data_is_converted_in_both_directions(make_cluster) -> None
 
     assert "3.0 MiB on the disks become about 6.0 MiB" in await run(cluster, "ring stage code off")
     await run(cluster, "ring commit --yes")
-    assert "all data is stored as whole copies" in await run(cluster, "ring transfers --wait-converted")
+    assert "all data is stored as whole replicas" in await run(cluster, "ring transfers --wait-converted")
     assert await pieces(cluster) == (0, 3)
     assert json.loads(await run(cluster, "ring status --json"))["coding"] is None
 

@@ -214,7 +214,7 @@ async def test_on_waits_for_a_member_that_could_confirm_writes_alone(make_cluste
     await run(cluster, "mb loose --available")
     await cluster.stop("n3")
     await run(cluster, "ring out n3")
-    assert "plain files in bucket loose" in await run(cluster, f"encryption on {saved()}", code=2)
+    assert "plain objects in bucket loose" in await run(cluster, f"encryption on {saved()}", code=2)
 
 
 async def test_node_outside_the_ring_stores_nothing_plain(make_cluster):

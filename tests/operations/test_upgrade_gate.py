@@ -60,7 +60,7 @@ async def test_gate_waits_for_all_members_and_then_keeps_older_ones_out(cluster)
     peers = services.cluster
     await restart(cluster, "n3", 5)
     await until(lambda: peers.is_up("n3") and peers.membership.wire_version("n3") == 5)
-    with pytest.raises(NotSafe, match="upgrade n3 first: an ACL on a file needs wire version 6"):
+    with pytest.raises(NotSafe, match="upgrade n3 first: an ACL on an object needs wire version 6"):
         await services.upgrade.require(features.FILE_ACLS)
     with pytest.raises(NotSafe, match="a claim in a policy needs wire version 6"):
         await services.access_keys.store(AccessKey(id="home", policy=HOME_POLICY), "secret")

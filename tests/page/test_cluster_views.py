@@ -117,7 +117,7 @@ async def test_more_copies_are_staged_after_a_join(
         await page.get_by_role("button", name="Set").click()
 
     await stage_four()
-    await expect(page.get_by_text("4 copies need 4 nodes")).to_be_visible()
+    await expect(page.get_by_text("4 replicas need 4 nodes")).to_be_visible()
     await run(nodes, f"ring stage join n4 --address 127.0.0.1:{free_port()} --token {token}")
     await stage_four()
     await expect(page.get_by_text("a read will need 2 nodes (now 2) and a write 3 (now 2)")).to_be_visible()

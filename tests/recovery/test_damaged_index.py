@@ -57,7 +57,7 @@ async def test_joined_node_knows_that_it_has_a_single_copy(tmp_path) -> None:
         shutil.rmtree(cluster.data("n2") / "index")
         code, _, err = await rebuild(cluster, "--from-scratch", node="n2")
         assert code != 0
-        assert "single copy" in err
+        assert "single replica" in err
 
 
 async def test_single_copy_is_exported_before_its_index_is_given_up(tmp_path, session) -> None:
@@ -66,7 +66,7 @@ async def test_single_copy_is_exported_before_its_index_is_given_up(tmp_path, se
         await cluster.stop()
         arguments = ("storage", "rebuild-index", "--config", cluster.configs["n1"], "--from-scratch")
         code, output = await command(*arguments)
-        assert (code, "every file" in output, "--yes" in output) == (2, True, True)
+        assert (code, "every object" in output, "--yes" in output) == (2, True, True)
         await cluster.start()
         await cluster.stop()
         flip(cluster.data("n1"), "index/*.sst", FILES["c"])

@@ -208,7 +208,7 @@ async def test_power_cut_that_takes_confirmed_writes_from_all_nodes_ends_in_serv
             os.truncate(log, log.read_bytes().index(last))
         await cluster.start()
         if count == 1:
-            await ring_check(cluster, 1, "no other node has copies")
+            await ring_check(cluster, 1, "no other node has replicas")
             await cluster.stop()
             await cluster.start()
         await change_ring(cluster)

@@ -130,7 +130,7 @@ def test_replacement_takes_exactly_the_place() -> None:
 def test_plan_warns_of_crowded_zones_and_wholesale_moves() -> None:
     """The plan warns of two copies in one zone, and of partitions that keep none of their owners."""
     crowded = make_plan(RING, [Change("zone", "n1", zone="z2"), Change("zone", "n3", zone="z2")], 2)
-    assert any("two copies in one zone" in warning for warning in crowded.warnings)
+    assert any("two replicas in one zone" in warning for warning in crowded.warnings)
     swaps = [Change("replace", f"n{i}", by=f"m{i}") for i in range(1, 5)]
     assert make_plan(RING, swaps, 2).warnings == (f"{PARTITIONS} partitions change their owners all at once",)
     with pytest.raises(RingTooSmall):
@@ -158,7 +158,7 @@ def test_copies_after_a_loss_are_counted() -> None:
 
 def test_staged_copies_hold_back_a_leave() -> None:
     state = RingState.first(SMALL).staging(Change("copies", "", copies=4))
-    with pytest.raises(ChangeRefused, match="leave n1: 4 copies need 4 nodes"):
+    with pytest.raises(ChangeRefused, match="leave n1: 4 replicas need 4 nodes"):
         state.staging(Change("leave", "n1"))
     assert len(make_plan(SMALL, state.staged, 2).moves) == SMALL.partition_count
 

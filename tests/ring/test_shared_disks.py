@@ -46,7 +46,7 @@ def test_more_nodes_give_a_disk_no_more_data():
 
 
 def test_copies_need_disks():
-    with pytest.raises(RingError, match="3 copies need 3 disks, but the 6 nodes share 2"):
+    with pytest.raises(RingError, match="3 replicas need 3 disks, but the 6 nodes share 2"):
         place(members_of([[3], [3]]), 64, 3)
 
 

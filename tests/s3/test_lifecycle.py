@@ -131,7 +131,7 @@ async def test_command_shows_and_changes_rules(cluster: LocalCluster) -> None:
         expected = Lifecycle((LifecycleRule(id="rule-1", prefix="tmp/", expire_days=30),))
         assert (await client.bucket("photos")).lifecycle == expected
         code, out, _ = await dynafs("lifecycle", "photos", "--prefix", "tmp/", "--expire-days", "none", url=url)
-        assert (code, out) == (0, "no rules: files stay until they are deleted\n")
+        assert (code, out) == (0, "no rules: objects stay until they are deleted\n")
         assert (await dynafs("lifecycle", "photos", "--expire-days", "0", url=url))[0] == 2
         await client.make_bucket("loose", NewBucket(consistency="available"))
         with pytest.raises(ServerRefused, match="available bucket"):

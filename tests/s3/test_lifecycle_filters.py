@@ -120,8 +120,8 @@ tags = { "old days" = "1" }
 size_bytes_over = "1MiB"
 expire_days = 3""")
     await run("apply", "-f", str(spec))
-    big = "files tagged old days=1 and larger than 1.0 MiB  deleted 3 days after their last write\n"
-    general = "all files  deleted 90 days after their last write\n"
+    big = "objects tagged old days=1 and larger than 1.0 MiB  deleted 3 days after their last write\n"
+    general = "all objects  deleted 90 days after their last write\n"
     assert await run("lifecycle", "demo", "--expire-days", "90") == big + general
     spec.write_text(await run("export"))
     for wrong in (["--tag", ""], ["--larger-than", ""], ["--tag", "a=1", "--tag", "a=2"]):

@@ -145,7 +145,7 @@ async def test_file_at_a_time_is_exact_to_the_millisecond(bucket):
     for at_ms, version in (first.modified_ms, first), (second.modified_ms - 1, first), (second.modified_ms, second):
         assert (await bucket.history.version_at(name_of("a"), at_ms)).version_id == version.version_id
     for at_ms in (-5, first.modified_ms - 1, marker.modified_ms, 10**18):
-        with pytest.raises(NotFound, match="file not found"):
+        with pytest.raises(NotFound, match="object not found"):
             await bucket.history.version_at(name_of("a"), at_ms)
 
 

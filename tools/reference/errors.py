@@ -22,7 +22,7 @@ INTRODUCTION = """
 Every error has a stable `code`. Over HTTP it comes as JSON, with what a program needs to act on it beside the three
 fields that are always there:
 
-    {"error": {"code": "not_found", "message": "file not found: demo/a.txt", "retryable": false, "what": "file", ...}}
+    {"error": {"code": "not_found", "message": "object not found: demo/a.txt", "retryable": false, "what": "file", ...}}
 
 `retryable` means that the same request may succeed later without a change. In Python the errors are classes of
 `dynafs.errors`, which share `DynafsError`, `code`, `retryable` and `evidence`. Errors without a status occur inside a

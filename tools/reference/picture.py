@@ -27,7 +27,7 @@ def put_picture() -> str:
     parts = [_style(), f'<rect class="card edge" x="1" y="1" width="{WIDTH - 2}" height="{HEIGHT - 2}" rx="10"/>']
     parts += [*_client(), *_coordinator(), *_ring(), *_owners(), *_reply()]
     head = f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {HEIGHT}" role="img" aria-labelledby="title">'
-    title = "A client sends a file to any node, which cuts it into chunks. Each has three owners; two are enough."
+    title = "A client sends an object to any node, which cuts it into chunks. Each has three owners; two are enough."
     return "\n".join([head, f'<title id="title">{title}</title>', *parts, "</svg>"]) + "\n"
 
 
@@ -130,4 +130,4 @@ def _reply() -> Iterator[str]:
     yield '<rect class="card" x="112" y="302" width="112" height="32"/>'
     yield _text(168, 323, "201 Created", "step good middle")
     yield '<rect class="card" x="246" y="302" width="496" height="32"/>'
-    yield _text(494, 323, "Two are enough. The file's list of chunks is stored the same way.", "text middle")
+    yield _text(494, 323, "Two are enough. The object's list of chunks is stored the same way.", "text middle")

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: dynafs
-description: A quorum-replicated file store with an S3 API
+description: A quorum-replicated object store with an S3 API
 type: application
 version: 0.6.0
 appVersion: "0.6.0"

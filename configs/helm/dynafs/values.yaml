@@ -57,7 +57,7 @@ service:
 clusterDomain: cluster.local
 
 antiAffinity:
-  # Each pod is its own zone in the ring. With false, several copies may end up on one machine.
+  # Each pod is its own zone in the ring. With false, several replicas may end up on one machine.
   required: true
   topologyKey: kubernetes.io/hostname
 

@@ -50,8 +50,8 @@ class Decision(NamedTuple):
             if self.is_denied
             else "the session may not do this",
             "public_access_block": f"RestrictPublicBuckets disables {statement} of the bucket's policy",
-            "public_file": "the file's ACL is public-read" + (self.scope and f", but {self.scope} suspends that"),
-            "private_file": "the file's ACL is private, so public grants and statements do not apply",
-            "setting_acl": "public grants and statements do not allow setting the ACL of a file",
+            "public_file": "the object's ACL is public-read" + (self.scope and f", but {self.scope} suspends that"),
+            "private_file": "the object's ACL is private, so public grants and statements do not apply",
+            "setting_acl": "public grants and statements do not allow setting the ACL of an object",
             "default": "every key may do this" if self.is_allowed else "no grant or policy allows it",
         }[self.source]

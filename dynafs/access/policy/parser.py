@@ -155,7 +155,7 @@ class _Parser:
             element.refuse(f"{text[:100]!r} is not a resource such as {ARN_START}BUCKET/*")
         resource = text.removeprefix(ARN_START)
         if self._bucket is not None and not _targets(resource, self._bucket):
-            element.refuse(f"{text[:100]!r} names neither bucket {self._bucket} nor files in it")
+            element.refuse(f"{text[:100]!r} names neither bucket {self._bucket} nor objects in it")
         return resource
 
     def _conditions(self, element: Element) -> Iterator[Condition]:
@@ -236,6 +236,6 @@ def _check_targets(named: list[Element], targets: set[str]) -> None:
         needed = {action.target for action in _actions(one)}
         if needed and needed.isdisjoint(targets):
             one.refuse(
-                f"{one.text()[:100]} does not apply to any resource of the statement: actions on files need "
+                f"{one.text()[:100]} does not apply to any resource of the statement: actions on objects need "
                 f"{ARN_START}BUCKET/PATH, those on the bucket {ARN_START}BUCKET"
             )

@@ -33,7 +33,7 @@ class PlannedCode(Result, frozen=True):
 class CodeStatus(Result, frozen=True):
     """The code of a ring, and the conversion of stored data.
 
-    is_converted: no node found anything left in its latest run. left_bytes: of the copies or fragments that wait, on
+    is_converted: no node found anything left in its latest run. left_bytes: of the replicas or fragments that wait, on
     all disks; null until every node has counted its own. left_s: at the slowest node, null if unknown. waits: what
     holds the conversion up, in words.
     """

@@ -18,7 +18,7 @@ class NodeMasterKey(Result, frozen=True):
 
 
 class OtherMasterKey(Result, frozen=True):
-    """A master key that some files need, besides that of new files. nodes: the running ones that have it."""
+    """A master key that some objects need, besides that of new objects. nodes: the running ones that have it."""
 
     fingerprint: str
     is_given_up: bool
@@ -26,7 +26,7 @@ class OtherMasterKey(Result, frozen=True):
 
 
 class EncryptionStatus(Result, frozen=True):
-    """is_for_all: every bucket encrypts new files. fingerprint: of the master key that wraps the store keys.
+    """is_for_all: every bucket encrypts new objects. fingerprint: of the master key that wraps the store keys.
     is_unfinished: turning it on or a rotation was interrupted, and should be repeated. is_giving_up: the same for
     giving up a lost key."""
 
@@ -47,7 +47,7 @@ class SavedKey(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class EncryptionChoice(SavedKey, frozen=True):
-    """is_for_all: whether every bucket encrypts new files; null leaves that as it is. While encryption is on, false
+    """is_for_all: whether every bucket encrypts new objects; null leaves that as it is. While encryption is on, false
     needs no key, and the fingerprint may be empty."""
 
     is_for_all: bool | None = None
@@ -69,8 +69,8 @@ class UnreadableFiles(Result, frozen=True):
 class GiveUpPlan(Result, frozen=True):
     """lost: the master keys that no member has. new_fingerprint: of the members' key, with which encryption goes on;
     empty if they have none, and it is turned off. not_asked: members that are out and do not answer. is_exact: false if
-    the counts may include readable files. buckets: those with unreadable files in this step of the count. after: where
-    the next step begins, null at the end."""
+    the counts may include readable objects. buckets: those with unreadable objects in this step of the count. after:
+    where the next step begins, null at the end."""
 
     lost: list[str]
     new_fingerprint: str
@@ -93,13 +93,13 @@ class LostKeys(SavedKey, frozen=True):
 
 
 class BucketEncryption(Result, frozen=True):
-    """is_on: new files are encrypted. is_for_all: that is so in every bucket, whatever its own setting."""
+    """is_on: new objects are encrypted. is_for_all: that is so in every bucket, whatever its own setting."""
 
     is_on: bool
     is_for_all: bool
 
 
 class BucketEncryptionChoice(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Whether a bucket encrypts new files."""
+    """Whether a bucket encrypts new objects."""
 
     is_on: bool

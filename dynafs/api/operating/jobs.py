@@ -13,7 +13,7 @@ class JobStatus(Result, frozen=False):  # type: ignore[misc]
     begun: runs started. runs: runs that succeeded. failures: runs that ended with an error.
     items: things checked. mended: things repaired, moved or removed. queued: items left to do.
     last_error: of the current run, else of the last one; empty if that run had none.
-    bytes_per_s: current rate. bytes_per_s_max: its limit, 2^40 for none, null for a job that moves no file contents.
+    bytes_per_s: current rate. bytes_per_s_max: its limit, 2^40 for none, null for a job that moves no contents.
     share: current share of its normal pace, above 0 up to 1; below 1 while clients have priority.
     phase: what it works through now, such as "records", "chunks" or "hints"; else empty. progress: of that phase, 0
     to 1. left_s: time that the phase still needs at its recent rate, null until that is known. began_unix_ms: when
@@ -79,8 +79,8 @@ class Hints(Result, frozen=True):
 
 
 class MissingCopies(Result, frozen=True):
-    """Something with too few good copies. path: BUCKET/PATH of the file. what: "record", "manifest" or a chunk.
-    copies: good ones. nodes: {owner without one: state of its copy, or the code of an error}.
+    """Something with too few good replicas. path: BUCKET/PATH of the object. what: "record", "manifest" or a chunk.
+    copies: good ones. nodes: {owner without one: state of its replica, or the code of an error}.
     fragments: the good ones of an erasure-coded chunk, else null."""
 
     path: str
@@ -91,18 +91,19 @@ class MissingCopies(Result, frozen=True):
 
 
 class Census(Result, frozen=True):
-    """Good copies of everything, as the latest census of one node counted them.
+    """Good replicas of everything, as the latest census of one node counted them.
 
     number: of the census since the node started. is_deep: whether every chunk was read and verified. deleted: count of
-    tombstones. lacking: those with the fewest copies, at most 200. silent: {node: code of why it did not answer}.
-    is_whole: whether everything has n good copies. missing_references: {node: number of references from files that its
-    chunks lack}; they endanger no data, and the job `walk` restores them. noncurrent: how many of `files` are
+    tombstones. lacking: those with the fewest replicas, at most 200. silent: {node: code of why it did not answer}.
+    is_whole: whether everything has n good replicas. missing_references: {node: number of references from objects that
+    its chunks lack}; they endanger no data, and the job `walk` restores them. noncurrent: how many of `files` are
     noncurrent versions. Delete markers count as `deleted`.
 
-    An erasure-coded chunk counts as n copies if it has all its fragments, else as the fewer copies that would survive
-    as many lost disks. forms: {"coded", "whole", "degraded": chunks with all their fragments, with all their copies,
-    with neither}. survives: what every file survives, null without files. It takes the ring's disks and zones for
-    separate hardware. hardware: the most that the ring can survive, given which nodes share a disk or a machine.
+    An erasure-coded chunk counts as n replicas if it has all its fragments, else as the fewer replicas that would
+    survive as many lost disks. forms: {"coded", "whole", "degraded": chunks with all their fragments, with all their
+    replicas, with neither}. survives: what every object survives, null without objects. It takes the ring's disks and
+    zones for separate hardware. hardware: the most that the ring can survive, given which nodes share a disk or a
+    machine.
     """
 
     seen_by: str

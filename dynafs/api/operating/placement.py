@@ -5,10 +5,10 @@ from dynafs.api.scalars import Count
 
 
 class NodeCopy(Result, frozen=False):  # type: ignore[misc]
-    """What one node holds of a file.
+    """What one node holds of an object.
 
-    role: "owner" or "fallback". state: "current", "stale", "missing", "nothing" for a fallback without a copy, or the
-    code of an error. keeps_for: {owner: hints stored for it}.
+    role: "owner" or "fallback". state: "current", "stale", "missing", "nothing" for a fallback without a replica, or
+    the code of an error. keeps_for: {owner: hints stored for it}.
     """
 
     node: str
@@ -20,7 +20,7 @@ class NodeCopy(Result, frozen=False):  # type: ignore[misc]
 
 
 class BadCopy(Result, frozen=True):
-    """A copy or fragment of a chunk that is missing, quarantined or out of reach. slot: null for a whole copy."""
+    """A replica or fragment of a chunk that is missing, quarantined or out of reach. slot: null for a whole replica."""
 
     chunk: str
     node: str
@@ -37,12 +37,12 @@ class Survival(Result, frozen=True):
 
 
 class Explanation(Result, frozen=False):  # type: ignore[misc]
-    """Everything about one file. chunk_copies: {state: copies}. next_steps: sentences.
+    """Everything about one object. chunk_copies: {state: replicas}. next_steps: sentences.
 
     versions: the stamps in its record. In a versioned bucket: version_id, of the version that is explained, and
-    noncurrent, the number of the file's noncurrent versions and markers.
+    noncurrent, the number of the object's noncurrent versions and markers.
     coded_chunks: how many of its chunks are erasure-coded. fragments: {state: fragments}.
-    survives: null if there is no file.
+    survives: null if there is no object.
     """
 
     seen_by: str
@@ -65,7 +65,7 @@ class Explanation(Result, frozen=False):  # type: ignore[misc]
 
 
 class Place(Result, frozen=True):
-    """A node of a file's preference list. role: "owner" or "fallback". address: for peers. http: for clients."""
+    """A node of an object's preference list. role: "owner" or "fallback". address: for peers. http: for clients."""
 
     node: str
     role: str
@@ -76,7 +76,7 @@ class Place(Result, frozen=True):
 
 
 class Places(Result, frozen=True):
-    """Where a file's record belongs, whether or not the file exists. nodes: in order of preference."""
+    """Where an object's record belongs, whether or not the object exists. nodes: in order of preference."""
 
     bucket: str
     path: str

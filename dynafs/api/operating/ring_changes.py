@@ -53,13 +53,13 @@ class SetZone(_Change, frozen=True, tag="zone"):
 
 
 class SetCopies(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag_field="kind", tag="copies"):
-    """All data gets more copies. Stage the joins first: each copy needs a node. The number cannot be lowered."""
+    """All data gets more replicas. Stage the joins first: each replica needs a node. The number cannot be lowered."""
 
     copies: Copies
 
 
 class SetCode(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag_field="kind", tag="code"):
-    """Large chunks are erasure-coded, or become whole copies again. code: "4+2" or "off"."""
+    """Large chunks are erasure-coded, or become whole replicas again. code: "4+2" or "off"."""
 
     code: CodeChoice
 

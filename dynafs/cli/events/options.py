@@ -12,7 +12,7 @@ from dynafs.files.notifications import CREATED, REMOVED
 _SHORT_NAMES = {"put": CREATED, "delete": REMOVED}
 ALL_EVENTS = ",".join(_SHORT_NAMES)
 
-FolderArgument = Annotated[str, path_argument("A bucket, or the files in it that have a prefix.", "BUCKET[/PREFIX]")]
+FolderArgument = Annotated[str, path_argument("A bucket, or the objects in it that have a prefix.", "BUCKET[/PREFIX]")]
 SuffixOption = Annotated[
     str, typer.Option("--suffix", metavar="TEXT", help="Only paths that end with it; * is any text.")
 ]

@@ -18,7 +18,7 @@ from dynafs.client import DynafsClient
 from dynafs.client.versions import now_ms
 from dynafs.files.history.ids import NULL_ID
 
-FileArgument = Annotated[str, path_argument("A file in a bucket with Object Lock.")]
+FileArgument = Annotated[str, path_argument("An object in a bucket with Object Lock.")]
 
 
 @connected
@@ -64,7 +64,7 @@ def retention(
 def legal_hold(
     connection: Connection,
     target: FileArgument,
-    switch: Annotated[str | None, typer.Argument(metavar="on|off", help="Lifting takes the right admin.")] = None,
+    switch: Annotated[str | None, typer.Argument(metavar="on|off", help="Lifting takes the admin permission.")] = None,
     version_id: VersionIdOption = None,
 ) -> None:
     """Show, place or lift a legal hold, which keeps a version indefinitely."""

@@ -24,7 +24,7 @@ VersionIdOption = Annotated[
     str | None, typer.Option("--version-id", metavar="ID", help="One version, as `dynafs ls --versions` lists it.")
 ]
 BypassOption = Annotated[
-    bool, typer.Option("--bypass-governance", help="Override a governance retention; takes the right admin.")
+    bool, typer.Option("--bypass-governance", help="Override a governance retention; takes the admin permission.")
 ]
 
 
@@ -72,4 +72,4 @@ def unavailable_lines(paths: Sequence[str]) -> list[str]:
     if len(paths) <= NAMED_MAX:
         return [f"{path}: {Gaps.REASON}" for path in paths]
     named = f"{', '.join(map(repr, paths[:NAMED_MAX]))} and {len(paths) - NAMED_MAX:,} more"
-    return [f"{len(paths):,} files ({named}): their versions of that time are not kept, or they did not exist yet"]
+    return [f"{len(paths):,} objects ({named}): their versions of that time are not kept, or they did not exist yet"]

@@ -91,7 +91,7 @@ def amount_of(found: Histories) -> str:
 
 
 def _amount(versions: int, files: int, size_bytes: int) -> str:
-    return f"{counted(versions, 'version')} of {counted(files, 'file')} ({human_size(size_bytes)})"
+    return f"{counted(versions, 'version')} of {counted(files, 'object')} ({human_size(size_bytes)})"
 
 
 async def print_purges(found: Histories, client: DynafsClient, *, as_json: bool) -> None:

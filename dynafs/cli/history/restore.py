@@ -24,14 +24,14 @@ from dynafs.errors import BucketStateInvalid, NotFound, RequestInvalid
 LOG_INTERVAL_S = 2.0
 _VERBS = {"restored": "restore", "deleted": "delete"}
 _COPIES = "copies by `dynafs mirror` have the time at which they were copied"
-_NO_TRACE = "a file whose versions were all removed for good leaves no trace"
+_NO_TRACE = "an object whose versions were all removed for good leaves no trace"
 
 
 @connected
 def restore(
     connection: Connection,
     context: typer.Context,
-    target: Annotated[str, path_argument("A bucket, a folder or a file.", "BUCKET[/PATH]")],
+    target: Annotated[str, path_argument("A bucket, a folder or an object.", "BUCKET[/PATH]")],
     at: AtOption = None,
     version_id: VersionIdOption = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", "-n", help="Only list what would change.")] = False,
@@ -40,10 +40,10 @@ def restore(
         bool, typer.Option("--strict", help="Exit with 1 after any warning, and refuse a time before the bucket.")
     ] = False,
 ) -> None:
-    """Bring a bucket, folder or file back to what it was at an earlier time.
+    """Bring a bucket, folder or object back to what it was at an earlier time.
 
-    Old versions become current again, and files created since are deleted. No version is removed, so a restore can be
-    repeated and undone. BUCKET/a is the file a and the folder a/, not ab/.
+    Old versions become current again, and objects created since are deleted. No version is removed, so a restore can be
+    repeated and undone. BUCKET/a is the object a and the folder a/, not ab/.
 
     On a terminal, it shows its counts and asks before it deletes, and refuses a time before the bucket was made.
     It warns if the state of that time may be lost; give --strict in scripts.
@@ -119,7 +119,7 @@ class _Tally:
         status(self._status(page))
 
     def _status(self, page: RestoreProgress) -> str:
-        return f"{self._examined:,} files examined, {self._changed:,} {'to change' if page.dry_run else 'changed'}"
+        return f"{self._examined:,} objects examined, {self._changed:,} {'to change' if page.dry_run else 'changed'}"
 
     def ask(self, plan: RestoreReport) -> None:
         """Go on only if a dry run deletes nothing, or the answer is yes."""
@@ -127,13 +127,13 @@ class _Tally:
             err.say(_totals(plan))
             self._warn_if_all_go(plan)
             # Files that are written while the question waits go too.
-            what = f"all files that did not exist then ({deleted:,} so far)"
+            what = f"all objects that did not exist then ({deleted:,} so far)"
             confirm(f"Restore {self._target!r}, and delete {what}? This can be undone.")
 
     def _warn_if_all_go(self, report: RestoreReport) -> None:
         deleted = report.counts["deleted"]
         if deleted and deleted + self._absent == self._examined:
-            outcome = f"{self._target!r} had no files then, so this deletes all {deleted}"
+            outcome = f"{self._target!r} had no objects then, so this deletes all {deleted}"
             self._gaps.warn_once(f"{outcome}; {_COPIES}, and {_NO_TRACE}")
 
 

@@ -34,7 +34,7 @@ def versioning(
         typer.Option("--keep", metavar="PERIOD", help="Keep replaced and deleted versions for 30d, 8w, 1y or forever."),
     ] = None,
 ) -> None:
-    """Show or change whether a bucket keeps old versions of its files.
+    """Show or change whether a bucket keeps old versions of its objects.
 
     Switching needs all nodes up. Versioning can be suspended, which keeps the existing versions, but not turned off.
     """

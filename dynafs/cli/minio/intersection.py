@@ -24,7 +24,7 @@ def intersect(own: Sequence[Statement], inherited: Sequence[Statement], username
     found = [one for one in (*own, *inherited) if not one.is_allow]
     mine, theirs = ([_for_user(one, username) for one in side if one.is_allow] for side in (own, inherited))
     if sum(len(one.resources) for one in mine) * sum(len(one.resources) for one in theirs) > PAIRS_MAX:
-        note(f"gets no rights: its policy and its parent's make more than {PAIRS_MAX} pairs of resources")
+        note(f"gets no permissions: its policy and its parent's make more than {PAIRS_MAX} pairs of resources")
         return found
     for one, other in product(mine, theirs):
         try:

@@ -66,7 +66,7 @@ class KeyImport:
             self._note(f"group {name}", "its members are not in the export, so its policies are not applied")
         for name, group in groups.items():
             if not _is_enabled(group.status):
-                self._note(f"group {name}", "is disabled, which in MinIO takes all rights from its members")
+                self._note(f"group {name}", "is disabled, which in MinIO takes all permissions from its members")
                 self._disabled.update(group.members or ())
             elif name in attachments:
                 for member in group.members or ():
@@ -80,7 +80,7 @@ class KeyImport:
         if not (name := self._existing.get(key_id, MARK)).startswith(MARK):
             raise RequestInvalid(
                 "id",
-                f"dynafs has another key with this id, named {name!r}. First make a key with the same rights "
+                f"dynafs has another key with this id, named {name!r}. First make a key with the same permissions "
                 "(`dynafs key create`) and give it to that key's clients and to this shell. Then run "
                 f'`dynafs key revoke {key_id}` and import again; see "A user named admin" in from-minio.md',
             )

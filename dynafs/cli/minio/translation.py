@@ -109,7 +109,7 @@ def _buckets_in(patterns: set[str], note: Note, *, restricts: bool) -> Iterator[
             if restricts or not re.search(r"[*?]", match[1].rstrip("*")):
                 yield match[1]
             else:
-                note(f"the resource {pattern} now covers only files, not their buckets")
+                note(f"the resource {pattern} now covers only objects, not their buckets")
 
 
 def _conditions(given: MinioStatement) -> Iterator[Condition]:

@@ -44,14 +44,15 @@ def mirror(
     target: Annotated[str, typer.Argument(metavar="TARGET", help="Like SOURCE. Missing buckets are created.")],
     dry_run: Annotated[bool, typer.Option("--dry-run", "-n", help="Only list what would change.")] = False,
     verify: Annotated[bool, typer.Option("--verify", help="Also read and compare all versions on both sides.")] = False,
-    overwrite: Annotated[bool, typer.Option("--overwrite", help="Replace files that are newer on TARGET.")] = False,
+    overwrite: Annotated[bool, typer.Option("--overwrite", help="Replace objects that are newer on TARGET.")] = False,
     delete: Annotated[
-        bool, typer.Option("--delete", help="Overwrite, and delete files, versions and settings that only TARGET has.")
+        bool,
+        typer.Option("--delete", help="Overwrite, and delete objects, versions and settings that only TARGET has."),
     ] = False,
     force: Annotated[bool, typer.Option("--force", help="Let --delete remove more than half of a bucket.")] = False,
     watch: Annotated[bool, typer.Option("--watch", help="Repeat until stopped.")] = False,
     interval: Annotated[str, typer.Option(metavar="DURATION", help="The pause between passes of --watch.")] = "5m",
-    workers: Annotated[int, typer.Option(metavar="COUNT", min=1, max=128, help="Files, and parts, in parallel.")] = 16,
+    workers: Annotated[int, typer.Option(metavar="COUNT", min=1, max=128, help="Objects and parts in parallel.")] = 16,
     skipped: Annotated[list[SettingName] | None, _SKIP] = None,
     no_settings: Annotated[bool, typer.Option("--no-settings", help="Leave all bucket settings alone.")] = False,
     require_encryption: Annotated[bool, _REQUIRE_ENCRYPTION] = False,

@@ -71,7 +71,7 @@ def _progress(report: Report) -> Iterator[None]:
             while not done.wait(period_s):
                 rate = human_size(int(counts["copied_bytes"] / (time.monotonic() - started_s)))
                 show(
-                    f"{counts['listed']} versions listed, {counts['files_done']} of {counts['files']} files done, "
+                    f"{counts['listed']} versions listed, {counts['files_done']} of {counts['files']} objects done, "
                     f"{human_size(counts['copied_bytes'])} copied ({rate}/s), {counts['errors']} errors"
                 )
 
@@ -107,7 +107,7 @@ def _print_text(report: Report, options: Options, last_complete: str | None) -> 
             out.say(f"never carried: {text}")
     verified = f", verified: {counts['verified']}" if options.verify else ""
     out.say(
-        f"{'dry run; ' if options.dry_run else ''}files: {counts['files']}, versions copied: {counts['copied']} "
+        f"{'dry run; ' if options.dry_run else ''}objects: {counts['files']}, versions copied: {counts['copied']} "
         f"({human_size(counts['copied_bytes'])}), delete markers: {counts['delete_markers']}, "
         f"updated: {counts['updated']}, deleted: {counts['deleted']}, settings: {counts['settings']}{verified}, "
         f"errors: {counts['errors']}"

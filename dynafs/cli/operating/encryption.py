@@ -32,7 +32,7 @@ SavedKeyOption = Annotated[
     Path | None,
     typer.Option(metavar="FILE", help="Your backup copy of the master key, instead of pasting it. It is not sent."),
 ]
-_SAVE = "Save a copy of the master key away from the nodes: without it, all encrypted files are lost."
+_SAVE = "Save a copy of the master key away from the nodes: without it, all encrypted objects are lost."
 #: Buckets that the plan of `give-up` names.
 SHOWN_BUCKETS_MAX = 20
 _STATES = {
@@ -55,7 +55,7 @@ def new_key(file: Annotated[Path, typer.Argument(help="A new file outside the da
             new.flush()
             os.fsync(new.fileno())
     except FileExistsError:
-        fail(f"{path} exists, and files may depend on it; choose another name", EXIT_USAGE)
+        fail(f"{path} exists, and objects may depend on it; choose another name", EXIT_USAGE)
     except OSError as error:
         fail(message_of(error), EXIT_USAGE)
     out.say(f"wrote a master key with the fingerprint {key_fingerprint(key)} to {path}")
@@ -68,13 +68,13 @@ def new_key(file: Annotated[Path, typer.Argument(help="A new file outside the da
 def turn_on(
     connection: Connection,
     for_all: Annotated[
-        bool | None, typer.Option("--all/--no-all", help="Encrypt new files in every bucket, or stop doing so.")
+        bool | None, typer.Option("--all/--no-all", help="Encrypt new objects in every bucket, or stop doing so.")
     ] = None,
     saved_key: SavedKeyOption = None,
 ) -> None:
-    """Let nodes encrypt files with the master key (SSE-S3).
+    """Let nodes encrypt objects with the master key (SSE-S3).
 
-    The first time, it asks for your saved copy of the key. Stored files stay as they are. This rules out a downgrade.
+    The first time, it asks for your saved copy of the key. Stored objects stay as they are. This rules out a downgrade.
     Once it is on, --no-all needs no key.
     """
     found = connection.talk(lambda client: client.encryption())
@@ -95,7 +95,7 @@ def status(connection: Connection) -> None:
 @encryption_app.command()
 @connected
 def rotate(connection: Connection, saved_key: SavedKeyOption = None) -> None:
-    """Move to a new master key, without rewriting files.
+    """Move to a new master key, without rewriting objects.
 
     First restart all nodes with the new key, and with the old one in encryption.master_key_previous_file. If the
     command is interrupted, run it again.
@@ -139,11 +139,11 @@ def bucket_default(
     bucket: BucketArgument,
     switch: Annotated[Switch | None, typer.Argument(help="Leave it out to see the current choice.")] = None,
 ) -> None:
-    """Show or choose whether a bucket encrypts all new files."""
+    """Show or choose whether a bucket encrypts all new objects."""
 
     def render(found: BucketEncryption) -> None:
         why = ", like every bucket until `dynafs encryption on --no-all`" if found.is_for_all else ""
-        out.say(f"{bucket} encrypts all new files{why}" if found.is_on else f"{bucket} does not encrypt by default")
+        out.say(f"{bucket} encrypts all new objects{why}" if found.is_on else f"{bucket} does not encrypt by default")
 
     if switch is None:
         connection.report(lambda client: client.bucket_encryption(bucket), render)
@@ -177,10 +177,10 @@ def _print_plan(plan: GiveUpPlan, screen: Screen) -> None:
     if plan.not_asked:
         screen.say(f"{', '.join(plan.not_asked)} is out and was not asked; look for the key there first")
     if plan.new_fingerprint:
-        screen.say(f"new files will be encrypted with master key {plan.new_fingerprint}")
+        screen.say(f"new objects will be encrypted with master key {plan.new_fingerprint}")
     else:
-        screen.say("no member has a new key, so encryption will be off: new files will be plain, and a bucket with its")
-        screen.say("own default will refuse them until `dynafs encryption bucket NAME off`")
+        screen.say("no member has a new key, so encryption will be off: new objects will be plain, and a bucket with")
+        screen.say("its own default will refuse them until `dynafs encryption bucket NAME off`")
 
 
 def _counted(found: UnreadableFiles) -> str:
@@ -191,15 +191,15 @@ def _counted(found: UnreadableFiles) -> str:
 def _other_key(key: OtherMasterKey) -> str:
     if key.nodes:
         advice = "make it the previous key of all nodes, and run `dynafs encryption rotate`"
-        return f"some files need master key {key.fingerprint}, which is on {', '.join(key.nodes)}; {advice}"
+        return f"some objects need master key {key.fingerprint}, which is on {', '.join(key.nodes)}; {advice}"
     if key.is_given_up:
-        return f"master key {key.fingerprint} was given up; its files cannot be read"
+        return f"master key {key.fingerprint} was given up; its objects cannot be read"
     advice = "make it the previous key and run `dynafs encryption rotate`, or run `dynafs encryption give-up`"
-    return f"some files need master key {key.fingerprint}, which no running node has; {advice}"
+    return f"some objects need master key {key.fingerprint}, which no running node has; {advice}"
 
 
 def _print_status(found: EncryptionStatus) -> None:
-    scope = "all new files" if found.is_for_all else "new files if the client or `dynafs encryption bucket` asks for it"
+    scope = "all new objects" if found.is_for_all else "new objects if the client or `dynafs encryption bucket` asks"
     key = f"master key {found.fingerprint}" if found.fingerprint else "no master key"
     out.say(f"encryption is on, with {key}, for {scope}" if found.is_on else "encryption is off")
     if found.is_giving_up:

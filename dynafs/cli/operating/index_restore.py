@@ -31,19 +31,21 @@ def run_restore(settings: Settings, name: str, *, is_confirmed: bool) -> None:
         out.say(f"{effect}: {subject}")
     out.say(
         f"This undoes every change since {checkpoint.time}, also those that the damaged index cannot list: "
-        "later writes are lost, and deleted files and revoked access keys come back."
+        "later writes are lost, and deleted objects and revoked access keys come back."
     )
     if not is_confirmed:
         confirm("Go back to this checkpoint?")
     with open_directory(settings, token_hex(GENERATION_SIZE_BYTES)) as directory:
         aside = restore_checkpoint(directory, checkpoint, settings.storage, is_alone=is_alone)
     if aside is not None:
-        out.say(f"moved the old index to {aside}; to save later files, export it together with {data} before the start")
+        out.say(
+            f"moved the old index to {aside}; to save later objects, export it together with {data} before the start"
+        )
     if is_alone:
         for subject in unreadable_files(data):
             out.say(f"unreadable: {subject}")
     else:
-        out.say("after the start, `dynafs lost` lists files whose chunks are gone")
+        out.say("after the start, `dynafs lost` lists objects whose chunks are gone")
     out.say(f"restored the checkpoint of {checkpoint.time}")
 
 

@@ -85,7 +85,7 @@ def scrub(
         ScrubAction, typer.Argument(metavar="status|start|pause|resume", help="What to do.")
     ] = ScrubAction.STATUS,
 ) -> None:
-    """Verify all data on a node, and replace damaged copies."""
+    """Verify all data on a node, and replace damaged replicas."""
 
     async def work(client: DynafsClient) -> JobStatus:
         if action is ScrubAction.STATUS:

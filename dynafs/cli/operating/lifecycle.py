@@ -19,10 +19,12 @@ from dynafs.files.lifecycle import KEPT_VERSIONS_MAX, FileFilter, Lifecycle, Lif
 
 _Tags = Annotated[
     list[str] | None,
-    typer.Option("--tag", metavar="KEY=VALUE", help="Only files with this tag; repeat to require more."),
+    typer.Option("--tag", metavar="KEY=VALUE", help="Only objects with this tag; repeat to require more."),
 ]
-_Over = Annotated[str | None, typer.Option("--larger-than", metavar="SIZE", help="Only larger files, such as 100MiB.")]
-_Under = Annotated[str | None, typer.Option("--smaller-than", metavar="SIZE", help="Only smaller files.")]
+_Over = Annotated[
+    str | None, typer.Option("--larger-than", metavar="SIZE", help="Only larger objects, such as 100MiB.")
+]
+_Under = Annotated[str | None, typer.Option("--smaller-than", metavar="SIZE", help="Only smaller objects.")]
 
 
 @connected
@@ -30,7 +32,8 @@ def lifecycle(
     connection: Connection,
     bucket: BucketArgument,
     prefix: Annotated[
-        str, typer.Option("--prefix", metavar="PREFIX", help="Files whose paths begin like this; default: all files.")
+        str,
+        typer.Option("--prefix", metavar="PREFIX", help="Objects whose paths begin like this; default: all objects."),
     ] = "",
     expire_days: Annotated[
         str,
@@ -49,7 +52,7 @@ def lifecycle(
     keep_noncurrent: Annotated[
         str,
         typer.Option(
-            "--keep-noncurrent", metavar="COUNT", help="Keep a file's newest noncurrent versions, at any age."
+            "--keep-noncurrent", metavar="COUNT", help="Keep an object's newest noncurrent versions, at any age."
         ),
     ] = "",
     expire_markers: Annotated[
@@ -60,9 +63,9 @@ def lifecycle(
     larger_than: _Over = None,
     smaller_than: _Under = None,
 ) -> None:
-    """Show the rules that delete a bucket's files, or change the rule for a prefix, tags and sizes.
+    """Show the rules that delete a bucket's objects, or change the rule for a prefix, tags and sizes.
 
-    Days end at midnight UTC. A file that is written again stays as long again. Without --noncurrent-days,
+    Days end at midnight UTC. An object that is written again stays as long again. Without --noncurrent-days,
     --keep-noncurrent removes all further versions at once.
     """
     given = {"expire_days": expire_days, "abort_uploads_days": abort_days, "noncurrent_days": noncurrent_days}
@@ -140,7 +143,7 @@ def _print_rules(found: Bucket) -> None:
     for rule in found.lifecycle.rules:
         out.say(f"{_files_in_words(rule)}  {_in_words(rule)}{'' if rule.is_enabled else '  (disabled)'}")
     if not found.lifecycle.rules:
-        out.say("no rules: files stay until they are deleted")
+        out.say("no rules: objects stay until they are deleted")
 
 
 def _files_in_words(rule: LifecycleRule) -> str:
@@ -150,7 +153,7 @@ def _files_in_words(rule: LifecycleRule) -> str:
             # Exact, because it takes the same size to change the rule.
             size = human_size(size_bytes)
             conditions.append(f"{word} than {size if parse_size_bytes(size) == size_bytes else f'{size_bytes} B'}")
-    return f"{rule.prefix or 'files'} {' and '.join(conditions)}" if conditions else rule.prefix or "all files"
+    return f"{rule.prefix or 'objects'} {' and '.join(conditions)}" if conditions else rule.prefix or "all objects"
 
 
 def _in_words(rule: LifecycleRule) -> str:

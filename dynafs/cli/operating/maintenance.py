@@ -115,7 +115,7 @@ def restart(
     """Restart all nodes, one after another; those of a machine together.
 
     First every node checks that its installed version accepts its settings, data and peers. The next node restarts once
-    the last one is back and all data has all its copies. Exit code 2 if a check fails, or a node takes longer than
+    the last one is back and all data has all its replicas. Exit code 2 if a check fails, or a node takes longer than
     --timeout.
     """
     if not rolling:
@@ -142,7 +142,7 @@ def restart(
             await (restart_machine if is_machine else _restart)(client, name, timeout_s)
             seconds[name] = round(time.monotonic() - started_s, 1)
             if not connection.as_json:
-                out.say(f"{name} is back after {seconds[name]} s; all data has all its copies")
+                out.say(f"{name} is back after {seconds[name]} s; all data has all its replicas")
         return seconds
 
     seconds = connection.talk(work)
@@ -160,7 +160,7 @@ async def _restart(client: DynafsClient, node: str, timeout_s: float) -> None:
         await client.act_on_node(node, "drain", for_restart=True)
     await client.act_on_node(node, "restart")
     await wait.until(lambda: _is_back(client, [before]), "is not back (see its log)")
-    await wait.until(wait.is_whole, "is back, but the copies are not counted yet")
+    await wait.until(wait.is_whole, "is back, but the replicas are not counted yet")
 
 
 async def restart_machine(client: DynafsClient, machine: str, timeout_s: float, *, is_last: bool = False) -> None:
@@ -192,7 +192,7 @@ async def restart_machine(client: DynafsClient, machine: str, timeout_s: float, 
     wait = _Wait(client, machine, timeout_s, [one.node for one in members])
     await wait.until(lambda: _is_back(client, running, needs_quorum=status.has_quorum), "is not back (see its log)")
     if not (is_last and any(one.problem for one in status.nodes)):
-        await wait.until(wait.is_whole, "is back, but the copies are not counted yet")
+        await wait.until(wait.is_whole, "is back, but the replicas are not counted yet")
 
 
 async def wait_for_handoff(client: DynafsClient, name: str, nodes: Sequence[str], timeout_s: float) -> None:

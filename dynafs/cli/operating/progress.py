@@ -6,7 +6,8 @@ from dynafs.cli.output import human_size
 
 def progress_in_words(one: JobStatus | RunningTransfer) -> str:
     """Return something like "41% of the chunks, 80.0 MiB/s, about 3 min left"."""
-    parts = [f"{int(100 * (one.progress or 0))}% of the {one.phase}"]
+    phase = "replicas" if one.phase == "copies" else one.phase
+    parts = [f"{int(100 * (one.progress or 0))}% of the {phase}"]
     if one.is_paused:
         return f"{parts[0]}, paused"
     if one.bytes_per_s:

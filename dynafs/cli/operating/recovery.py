@@ -41,19 +41,21 @@ def _consequences(plan: RecoveryPlan) -> list[str]:
     lines += [f"new:       {node} with key {key}" for node, key in plan.keys.items()]
     if plan.partitions_lost:
         lines.append(
-            f"{plan.partitions_lost} of {plan.partitions} partitions have no complete, current copy left. Their "
-            "files, bucket settings and access keys may be lost, and so may every file with a chunk in them."
+            f"{plan.partitions_lost} of {plan.partitions} partitions have no complete, current replica left. Their "
+            "objects, bucket settings and access keys may be lost, and so may every object with a chunk in them."
         )
     if plan.partitions_at_risk:
         lines.append(
             f"{plan.partitions_at_risk} of {plan.partitions} partitions may lose confirmed changes that the survivors "
-            "missed: files may be missing or older, and deleted files and revoked keys may return."
+            "missed: objects may be missing or older, and deleted objects and revoked keys may return."
         )
     if plan.partitions_undecodable:
         lines.append(
-            f"{plan.partitions_undecodable} of {plan.partitions} partitions have too few fragments left. Every file "
-            "with an erasure-coded chunk in them is lost; `dynafs census` lists these files afterwards."
+            f"{plan.partitions_undecodable} of {plan.partitions} partitions have too few fragments left. Every object "
+            "with an erasure-coded chunk in them is lost; `dynafs census` lists these objects afterwards."
         )
     if plan.ends_code:
-        lines.append("Too few zones are left for the erasure code: it is turned off, and whole copies need more space.")
+        lines.append(
+            "Too few zones are left for the erasure code: it is turned off, and whole replicas need more space."
+        )
     return [*lines, "This cannot be undone. It replaces any ring change that is staged or under way."]

@@ -20,7 +20,7 @@ def choose(
 ) -> None:
     """Go on with one side of a ring that has split; `dynafs status` names the sides.
 
-    Its members, weights and copies stay. The other side's objects, store keys and guards are merged into it.
+    Its members, weights and replicas stay. The other side's objects, store keys and guards are merged into it.
     """
     if not yes:
         confirm(f"Go on with the ring of {node}, and drop the ring changes of the other side?")

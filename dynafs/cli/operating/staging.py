@@ -162,9 +162,9 @@ def zone(
 @connected
 def copies(
     connection: Connection,
-    number: Annotated[int, typer.Argument(metavar="N", min=1, help="Copies of every file, each on another node.")],
+    number: Annotated[int, typer.Argument(metavar="N", min=1, help="Replicas of every object, each on another node.")],
 ) -> None:
-    """Raise the number of copies.
+    """Raise the number of replicas.
 
     Stage the nodes that join first. The number cannot be lowered again.
     """
@@ -175,11 +175,11 @@ def copies(
 @connected
 def code(
     connection: Connection,
-    code: Annotated[str, typer.Argument(metavar="CODE", help="4+2, or off for whole copies.")],
+    code: Annotated[str, typer.Argument(metavar="CODE", help="4+2, or off for whole replicas.")],
 ) -> None:
     """Turn erasure coding on or off.
 
-    With 4+2, large files take 1.5 bytes per byte. Stored data is converted in the background, in both directions.
+    With 4+2, large objects take 1.5 bytes per byte. Stored data is converted in the background, in both directions.
     """
     _stage(connection, SetCode(code))
 
@@ -221,7 +221,7 @@ def print_plan(found: RingPlan) -> None:
         out.say(f"the fullest node then has {found.imbalance:.1%} more than its share")
     for row in found.transfers:
         slots = f" and {counted(row.slots, 'slot')}" if row.slots else ""
-        out.say(f"  {counted(row.copies, 'copy', 'copies')}{slots} from {row.source} to {row.to}")
+        out.say(f"  {counted(row.copies, 'replica')}{slots} from {row.source} to {row.to}")
     _print_quorums(found)
     _print_risks(found)
 
@@ -240,12 +240,12 @@ def _moves(found: RingPlan) -> str:
     if found.coding and not (found.moves or found.coding.slot_moves):
         return "no partition changes its nodes"
     slots = f" and {found.coding.slot_moves} slots of fragments" if found.coding and found.coding.slot_moves else ""
-    return f"{found.moves} of {total} partition copies{slots} move, about {human_size(found.moves_bytes)}"
+    return f"{found.moves} of {total} partition replicas{slots} move, about {human_size(found.moves_bytes)}"
 
 
 def _print_quorums(found: RingPlan) -> None:
     if found.quorums:
-        out.say(f"copies go from {found.n_before} to {found.n} and cannot be lowered again; quorums:")
+        out.say(f"replicas go from {found.n_before} to {found.n} and cannot be lowered again; quorums:")
     for one in found.quorums:
         names = ", ".join(["new buckets", *one.buckets] if one.is_default else one.buckets)
         more = f" and {one.bucket_count - len(one.buckets)} more" if one.bucket_count > len(one.buckets) else ""
@@ -254,7 +254,7 @@ def _print_quorums(found: RingPlan) -> None:
 
 def _print_nodes(found: RingPlan) -> None:
     slots = ("slots",) if found.coding else ()
-    table = Table("node", "zone", "weight", "copies", *slots, "to fetch", box=None, pad_edge=False)
+    table = Table("node", "zone", "weight", "replicas", *slots, "to fetch", box=None, pad_edge=False)
     for node in found.nodes:
         table.add_row(
             node.node,
@@ -262,7 +262,7 @@ def _print_nodes(found: RingPlan) -> None:
             f"{node.weight:g}",
             f"{node.before} -> {node.after}",
             *([f"{node.slots_before} -> {node.slots_after}"] if slots else ()),
-            f"{node.incoming} copies, {human_size(node.incoming_bytes)}"
+            f"{node.incoming} replicas, {human_size(node.incoming_bytes)}"
             if node.incoming
             else human_size(node.incoming_bytes),
         )
@@ -277,7 +277,7 @@ def _print_risks(found: RingPlan) -> None:
             f"stage joins until there are {COPIES_ADVISED} nodes, then" if is_short else f"to keep {COPIES_ADVISED},"
         )
         command = f"dynafs ring stage copies {COPIES_ADVISED}"
-        out.warn(f"every file has one copy, which is lost with its node; {first} run: {command}")
+        out.warn(f"every object has one replica, which is lost with its node; {first} run: {command}")
         for shortage in found.shortages:
             out.warn(shortage)
         return
@@ -288,7 +288,7 @@ def _print_risks(found: RingPlan) -> None:
         out.warn(warning)
     if not losses and not found.coding:
         out.say(
-            f"after the loss of any one node or zone, {counted(found.w, 'copy', 'copies')} or more are left of all data"
+            f"after the loss of any one node or zone, {counted(found.w, 'replica')} or more are left of all data"
         )
 
 
@@ -298,14 +298,14 @@ def _loss_warnings(found: RingPlan) -> Iterator[str]:
     for loss in found.losses:
         below = sum(count for left, count in loss.copies.items() if left < found.w)
         if loss.kind == "zone" and set(loss.copies) == {0}:
-            yield f"all copies are in zone {loss.name}: without it, nothing can be read"
+            yield f"all replicas are in zone {loss.name}: without it, nothing can be read"
         elif below:
             names[loss.kind].append(loss.name)
             counts.add(below)
     if counts:
         lost = ", or ".join(_any_of(*one) for one in sorted(names.items()))
         most = ("up to " if len(counts) > 1 else "") + counted(max(counts), "partition")
-        yield f"losing {lost} leaves {most} with fewer than {counted(found.w, 'copy', 'copies')}"
+        yield f"losing {lost} leaves {most} with fewer than {counted(found.w, 'replica')}"
 
 
 def _any_of(kind: str, names: list[str]) -> str:

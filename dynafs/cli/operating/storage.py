@@ -35,7 +35,9 @@ def rebuild(
         bool,
         typer.Option("--from-scratch", help="Move an unreadable index aside. Its records are lost on this node."),
     ] = False,
-    yes: Annotated[bool, typer.Option("--yes", help="Do not ask before giving up the only copy of records.")] = False,
+    yes: Annotated[
+        bool, typer.Option("--yes", help="Do not ask before giving up the only replica of records.")
+    ] = False,
 ) -> None:
     """Check the index, repair it if no record is lost by that, and index the segment files again."""
     # Only here, see `main`.
@@ -116,12 +118,12 @@ def _stopped_node(
 
 def _confirm_loss(*, is_confirmed: bool) -> None:
     err.warn(
-        "this cluster keeps a single copy: every file, bucket and access key of this node is lost with its index. "
+        "this cluster keeps a single replica: every object, bucket and access key of this node is lost with its index. "
         "Try without --from-scratch and `dynafs storage restore-index` first, then save what is readable with "
         "`dynafs storage export`."
     )
     if not is_confirmed:
-        confirm("Give up every file of this node?")
+        confirm("Give up every object of this node?")
 
 
 @storage_app.command()
@@ -145,19 +147,19 @@ def export(
             "--master-key-file",
             metavar="FILE",
             parser=user_path,
-            help="Decrypts SSE-S3 files; may be repeated. Default: DYNAFS_MASTER_KEY.",
+            help="Decrypts SSE-S3 objects; may be repeated. Default: DYNAFS_MASTER_KEY.",
         ),
     ] = None,
     customer_key_files: Annotated[
         list[Path] | None,
         typer.Option(
-            "--customer-key-file", metavar="FILE", parser=user_path, help="Decrypts SSE-C files; may be repeated."
+            "--customer-key-file", metavar="FILE", parser=user_path, help="Decrypts SSE-C objects; may be repeated."
         ),
     ] = None,
 ) -> None:
-    """Write all files of stopped nodes to FOLDER/BUCKET/PATH. The data directories are only read.
+    """Write all objects of stopped nodes to FOLDER/BUCKET/PATH. The data directories are only read.
 
-    Exit code 0: complete; 1: files are or may be missing; 2: the export was refused or did not finish.
+    Exit code 0: complete; 1: objects are or may be missing; 2: the export was refused or did not finish.
     """
     from dynafs.export.keys import master_keys_in, read_key  # noqa: PLC0415
     from dynafs.export.run import export_files  # noqa: PLC0415
@@ -182,6 +184,6 @@ def export(
     except (DynafsError, OSError) as error:
         fail(message_with_cure(error), EXIT_USAGE, [f"the export to {to} did not finish"] if counts else [])
     written = counts["exported"] + counts["renamed"]
-    out.say(f"files exported: {written:,} ({human_size(size_bytes)}), listed in {to / REPORT_FILE}")
+    out.say(f"objects exported: {written:,} ({human_size(size_bytes)}), listed in {to / REPORT_FILE}")
     if counts["incomplete"]:
         fail("the export is incomplete", EXIT_REFUSED)

@@ -143,7 +143,7 @@ async def _wait_converted(client: DynafsClient, found: RingTransfers, *, is_quie
             await asyncio.sleep(POLL_S)
             found, polls = await client.transfers(), polls + 1
     if not (found.coding or is_quiet):
-        out.say("all data is stored as whole copies")
+        out.say("all data is stored as whole replicas")
     return found
 
 

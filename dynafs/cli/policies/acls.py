@@ -17,19 +17,19 @@ from dynafs.files.acls import PUBLIC_READ, Acl, AclMode, ignored_acls_warning
 T = TypeVar("T")
 _ACLS: Mapping[str, Acl] = {one or "none": one for one in get_args(Acl)}
 _MODES: Mapping[str, AclMode] = {one: one for one in get_args(AclMode)}
-_VALUES = f"For a bucket: {', '.join(_MODES)}. For a file: {', '.join(_ACLS)}."
+_VALUES = f"For a bucket: {', '.join(_MODES)}. For an object: {', '.join(_ACLS)}."
 
 
 @connected
 def acl(
     connection: Connection,
-    target: Annotated[str, path_argument("A bucket or a file.", "BUCKET[/PATH]")],
+    target: Annotated[str, path_argument("A bucket or an object.", "BUCKET[/PATH]")],
     value: Annotated[str | None, typer.Argument(metavar="[VALUE]", help=_VALUES)] = None,
     version_id: VersionIdOption = None,
 ) -> None:
-    """Show or set the ACL of a file, or whether a bucket follows the ACLs of its files.
+    """Show or set the ACL of an object, or whether a bucket follows the ACLs of its objects.
 
-    With ACLs on, everyone can read a public-read file, and public access to the bucket leaves out a private one.
+    With ACLs on, everyone can read a public-read object, and public access to the bucket leaves out a private one.
     """
     bucket, _, path = target.partition("/")
     if path and value is None:
@@ -38,14 +38,14 @@ def acl(
         wanted = _chosen(value, _ACLS)
         connection.report(lambda client: client.set_file_acl(bucket, path, wanted, version_id=version_id), _print_acl)
     elif version_id is not None:
-        raise typer.BadParameter("--version-id needs a file")
+        raise typer.BadParameter("--version-id needs an object")
     elif value is None:
         connection.report(lambda client: client.acl_mode(bucket), _print_mode)
     else:
         mode = _chosen(value, _MODES)
         connection.report(lambda client: client.set_acl_mode(bucket, mode), _print_mode)
         if mode == "off":
-            err.warn(f"every file is now as public as {bucket}, whatever its ACL: dynafs public list {bucket}")
+            err.warn(f"every object is now as public as {bucket}, whatever its ACL: dynafs public list {bucket}")
 
 
 def _chosen(value: str | None, choices: Mapping[str, T]) -> T:
@@ -76,7 +76,7 @@ def warn_of_ignored_acls(connection: Connection, bucket: str) -> None:
         except DynafsError as error:  # older nodes have no ACLs, and prefix* names no bucket
             if isinstance(error, ServerRefused) and error.remote_code == Forbidden.code and "*" not in bucket:
                 err.warn(
-                    f"this key may not look up whether {bucket} keeps files with the ACL private closed; "
+                    f"this key may not look up whether {bucket} keeps objects with the ACL private closed; "
                     f"`dynafs acl {bucket}` tells an admin"
                 )
                 return

@@ -17,9 +17,9 @@ def check(
     connection: Connection,
     key_id: KeyArgument,
     action: Annotated[
-        str, typer.Argument(metavar="ACTION", help="A right such as read, or an action such as s3:GetObject.")
+        str, typer.Argument(metavar="ACTION", help="A permission such as read, or an action such as s3:GetObject.")
     ],
-    target: Annotated[str, path_argument("A file, a folder with its slash, or a bucket.")] = "",
+    target: Annotated[str, path_argument("An object, a folder with its slash, or a bucket.")] = "",
     address: Annotated[str, typer.Option("--address", metavar="IP", help="The client's address.")] = "",
     tls: Annotated[bool | None, typer.Option("--tls/--no-tls", help="Whether it uses HTTPS; default: no.")] = None,
     conditions: Annotated[

@@ -58,7 +58,7 @@ def _print_entries(found: PublicEntries) -> None:
 
 
 def _described(entry: PublicEntry) -> str:
-    source = {"acl": "ACL", "file_acls": "the ACL public-read of single files"}.get(entry.source, entry.source)
+    source = {"acl": "ACL", "file_acls": "the ACL public-read of single objects"}.get(entry.source, entry.source)
     if entry.statement:
         source = f"Statement[{entry.statement_index}] of the policy"
     line = f"{entry.bucket}: {_some(entry.rights)} in {', '.join(entry.places)} by {source}"
@@ -136,7 +136,7 @@ def warn_of_public_policies(connection: Connection, key_id: str) -> None:
             err.warn(f"bucket policies can admit requests without a key too, and were not checked: {error.message}")
             return
         found = [one for one in entries if (one.statement or one.source == "file_acls") and not one.suspended_by]
-        sources = " and ".join(sorted({"bucket policies" if one.statement else "ACLs of files" for one in found}))
+        sources = " and ".join(sorted({"bucket policies" if one.statement else "ACLs of objects" for one in found}))
         if buckets := sorted({one.bucket for one in found}):
             err.warn(
                 f"whatever this key may do, {sources} admit requests without a key to {_some(buckets)}; "

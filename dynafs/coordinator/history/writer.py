@@ -100,14 +100,14 @@ class HistoryWriter:
                 return Receipt(replace(goal.results[head.stamp], stamp=head.stamp), decision.stored_on)
             if goal.refusal is not None and not decision.is_written:
                 raise goal.refusal
-        raise Overloaded("other nodes keep changing this file")
+        raise Overloaded("other nodes keep changing this object")
 
     async def _finish_note(self, name: FileName, policy: QuorumPolicy, turns: Turns) -> None:
         for _ in self._decisions():
             await self._decide(HeadGoal(self._services, name, policy, None, UNVERSIONED, turns.found), turns)
             if not _has_note(turns.found):
                 return
-        raise Overloaded("other nodes keep changing this file")
+        raise Overloaded("other nodes keep changing this object")
 
     def _decisions(self) -> Iterator[None]:
         """Yield while another decision may begin. Idempotent retries assume that a commit ends in bounded time."""

@@ -36,7 +36,9 @@ class AclRoutes:
         await check_may_set(call.access, name, version_id, acl)  # before any error shows the settings
         settings = await self._settings.read(name.bucket)
         if mode_of(settings) == "off":
-            raise RequestInvalid("acl", f"the bucket ignores the ACLs of files; first run: dynafs acl {name.bucket} on")
+            raise RequestInvalid(
+                "acl", f"the bucket ignores the ACLs of objects; first run: dynafs acl {name.bucket} on"
+            )
         if acl == PUBLIC_READ and refuser_of(settings) == "BlockPublicAcls":
             raise PublicAccessBlocked(name.bucket, "BlockPublicAcls")
         if acl == PUBLIC_READ and refuser_of(settings) == "BucketOwnerEnforced":

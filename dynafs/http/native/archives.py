@@ -127,7 +127,7 @@ class _Source:
                 continue
             count += 1
             if count > FILES_MAX:
-                raise RequestInvalid("prefix", f"an archive has at most {FILES_MAX} files")
+                raise RequestInvalid("prefix", f"an archive has at most {FILES_MAX} objects")
             sent_bytes = 0
             try:
                 with archive.open(path[len(prefix) :], version.size_bytes, version.modified_ms) as entry:

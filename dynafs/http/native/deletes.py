@@ -49,7 +49,7 @@ class DeleteRoutes:
         subject_of(request).bucket = bucket
         for field in (request_keys.FIELD, CONTEXT):
             if field in request.headers:
-                raise RequestInvalid(field, "it belongs to one file; send it with a DELETE of that file")
+                raise RequestInvalid(field, "it belongs to one object; send it with a DELETE of that object")
         session = sent_token(request.headers)
         entries = [_Entry(call, wanted, is_counted=number == 0) for number, wanted in enumerate(call.body.files)]
         override = QuorumOverride(query.r, query.w, query.consistency)

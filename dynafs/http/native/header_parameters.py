@@ -22,8 +22,8 @@ CONDITIONS = (
 )
 #: Of writes.
 WRITE_CONDITIONS = (
-    HeaderField("If-Match", "412 unless one of the tags is the file's ETag; `*` for any file", _TAGS),
-    HeaderField("If-None-Match", "412 when one of the tags is the file's ETag; `*` for any file", _TAGS),
+    HeaderField("If-Match", "412 unless one of the tags is the object's ETag; `*` for any object", _TAGS),
+    HeaderField("If-None-Match", "412 when one of the tags is the object's ETag; `*` for any object", _TAGS),
 )
 RULES_CONDITION = (HeaderField("If-Match", "412 unless the setting still has the ETag that a GET returned", _TAGS),)
 FORMATS = (HeaderField(FORMAT, "`2` includes what clients of 0.2.0 cannot decode; else it is hidden and kept", _TEXT),)
@@ -48,7 +48,7 @@ RANGE = (
     HeaderField("Range", f"bytes; at most {RANGE_COUNT_MAX} ranges", _TEXT),
     HeaderField("If-Range", "the whole unless it is the ETag", _TEXT),
 )
-_STORED = f"stored, and sent with the file; at most {METADATA_SIZE_BYTES_MAX} bytes with all other metadata"
+_STORED = f"stored, and sent with the object; at most {METADATA_SIZE_BYTES_MAX} bytes with all other metadata"
 #: Stored with a file and sent with it.
 STORED = tuple(
     HeaderField(name, _STORED, _CODING if name == "Content-Encoding" else _PRINTABLE) for name in sorted(HEADER_FIELDS)

@@ -26,7 +26,7 @@ Schema = Mapping[str, object]
 #: Parameters of paths: {name: (type, description)}.
 PATH_PARAMETERS: Mapping[str, tuple[Any, str]] = {
     "bucket": (BucketName, "name of the bucket"),
-    "path": (FilePath, "name of the file in its bucket, up to 1024 bytes of UTF-8; may contain '/'"),
+    "path": (FilePath, "name of the object in its bucket, up to 1024 bytes of UTF-8; may contain '/'"),
     "id": (ChunkId, "id of the chunk"),
     "key": (KeyId, "id of the access key"),
     "provider": (ProviderName, "name of the OpenID Connect provider"),
@@ -107,7 +107,7 @@ def document(routes: Iterable[AnyRoute], limits: Mapping[str, int]) -> msgspec.R
     paths: dict[str, dict[str, _Operation]] = {}
     for route in routes:
         paths.setdefault(route.path, {})[route.method.lower()] = _operation(route, schemas, limits)
-    info = {"title": "dynafs", "version": __version__, "description": "Quorum-replicated file store"}
+    info = {"title": "dynafs", "version": __version__, "description": "Quorum-replicated object store"}
     security = {"token": {"type": "http", "scheme": "bearer"}}
     return msgspec.Raw(
         msgspec.json.encode(

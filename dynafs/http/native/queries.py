@@ -48,9 +48,9 @@ JobNode = Annotated[
 ]
 Watched = Annotated[
     Literal["cluster", "activity", "jobs", "files"],
-    Meta(description="`jobs`: of `node`; `files`: of `bucket`, takes the right to read it, all others that to inspect"),
+    Meta(description="`jobs`: of `node`; `files`: of `bucket`, needs permission to read it, all others to inspect"),
 ]
-WatchedBucket = Annotated[str, Meta(description="whose files; goes with watch=files")]
+WatchedBucket = Annotated[str, Meta(description="whose objects; goes with watch=files")]
 JudgedBucket = Annotated[
     str,
     Meta(
@@ -58,8 +58,8 @@ JudgedBucket = Annotated[
         extra_json_schema={"pattern": f"^({BUCKET_PATTERN.pattern})?$"},
     ),
 ]
-OneVersion = Annotated[VersionId, Meta(description="one version of the file, from a listing of versions")]
-Bypass = Annotated[bool, Meta(description="override a governance retention; takes the right admin")]
+OneVersion = Annotated[VersionId, Meta(description="one version of the object, from a listing of versions")]
+Bypass = Annotated[bool, Meta(description="override a governance retention; takes the admin permission")]
 IsDeep = Annotated[bool, Meta(description="read and verify every chunk")]
 
 
@@ -250,7 +250,7 @@ class AccessQuery(msgspec.Struct, frozen=True):
     """Where the caller wants to act."""
 
     bucket: Annotated[BucketName, Meta(description="which need not exist")]
-    path: Annotated[str, Meta(description="a file, or a folder with its slash")] = ""
+    path: Annotated[str, Meta(description="an object, or a folder with its slash")] = ""
     anonymous: Annotated[bool, Meta(description="only the actions that the same client has without a key")] = False
 
 

@@ -134,28 +134,28 @@ _CONDITIONAL = {
 _MISMATCH = {422: ("the body does not have the announced digest, or another request had the same key", None)}
 _RULES_CHANGED = {412: ("the rules have changed, and nothing was written", None)}
 _MARKER = {405: ("the version is a delete marker", None)}
-_LOCKED = {403: ("the version is locked, or the key lacks a right", None)}
+_LOCKED = {403: ("the version is locked, or the key lacks a permission", None)}
 _BUCKET_STATE = {409: ("the bucket does not allow it, or a node is away", None)}
 _REUSED = {422: ("another request had the same key", None)}
 
 FILES = Resource(FileRoutes, (
-    Route("PUT", _FILE, Action.PUT_FILE, FileRoutes.put, "Store a file", StoredFile, 201, file_name,
+    Route("PUT", _FILE, Action.PUT_FILE, FileRoutes.put, "Store an object", StoredFile, 201, file_name,
           queries.QuorumQuery, takes=OCTETS, headers=(*STORED, *DIGESTS, *WRITE_CONDITIONS, *REPEATABLE),
           others={**_CONDITIONAL, **_MISMATCH}),
-    Route("GET", _FILE, Action.GET_FILE, FileRoutes.get, "Read a file", OCTETS, 200, file_name, queries.ReadQuery,
+    Route("GET", _FILE, Action.GET_FILE, FileRoutes.get, "Read an object", OCTETS, 200, file_name, queries.ReadQuery,
           headers=(*CONDITIONS, *RANGE), others={**_RANGES, **_SIBLINGS, **_NOT_MODIFIED, **_MARKER},
           version_action=Action.GET_VERSION),
-    Route("HEAD", _FILE, Action.GET_FILE, FileRoutes.get, "Describe a file", None, 200, file_name, queries.ReadQuery,
+    Route("HEAD", _FILE, Action.GET_FILE, FileRoutes.get, "Describe an object", None, 200, file_name, queries.ReadQuery,
           headers=CONDITIONS, others={300: ("several concurrent versions", None), **_NOT_MODIFIED, **_MARKER},
           version_action=Action.GET_VERSION),
-    Route("DELETE", _FILE, Action.DELETE_FILE, FileRoutes.delete, "Delete a file or a version", None, 204, file_name,
+    Route("DELETE", _FILE, Action.DELETE_FILE, FileRoutes.delete, "Delete an object or a version", None, 204, file_name,
           queries.DeleteQuery, headers=(*WRITE_CONDITIONS, *REPEATABLE), others={**_CONDITIONAL, **_REUSED, **_LOCKED},
           version_action=Action.DELETE_VERSION),
 ))  # fmt: skip
 
 DELETES = Resource(DeleteRoutes, (
     Route("POST", "/v1/deletes/{bucket}", Action.DELETE_FILE, DeleteRoutes.delete_many,
-          "Delete many files or versions, each with an outcome of its own", DeleteResults, 200, bucket_name,
+          "Delete many objects or versions, each with an outcome of its own", DeleteResults, 200, bucket_name,
           queries.QuorumQuery, version_action=Action.DELETE_VERSION,
           takes=JsonBody(FilesToDelete, '{"files": [{"path": "a.txt"}, {"path": "logs/b.txt"}]}',
                          size_bytes_max=DELETES_SIZE_BYTES_MAX)),
@@ -170,18 +170,18 @@ FORMS = Resource(FormRoutes, tuple(
 BUCKETS = Resource(BucketRoutes, (
     Route("GET", "/v1/files", Action.LIST_BUCKETS, BucketRoutes.list_buckets, "List the names of all buckets",
           BucketPage, query=queries.ListingQuery),
-    Route("GET", _BUCKET, Action.LIST_FILES, BucketRoutes.list_files, "List files", FilePage, 200, bucket_name,
+    Route("GET", _BUCKET, Action.LIST_FILES, BucketRoutes.list_files, "List objects", FilePage, 200, bucket_name,
           queries.FilesQuery, version_action=Action.LIST_VERSIONS),
     Route("PUT", "/v1/buckets/{bucket}", Action.CREATE_BUCKET, BucketRoutes.make,
           "Make a bucket with its own consistency settings", Bucket, 201, bucket_name,
           takes=JsonBody(NewBucketBody, '{"r": 2, "w": 2}', is_required=False)),
     Route("DELETE", "/v1/buckets/{bucket}", Action.DELETE_BUCKET, BucketRoutes.delete, "Delete an empty bucket", None,
-          204, bucket_name, others={409: ("the bucket has files, or a node is away", None)}),
+          204, bucket_name, others={409: ("the bucket has objects, or a node is away", None)}),
     Route("PUT", "/v1/buckets/{bucket}/quota", Action.OPERATE, BucketRoutes.limit, "Limit what a bucket may hold",
           Bucket, 200, bucket_name, queries.QuotaQuery,
           takes=JsonBody(Quota, '{"files_max": 100000, "size_bytes_max": 10737418240}')),
     Route("PUT", "/v1/buckets/{bucket}/lifecycle", Action.PUT_LIFECYCLE, BucketRoutes.set_lifecycle,
-          "Replace the rules that delete a bucket's files", Bucket, 200, bucket_name,
+          "Replace the rules that delete a bucket's objects", Bucket, 200, bucket_name,
           takes=JsonBody(Lifecycle, '{"rules": [{"id": "logs", "prefix": "logs/", "expire_days": 30}]}',
                          size_bytes_max=LARGE), headers=(*RULES_CONDITION, *FORMATS), others=_RULES_CHANGED),
     Route("GET", "/v1/buckets/{bucket}/lifecycle", Action.GET_LIFECYCLE, BucketRoutes.show_lifecycle,
@@ -212,12 +212,12 @@ VERSIONS = Resource(VersionRoutes, (
     Route("GET", "/v1/versions/{bucket}", Action.LIST_VERSIONS, VersionRoutes.of_bucket,
           "List versions and delete markers", VersionPage, 200, bucket_name, queries.VersionsQuery),
     Route("GET", "/v1/versions/{bucket}/{path}", Action.LIST_VERSIONS, VersionRoutes.of_file,
-          "List the versions of one file", VersionPage, 200, file_name, queries.HistoryQuery),
+          "List the versions of one object", VersionPage, 200, file_name, queries.HistoryQuery),
 ))  # fmt: skip
 
 RESTORES = Resource(RestoreRoutes, (
     Route("POST", "/v1/restores/{bucket}", Action.LIST_VERSIONS, RestoreRoutes.restore,
-          "Restore one page of files to an earlier time", RestoreProgress, 200, bucket_name,
+          "Restore one page of objects to an earlier time", RestoreProgress, 200, bucket_name,
           takes=JsonBody(RestoreRequest, '{"at": "2h", "path": "reports/", "dry_run": true}', size_bytes_max=LARGE)),
 ))  # fmt: skip
 
@@ -232,14 +232,14 @@ LOCKS = Resource(LockRoutes, (
 
 _FILE_TAGS, _BUCKET_TAGS = "/v1/tags/{bucket}/{path}", "/v1/buckets/{bucket}/tags"
 _TAGS = JsonBody(Tags, '{"tags": {"project": "lake"}}', size_bytes_max=LARGE)
-_BUSY = {409: ("other writes hide whether this one took effect", None), 412: ("others keep replacing the file", None)}
+_BUSY = {409: ("other writes hide whether this one took effect", None), 412: ("others keep replacing the object", None)}
 TAGS = Resource(TagRoutes, (
-    Route("GET", _FILE_TAGS, Action.GET_FILE_TAGS, TagRoutes.show, "Show a file's tags", FileTags, 200, file_name,
+    Route("GET", _FILE_TAGS, Action.GET_FILE_TAGS, TagRoutes.show, "Show an object's tags", FileTags, 200, file_name,
           queries.TagsQuery, others=_MARKER, version_action=Action.GET_VERSION_TAGS),
-    Route("PUT", _FILE_TAGS, Action.PUT_FILE_TAGS, TagRoutes.replace, "Replace a file's tags", None, 204, file_name,
+    Route("PUT", _FILE_TAGS, Action.PUT_FILE_TAGS, TagRoutes.replace, "Replace an object's tags", None, 204, file_name,
           queries.TagsQuery, takes=_TAGS, others={**_MARKER, **_BUSY}, version_action=Action.PUT_VERSION_TAGS),
-    Route("DELETE", _FILE_TAGS, Action.DELETE_FILE_TAGS, TagRoutes.remove, "Remove a file's tags", None, 204, file_name,
-          queries.TagsQuery, others={**_MARKER, **_BUSY}, version_action=Action.DELETE_VERSION_TAGS),
+    Route("DELETE", _FILE_TAGS, Action.DELETE_FILE_TAGS, TagRoutes.remove, "Remove an object's tags", None, 204,
+          file_name, queries.TagsQuery, others={**_MARKER, **_BUSY}, version_action=Action.DELETE_VERSION_TAGS),
     Route("GET", _BUCKET_TAGS, Action.GET_BUCKET_TAGS, TagRoutes.show_of_bucket, "Show a bucket's tags", Tags, 200,
           bucket_name),
     Route("PUT", _BUCKET_TAGS, Action.PUT_BUCKET_TAGS, TagRoutes.replace_of_bucket, "Replace a bucket's tags", None,
@@ -249,19 +249,19 @@ TAGS = Resource(TagRoutes, (
 
 ARCHIVES = Resource(ArchiveRoutes, (
     Route("GET", "/v1/archives/{bucket}", Action.GET_FILE_METADATA, ArchiveRoutes.get,
-          "Read several files as a zip archive", "application/zip", 200, bucket_name, queries.ArchiveQuery,
+          "Read several objects as a zip archive", "application/zip", 200, bucket_name, queries.ArchiveQuery,
           version_action=Action.GET_VERSION),
 ))  # fmt: skip
 
 INSPECTION = Resource(InspectionRoutes, (
     Route("GET", "/v1/metadata/{bucket}/{path}", Action.GET_FILE_METADATA, InspectionRoutes.metadata,
-          "Show a file's version and where its data lies", FileMetadata, 200, file_name, queries.MetadataQuery,
+          "Show an object's version and where its data lies", FileMetadata, 200, file_name, queries.MetadataQuery,
           others=_MARKER, version_action=Action.GET_VERSION),
     Route("GET", "/v1/explain/{bucket}/{path}", Action.INSPECT, InspectionRoutes.explain,
-          "Explain which node holds what of a file, and what repair does next", Explanation, 200, file_name,
+          "Explain which node holds what of an object, and what repair does next", Explanation, 200, file_name,
           queries.ExplainQuery),
     Route("GET", "/v1/ring/locate/{bucket}/{path}", Action.INSPECT, InspectionRoutes.locate,
-          "List the nodes where a file belongs", Places, 200, file_name),
+          "List the nodes where an object belongs", Places, 200, file_name),
 ))  # fmt: skip
 
 CHUNKS = Resource(ChunkRoutes, (
@@ -310,13 +310,13 @@ ENCRYPTION = Resource(EncryptionRoutes, (
     Route("POST", "/v1/encryption/rotate", Action.OPERATE, EncryptionRoutes.rotate, "Rotate the keys", EncryptionStatus,
           takes=JsonBody(SavedKey, _SAVED_KEY), others={**_NOT_ALL_READY, **_ENCRYPTION_OFF}),
     Route("GET", "/v1/encryption/give-up", Action.OPERATE, EncryptionRoutes.plan_give_up,
-          "Count the files that need a lost master key", GiveUpPlan, query=GiveUpQuery, others=_NOT_LOST),
+          "Count the objects that need a lost master key", GiveUpPlan, query=GiveUpQuery, others=_NOT_LOST),
     Route("POST", "/v1/encryption/give-up", Action.OPERATE, EncryptionRoutes.give_up, "Give up a lost master key",
           EncryptionStatus, takes=JsonBody(LostKeys, _LOST_KEYS), others=_NOT_LOST),
     Route("GET", _BUCKET_ENCRYPTION, Action.GET_ENCRYPTION, EncryptionRoutes.show_default,
-          "Show whether a bucket encrypts new files", BucketEncryption, 200, bucket_name),
+          "Show whether a bucket encrypts new objects", BucketEncryption, 200, bucket_name),
     Route("PUT", _BUCKET_ENCRYPTION, Action.PUT_ENCRYPTION, EncryptionRoutes.set_default,
-          "Choose whether a bucket encrypts new files", BucketEncryption, 200, bucket_name,
+          "Choose whether a bucket encrypts new objects", BucketEncryption, 200, bucket_name,
           takes=JsonBody(BucketEncryptionChoice, '{"is_on": true}'), others=_ENCRYPTION_OFF),
 ))  # fmt: skip
 
@@ -451,9 +451,9 @@ KEYS = Resource(KeyRoutes, (
     Route("DELETE", _KEY, Action.OPERATE, KeyRoutes.revoke, "Revoke an access key", None, 204, key_id),
     Route("DELETE", f"{_KEY}/sessions", Action.OPERATE, KeyRoutes.end_sessions, "End a key's temporary credentials",
           None, 204, key_id),
-    Route("POST", f"{_KEY}/allow", Action.MANAGE_KEYS, KeyRoutes.allow, "Add rights to an access key", Key, 200, key_id,
+    Route("POST", f"{_KEY}/allow", Action.MANAGE_KEYS, KeyRoutes.allow, "Add permissions to a key", Key, 200, key_id,
           takes=JsonBody(KeyGrantBody, _GRANT)),
-    Route("POST", f"{_KEY}/deny", Action.OPERATE, KeyRoutes.deny, "Take rights from an access key", Key, 200, key_id,
+    Route("POST", f"{_KEY}/deny", Action.OPERATE, KeyRoutes.deny, "Take permissions from a key", Key, 200, key_id,
           takes=JsonBody(KeyGrantBody, _GRANT)),
     Route("POST", f"{_KEY}/expire", Action.MANAGE_KEYS, KeyRoutes.expire, "Set when an access key ends", Key, 200,
           key_id,
@@ -496,14 +496,14 @@ CHECKS = Resource(CheckRoutes, (
 
 _FILE_ACL, _ACL_MODE = "/v1/acls/{bucket}/{path}", "/v1/buckets/{bucket}/file-acls"
 ACLS = Resource(AclRoutes, (
-    Route("GET", _FILE_ACL, Action.GET_FILE_ACL, AclRoutes.show, "Show a file's ACL", FileAcl, 200, file_name,
+    Route("GET", _FILE_ACL, Action.GET_FILE_ACL, AclRoutes.show, "Show an object's ACL", FileAcl, 200, file_name,
           queries.AclQuery, others=_MARKER, version_action=Action.GET_VERSION_ACL),
-    Route("PUT", _FILE_ACL, Action.PUT_FILE_ACL, AclRoutes.replace, "Replace a file's ACL", FileAcl, 200, file_name,
+    Route("PUT", _FILE_ACL, Action.PUT_FILE_ACL, AclRoutes.replace, "Replace an object's ACL", FileAcl, 200, file_name,
           queries.AclQuery, takes=JsonBody(AclChange, '{"acl": "private"}'), others={**_MARKER, **_BUSY},
           version_action=Action.PUT_VERSION_ACL),
     Route("GET", _ACL_MODE, Action.GET_BUCKET_ACL, AclRoutes.show_mode,
-          "Show whether a bucket follows the ACLs of files", BucketFileAcls, 200, bucket_name),
-    Route("PUT", _ACL_MODE, Action.PUT_BUCKET_ACL, AclRoutes.set_mode, "Turn the ACLs of files on or off",
+          "Show whether a bucket follows the ACLs of objects", BucketFileAcls, 200, bucket_name),
+    Route("PUT", _ACL_MODE, Action.PUT_BUCKET_ACL, AclRoutes.set_mode, "Turn the ACLs of objects on or off",
           BucketFileAcls, 200, bucket_name, takes=JsonBody(AclModeChange, '{"mode": "on"}'),
           others={409: ("a node is down or too old, or slow writes are under way", None)}),
 ))  # fmt: skip
@@ -543,10 +543,10 @@ UPLOADS = Resource(UploadRoutes, (
           "List a bucket's incomplete uploads", UploadPage, 200, bucket_name, query=queries.UploadsQuery),
     Route("PUT", f"{_UPLOAD}/parts/{{number}}", Action.AUTHENTICATED, UploadRoutes.put_part,
           "Store a part of an upload", UploadPart, 201, part_name, takes=OCTETS, headers=DIGESTS, others=_MISMATCH),
-    Route("POST", f"{_UPLOAD}/complete", Action.AUTHENTICATED, UploadRoutes.complete, "Make the file out of its parts",
+    Route("POST", f"{_UPLOAD}/complete", Action.AUTHENTICATED, UploadRoutes.complete, "Make the object from its parts",
           StoredFile, 201, upload_id, headers=(*WRITE_CONDITIONS, *REPEATABLE),
           others={**_CONDITIONAL, **_REUSED}),
-    Route("POST", "/v1/copies", Action.AUTHENTICATED, UploadRoutes.copy, "Copy or move a file", StoredFile, 201,
+    Route("POST", "/v1/copies", Action.AUTHENTICATED, UploadRoutes.copy, "Copy or move an object", StoredFile, 201,
           takes=JsonBody(Copy, '{"from_bucket": "a", "from_path": "x", "to_bucket": "b", "to_path": "y"}',
                          size_bytes_max=LARGE),
           headers=(*WRITE_CONDITIONS, *REPEATABLE), others={**_CONDITIONAL, **_REUSED}),

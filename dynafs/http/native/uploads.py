@@ -161,7 +161,7 @@ class UploadRoutes:
         if wanted.is_move:
             await reader.require(Action.DELETE_FILE, source.bucket, source.path)
             if source == target:
-                raise RequestInvalid("to_path", "a file cannot be moved onto itself")
+                raise RequestInvalid("to_path", "an object cannot be moved onto itself")
             if version_id is not None:
                 raise RequestInvalid("from_version_id", "a version can be copied, but not moved")
         headers = call.request.headers

@@ -153,5 +153,5 @@ def context_of(headers: Mapping[str, str], tokens: ContextTokens, name: FileName
         return None
     seen = tokens.read(name.key, text)
     if seen is None or sum(field.lower() == CONTEXT.lower() for field, _ in headers.items()) > 1:
-        raise RequestInvalid(CONTEXT, "use the value that came with this file, unchanged; read the file again")
+        raise RequestInvalid(CONTEXT, "use the value that came with this object, unchanged; read the object again")
     return seen

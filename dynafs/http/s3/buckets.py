@@ -130,7 +130,7 @@ class BucketOperations:
             await self._services.bucket_deleter.delete(call.bucket)
         except BucketNotEmpty:
             if call.headers.get("X-Minio-Force-Delete", "").lower() == "true":
-                raise S3Error("NotImplemented", "force delete is not supported; delete the files first") from None
+                raise S3Error("NotImplemented", "force delete is not supported; delete the objects first") from None
             raise
         return web.Response(status=204)
 

@@ -59,7 +59,7 @@ async def attributes_in_body(call: S3Call, services: Services) -> tuple[S3Call, 
     attributes, tags = attributes_of(fields, is_exact=True), given_field(fields)
     size_bytes_max = max(services.settings.http.headers_total_size_bytes_max, FIELDS_SIZE_BYTES_MAX)
     if sum(len(value.encode()) for value in (attributes.header_fields or {}).values()) > size_bytes_max:
-        raise S3Error("MetadataTooLarge", f"the content headers of a file may have {size_bytes_max} bytes")
+        raise S3Error("MetadataTooLarge", f"the content headers of an object may have {size_bytes_max} bytes")
     access = call.access.given({**metadata_facts(attributes.metadata or {}), **tag_facts(tags.get(TAGS_FIELD, ""))})
     for action in (Action.PUT_FILE, Action.PUT_FILE_TAGS) if tags else (Action.PUT_FILE,):
         await access.deferring(*CHECKED_ELSEWHERE["CreateMultipartUpload"]).require(action, call.bucket, call.name.path)
@@ -72,7 +72,7 @@ def _fields_in(body: bytes) -> Headers:
     except (msgspec.DecodeError, UnicodeError) as error:
         raise S3Error("InvalidArgument", f"the body must be a JSON object of headers: {error}") from None
     if len(fields) > METADATA_SIZE_BYTES_MAX:  # before any work for each of them
-        raise S3Error("MetadataTooLarge", "the body has more names than a file can have")
+        raise S3Error("MetadataTooLarge", "the body has more names than an object can have")
     for name in fields:
         if name not in _STORED and not (name.startswith(META_PREFIX) and name == name.lower()):
             raise S3Error("InvalidArgument", f"{name[:100]!r} is not the lower-case name of a header that is stored")

@@ -22,7 +22,7 @@ _API_PATH = re.compile(r"/minio/((admin|kms|metrics)/v[0-9]+|(v2|prometheus)/met
 _BUCKET_OPERATIONS: Mapping[str, str] = {
     "replication-metrics": "replication is not supported; copy the bucket with `dynafs mirror`",
 }
-_FILE_OPERATIONS = {"lambdaArn": "object lambdas are not supported; transform the file in the client"}
+_FILE_OPERATIONS = {"lambdaArn": "object lambdas are not supported; transform the object in the client"}
 _ELEMENT_NAME = re.compile(r"[A-Za-z0-9._-]+")
 
 

@@ -193,16 +193,16 @@ _ONCE_OFF = {"notification": notifications.SETTING, "website": website.SETTING}
 INSTEAD: Mapping[str, str] = {
     "accelerate": "send requests to any node of the cluster",
     "analytics": "use the metrics of the nodes at /metrics",
-    "encryption": "to change the encryption of a file, copy it onto itself",
+    "encryption": "to change the encryption of an object, copy it onto itself",
     "events": "listen with a GET of one bucket",
-    "intelligent-tiering": "all files are on the disks of the nodes",
+    "intelligent-tiering": "all objects are on the disks of the nodes",
     "inventory": "use ListObjectsV2",
     "logging": "use the audit log of the nodes",
     "metrics": "use the metrics of the nodes at /metrics",
     "replication": "copy the bucket with `dynafs mirror`",
     "requestPayment": "there is nothing to pay",
-    "restore": "all files are on the disks of the nodes",
-    "select": "read the file, or use DuckDB, which reads parts of Parquet files",
+    "restore": "all objects are on the disks of the nodes",
+    "select": "read the object, or use DuckDB, which reads parts of Parquet files",
     "torrent": "use a presigned URL",
 }
 _OWN = frozenset(subresource for _, _, subresource in OPERATIONS if subresource)

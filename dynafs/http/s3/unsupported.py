@@ -63,14 +63,14 @@ _RULES = (
     _Rule("x-(http-method|(http-)?method-override)", (*_STORES, "DeleteObject", "DeleteBucket"), "send the method"),
     _Rule("x-copy-from|x-[a-z]+-copy-source.*", ("PutObject", "UploadPart"), "name the source in x-amz-copy-source"),
     _Rule("x-amz-copy-source-range", ("CopyObject",), "use UploadPartCopy"),
-    _Rule("(content-)?range", ("PutObject", "CopyObject", "DeleteObject"), "files are written and deleted whole"),
+    _Rule("(content-)?range", ("PutObject", "CopyObject", "DeleteObject"), "objects are written and deleted whole"),
     _Rule("if-unmodified-since", (*_STORES, "DeleteObject"), "use If-Match"),
     _Rule("x-amz-if-match-.*", _STORES, "use If-Match"),
     _Rule("if-(match|none-match|unmodified-since)", _UNCONDITIONAL, "it takes no conditions in headers"),
     _Rule("x-amz-bucket-namespace", ("CreateBucket",), "all buckets share the global namespace"),
-    _Rule("x-amz-meta-snowball-auto-extract", ("PutObject",), "upload the files one by one"),
+    _Rule("x-amz-meta-snowball-auto-extract", ("PutObject",), "upload the objects one by one"),
     _Rule("x-minio-extract", (), "download the archive"),
-    _Rule("x-minio-force-delete", ("DeleteObject", "DeleteObjects"), "list the files and delete them"),
+    _Rule("x-minio-force-delete", ("DeleteObject", "DeleteObjects"), "list the objects and delete them"),
     _Rule("x-minio-(?!force-(create|delete)$).*", (), "it is an extension of MinIO"),
 )
 #: Spares ordinary headers a match against each rule.

@@ -85,5 +85,5 @@ async def changed_in_place(services: Services, bucket: str, change: Awaitable[Ve
         with refusing_current_marker():
             version = await change
     except (PreconditionFailed, OutcomeUnknown):
-        raise S3Error("OperationAborted", "other clients write this file; try again") from None
+        raise S3Error("OperationAborted", "other clients write this object; try again") from None
     return await version_field(services, bucket, version.version_id)

@@ -43,7 +43,7 @@ class SiteReader(NamedTuple):
             await access.check_absence(error, Action.GET_FILE, self.bucket, key)
             raise
         if version.envelope is not None and version.envelope.has_customer_key:
-            raise Unauthorized("a website cannot serve a file that is encrypted with its client's key")
+            raise Unauthorized("a website cannot serve an object that is encrypted with its client's key")
         return SiteFile(name, version, access.permit)
 
     async def send(self, file: SiteFile) -> web.StreamResponse:

@@ -71,7 +71,7 @@ def headers_of(response: Response, entry: Entry | None = None) -> Headers:
     """Return the raw headers of a response. Raises RequestFailed if the listed version has been overwritten."""
     headers: Headers = response["ResponseMetadata"]["HTTPHeaders"]
     if entry and entry.version_id == NULL_ID and headers.get("etag", "").strip('"') != entry.etag:
-        raise RequestFailed("the file keeps changing", 412)
+        raise RequestFailed("the object keeps changing", 412)
     return headers
 
 
@@ -138,6 +138,6 @@ def left_behind(headers: Headers) -> Iterator[str]:
     if headers.get("x-amz-storage-class", "STANDARD") != "STANDARD":
         yield "storage class"
     if is_encrypted(headers):
-        yield "encryption of single files; the target's default applies"
+        yield "encryption of single objects; the target's default applies"
     if headers.get("x-amz-missing-meta"):
         yield "metadata that the source cannot send as headers"

@@ -7,7 +7,7 @@ from dynafs.mirror.s3.documents import at
 from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.s3.folder import NULL_ID, Entry, Folder
 
-_FEATURE = "ACLs of files"
+_FEATURE = "ACLs of objects"
 #: In the made-up ACLs of MinIO, and of a bucket of dynafs that ignores them.
 _NO_OWNERS = (None, "", "dynafs")
 
@@ -17,7 +17,7 @@ def read_acl(folder: Folder, entry: Entry) -> Acl | None:
     acl = None if _FEATURE in folder.unsupported else _stated(folder, entry)
     if acl is None:
         if folder.follows_acls:
-            raise RequestFailed(f"{folder.endpoint.role}: the bucket no longer shows the ACLs of its files")
+            raise RequestFailed(f"{folder.endpoint.role}: the bucket no longer shows the ACLs of its objects")
         folder.unsupported.add(_FEATURE)
     elif acl != PRIVATE and entry.version_id == NULL_ID:
         head(folder, entry)  # or this could be the ACL of a file that has replaced a private one

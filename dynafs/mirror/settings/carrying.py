@@ -130,7 +130,7 @@ class Carrier:
         except Unsupported:
             return True
         if ours is not None and self._has_target and website_opens_all(self._target):
-            return self._note_losses(["the bucket's website, which could make all files public on the target"])
+            return self._note_losses(["the bucket's website, which could make all objects public on the target"])
         return self._follow_unless_own(SettingName.WEBSITE, ours)
 
     def _follow_unless_own(self, name: SettingName, ours: Any) -> bool:
@@ -170,9 +170,9 @@ class Carrier:
     def _reason_to_hold(self, name: SettingName, ours: Any, theirs: Any) -> str:
         if self._expects_files and theirs is None:
             if name is SettingName.DEFAULT_RETENTION:
-                return f"not carried until the failed files are: the setting {name}, which would lock them"
+                return f"not carried until the failed objects are: the setting {name}, which would lock them"
             if name is _POLICY and policies.may_deny_copying(ours):
-                return f"not carried until the failed files are: the setting {name}, which may deny writing them"
+                return f"not carried until the failed objects are: the setting {name}, which may deny writing them"
         if name is SettingName.LIFECYCLE and self._has_surplus:
             return "not carried: lifecycle rules, which could delete what only the target has"
         if name is _POLICY and not self._options.delete and self._would_lift_deny(ours, theirs):
@@ -180,7 +180,9 @@ class Carrier:
         if is_amazons_default(name, ours) and any(map(self._stays_public, _SWITCHES)):
             return f"not carried: the setting {name}, which would end public access that only the target has"
         if _is_public(name, ours) and self._may_lack_acls(name, ours, theirs):
-            return f"not carried until all copies have their ACLs: the setting {name}, which could expose private files"
+            return (
+                f"not carried until all copies have their ACLs: the setting {name}, which could expose private objects"
+            )
         for limit in self._limits_of(name, ours):
             if not self.carry(limit):
                 return f"not carried until the {limit} is: the setting {name}, which would grant more without it"

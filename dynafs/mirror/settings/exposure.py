@@ -15,7 +15,7 @@ from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.s3.folder import Folder
 from dynafs.mirror.settings.protection import switches
 
-_WAIVER = f"to copy all files without their ACLs: --skip-setting {SettingName.FILE_ACLS}"
+_WAIVER = f"to copy all objects without their ACLs: --skip-setting {SettingName.FILE_ACLS}"
 
 
 def with_acls_checked(context: Context, *, has_target: bool) -> Context:
@@ -28,11 +28,11 @@ def with_acls_checked(context: Context, *, has_target: bool) -> Context:
             raise MirrorFailed(f"{danger}; {_WAIVER}")
         reason = _reason_to_withhold(context) if target.follows_acls else ""
     except RequestFailed as error:
-        raise MirrorFailed(f"{error}, so it is unknown whether private files stay private; {_WAIVER}") from None
+        raise MirrorFailed(f"{error}, so it is unknown whether private objects stay private; {_WAIVER}") from None
     if not target.follows_acls:
-        context.note("", "not carried: the ACLs of files, until the target is a bucket of dynafs that follows them")
+        context.note("", "not carried: the ACLs of objects, until the target is a bucket of dynafs that follows them")
     elif reason:
-        context.note("", f"not carried: the ACL public-read of files, {reason}")
+        context.note("", f"not carried: the ACL public-read of objects, {reason}")
     return context._replace(withholds_public_read=bool(reason))
 
 
@@ -57,11 +57,11 @@ def _danger(source: Folder, target: Folder) -> str:
     if source.follows_acls == target.follows_acls or not _may_be_public(target):
         return ""
     if source.follows_acls:
-        return "the target is public, and would expose private files: close it, or turn on its ACLs of files"
+        return "the target is public, and would expose private objects: close it, or turn on its ACLs of objects"
     if _may_be_public(source):
         return ""
     # Most likely a restore from a store that could not keep the ACLs.
-    return "the target is public, and the source cannot say which files are private: close it until they are marked"
+    return "the target is public, and the source cannot say which objects are private: close it until they are marked"
 
 
 def _reason_to_withhold(context: Context) -> str:

@@ -17,7 +17,7 @@ from dynafs.mirror.s3.encryption import algorithm_of
 from dynafs.mirror.s3.folder import Entry, Folder
 from dynafs.mirror.s3.uploads import PROBE, abort_upload
 
-_WARNING = "encrypted files get plain copies{}; --require-encryption refuses that"
+_WARNING = "encrypted objects get plain copies{}; --require-encryption refuses that"
 _CURE = "give it one; on dynafs: `dynafs encryption on`, then `dynafs encryption bucket {} on`"
 
 
@@ -35,7 +35,7 @@ class PlainCopies:
         """Raise MirrorFailed if encryption is required, and the target does not encrypt every copy."""
         if self._context.options.require_encryption and not (self._target_encrypts or self._is_untried):
             raise MirrorFailed(
-                "--require-encryption: no file was copied, because the target's bucket shows no default encryption; "
+                "--require-encryption: no object was copied, because the target's bucket shows no default encryption; "
                 + _CURE.format(self._context.target.bucket)
             )
 

@@ -150,7 +150,7 @@ class BucketSettings:
             except RequestFailed as error:
                 # Going on with current files would leave no room for their history, so only a lasting refusal may.
                 if target.versioning or not error.is_unsupported:
-                    raise MirrorFailed(f"{error}; to copy only current files: --skip-setting versioning") from None
+                    raise MirrorFailed(f"{error}; to copy only current objects: --skip-setting versioning") from None
                 self._context.ledger.record_setting(target.bucket, _LACKS.format(_VERSIONING), value=True)
                 self._carries_versioning = False
                 return

@@ -221,7 +221,7 @@ def _counter_of(row_key: bytes) -> str:
 
 
 def _decoded(value: bytes | None) -> list[int]:
-    counts = [] if value is None else decode_stored("count of files", _decoder.decode, value)
+    counts = [] if value is None else decode_stored("count of objects", _decoder.decode, value)
     return counts + [0] * (_SEAL_AT + 1 - len(counts))
 
 

@@ -279,9 +279,9 @@ def _part_of(call: S3Call, version: Version, fields: dict[str, str]) -> ByteRang
         raise S3Error("InvalidRequest", "Cannot specify both Range header and partNumber query parameter")
     number, parts = call.number("partNumber", 0, PARTS_MAX + 1), parts_of(version)
     if parts is None:
-        raise S3Error("NotImplemented", "the sizes of the parts of this file are not kept; read ranges")
+        raise S3Error("NotImplemented", "the sizes of the parts of this object are not kept; read ranges")
     if not 1 <= number <= len(parts):
-        raise S3Error("InvalidPart", f"the file has {counted(len(parts), 'part')}")
+        raise S3Error("InvalidPart", f"the object has {counted(len(parts), 'part')}")
     part = parts[number - 1]
     if is_multipart(version):
         fields["X-Amz-Mp-Parts-Count"] = str(len(parts))

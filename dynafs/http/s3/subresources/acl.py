@@ -159,7 +159,9 @@ async def _file_acl(services: Services, bucket: str, headers: Headers, body: byt
         return "" if is_public or rules.file_acls is None else PRIVATE
     rights = _rights_in(parse(body)) if body and HEADER not in headers else CANNED.get(_check_name(headers))
     if rights not in ((), ("read",)) or _grants_of(headers):
-        raise S3Error("NotImplemented", f"the ACL of a file is {PRIVATE} or {PUBLIC_READ} here; name it in x-amz-acl")
+        raise S3Error(
+            "NotImplemented", f"the ACL of an object is {PRIVATE} or {PUBLIC_READ} here; name it in x-amz-acl"
+        )
     return PUBLIC_READ if rights else PRIVATE
 
 
@@ -193,7 +195,7 @@ def _rights_in(document: Element) -> tuple[BucketRight, ...]:
 def _refusal(what: str) -> S3Error:
     return S3Error(
         "NotImplemented",
-        f"{what[:300]}: ACLs are {', '.join(CANNED)} here; for all else, grant rights to access keys: "
+        f"{what[:300]}: ACLs are {', '.join(CANNED)} here; for all else, grant permissions to access keys: "
         "`dynafs key allow`",
     )
 

@@ -30,7 +30,7 @@ def filter_in(element: Element) -> FileFilter:
     if given and given[0].name == "And":
         element = given[0]
         if not element.children:
-            raise S3Error("MalformedXML", "an And needs conditions; an empty Filter is for all files")
+            raise S3Error("MalformedXML", "an And needs conditions; an empty Filter is for all objects")
     _check_texts(element, ("Prefix", _OVER, _UNDER), but="Tag")
     over, under = _size_in(element, _OVER, SizeOver), _size_in(element, _UNDER, SizeUnder)
     return FileFilter(element.get("Prefix") or "", _tags_in(element) or None, over, under)

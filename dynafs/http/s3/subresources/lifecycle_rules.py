@@ -37,7 +37,7 @@ _ABORTION = frozenset({"DaysAfterInitiation"})
 #: {element that is not supported: what to use instead}
 _INSTEAD: Mapping[str, str] = {
     "NoncurrentVersionTransition": "all versions stay on the disks of the nodes; leave it out",
-    "Transition": "all files stay on the disks of the nodes; leave it out",
+    "Transition": "all objects stay on the disks of the nodes; leave it out",
 }
 
 
@@ -75,7 +75,9 @@ def _rule_in(element: Element, rule_id: str) -> LifecycleRule:
     if status not in ("Enabled", "Disabled"):
         raise S3Error("MalformedXML", "the Status of a rule is Enabled or Disabled")
     if len(filters) + len(prefixes) != 1:
-        raise S3Error("MalformedXML", "a rule has a Filter, or a Prefix outside of one; an empty one is for all files")
+        raise S3Error(
+            "MalformedXML", "a rule has a Filter, or a Prefix outside of one; an empty one is for all objects"
+        )
     if len(rule_id) > RULE_ID_SIZE_MAX:
         raise S3Error("InvalidArgument", f"ID length should not exceed allowed limit of {RULE_ID_SIZE_MAX}")
     files = filter_in(filters[0]) if filters else FileFilter(prefixes[0].text)

@@ -39,7 +39,9 @@ class VersioningOperations:
         wanted = await call.document(services, "VersioningConfiguration")
         status, mfa_delete = wanted.get("Status"), wanted.get("MfaDelete") or wanted.get("MFADelete")
         if mfa_delete == "Enabled":
-            raise S3Error("NotImplemented", "MFA delete is not supported; give clients keys without the right `purge`")
+            raise S3Error(
+                "NotImplemented", "MFA delete is not supported; give clients keys without the `purge` permission"
+            )
         if wanted.all("ExcludedPrefixes") or wanted.flag("ExcludeFolders"):
             raise S3Error("NotImplemented", "MinIO's exclusions are not supported; expire versions by a lifecycle rule")
         if mfa_delete and mfa_delete != "Disabled":
