@@ -8,6 +8,7 @@ import pytest
 from tools.reference.pages import PAGES, ROOT
 
 GUIDE_WORDS_MAX, README_WORDS_MAX, FIRST_LINES = 900, 800, 15
+ALL_GUIDES_WORDS_MAX = 30_000
 DOCS = ROOT / "dynafs/docs"
 FOR_USERS = [
     path for path in sorted(DOCS.rglob("*.md"))
@@ -29,6 +30,11 @@ def test_readme_is_short() -> None:
 @each(GUIDES)
 def test_guide_is_short(path: Path) -> None:
     assert len(path.read_text().split()) <= GUIDE_WORDS_MAX, "move rules and edge cases to reference/"
+
+
+def test_guides_are_short_together() -> None:
+    words = sum(len(path.read_text().split()) for path in GUIDES)
+    assert words < ALL_GUIDES_WORDS_MAX, "cut repetition, or move rules and edge cases to reference/"
 
 
 @each([path for path in GUIDES if path.name not in WITHOUT_COMMANDS])
