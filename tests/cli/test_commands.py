@@ -199,7 +199,7 @@ async def test_census_explain_and_hints_commands(cluster, tmp_path: Path) -> Non
     source.write_bytes(os.urandom(8_500_000))
     assert (await dynafs("put", source, "demo/f", url=url))[0] == 0
     code, out, _ = await dynafs("census", "--deep", url=url)
-    assert (code, "all data has all its copies" in out) == (0, True)
+    assert (code, "all data has all its replicas" in out) == (0, True)
     code, out, _ = await dynafs("explain", "demo/f", url=url)
     assert (code, "nothing: all owners have complete copies" in out) == (0, True)
     code, out, _ = await dynafs("hints", url=url)

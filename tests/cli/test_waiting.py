@@ -31,7 +31,7 @@ async def test_wait_for_copies_ends_at_the_deadline_and_names_what_is_missing(
                 await wait.until(wait.is_whole, "is not counted")
             assert exit_code(raised.value) == EXIT_USAGE
             messages.append(raised.value.message)
-    assert "copies of 1 file and 1 partition are missing" in messages[0]
+    assert "replicas of 1 object and 1 partition are missing" in messages[0]
     assert "demo/missed record (n3 missing)" in messages[0]
     assert "; waiting up to" in capsys.readouterr().err
 

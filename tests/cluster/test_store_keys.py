@@ -130,7 +130,7 @@ async def test_keyless_node_goes_out_misses_a_rotation_and_returns(keyed):
     await cluster.start(*keyed_nodes)
     await cluster.launch("n4")
     await assert_healthy(cluster, files, *keyed_nodes)
-    await wait_for(cluster, "census", "all data has all its copies")
+    await wait_for(cluster, "census", "all data has all its replicas")
     for method in ("GET", "PUT"):
         assert (await request(cluster, "n4", "/v1/files/demo/f0", method))[0] == 503
     await cluster.stop("n1", "n4")
@@ -156,7 +156,7 @@ async def test_majority_from_snapshots_rebuilds_the_member_that_has_a_rotation_a
         places = {path: (await client.locate("demo", path)).nodes[:3] for path in later}
     later = {path: later[path] for path, owners in places.items() if any(one.node == "n4" for one in owners)}
     assert later
-    await wait_for(cluster, "census", "all data has all its copies")
+    await wait_for(cluster, "census", "all data has all its replicas")
     await cluster.stop()
 
     for name in restored:

@@ -37,7 +37,7 @@ async def real_cluster(make_cluster, count):
     await turn_encryption_on(cluster, for_all=True)
     await store(cluster, FILES)
     await cluster.nodes["n1"].services.bucket_policies.replace("demo", NO_DELETES)
-    await wait_for(cluster, "census", "all data has all its copies")
+    await wait_for(cluster, "census", "all data has all its replicas")
     return cluster
 
 

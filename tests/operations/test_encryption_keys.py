@@ -44,7 +44,7 @@ async def store_both_kinds(cluster):
     for path, contents in FILES.items():
         write = Write(FileName("demo", f"own/{path}"), encryption=Encryption(CUSTOMER_KEY))
         await cluster.nodes["n1"].services.gateway.put(write, BodyInfo(size_bytes=len(contents)), pieces(contents))
-    await wait_for(cluster, "census", "all data has all its copies")
+    await wait_for(cluster, "census", "all data has all its replicas")
 
 
 async def read_both_kinds(cluster, name):
@@ -128,7 +128,7 @@ async def test_keyless_node_refills_a_lost_disk_reads_nothing_and_is_enough_for_
     await cluster.stop("n3")
     shutil.rmtree(cluster.path / "n3")
     await cluster.start("n3", **KEYLESS)
-    await wait_for(cluster, "census", "all data has all its copies")
+    await wait_for(cluster, "census", "all data has all its replicas")
     await until_records_agree(cluster)
     assert await key_problems(cluster) == ""
     for path in FILES:

@@ -278,7 +278,7 @@ async def test_a_cluster_repairs_a_missing_file_by_itself_or_as_advised(make_clu
     await until_status(cluster, "degraded", f"of n2 is incomplete: {named(file)} is missing", "--start scrub` to fetch")
     await (run_job(cluster, job) if job else follow(cluster, (await status(cluster)).partition("Next")[2], "n1"))
     await until_status(cluster, "healthy")
-    assert "all data has all its copies" in await run(cluster, "census")
+    assert "all data has all its replicas" in await run(cluster, "census")
 
 
 @pytest.mark.parametrize("is_coded", [False, True])

@@ -32,7 +32,7 @@ async def test_deleted_objects_stay_deleted(make_cluster, count):
     await cluster.start(restored)
     for path in deleted:
         assert (await request(cluster, "n1", f"/v1/files/demo/{path}", "DELETE"))[0] == 204
-    await wait_for(cluster, "census", "deleted files: 0")
+    await wait_for(cluster, "census", "deleted objects: 0")
 
     await cluster.stop(restored)
     shutil.rmtree(cluster.path / restored)

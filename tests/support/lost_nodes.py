@@ -88,6 +88,6 @@ async def assert_whole(cluster, files):
     """Wait until the running nodes are healthy and have all copies, then read every file through each."""
     await cluster.wait_ready(*cluster.processes)
     await ring_check(cluster, 0)
-    await wait_for(cluster, "census", "all data has all its copies")
+    await wait_for(cluster, "census", "all data has all its replicas")
     for name in cluster.processes:
         await read_back(cluster, files, name)

@@ -156,7 +156,7 @@ async def test_data_is_exported_and_nodes_upgrade_one_by_one(site, session, tmp_
     await nodes.stop("n4")
     await nodes.start("n4")
     await wait_for(nodes, "status", "^healthy")
-    await wait_for(nodes, "census --deep", "all data has all its copies")
+    await wait_for(nodes, "census --deep", "all data has all its replicas")
     for name in nodes.names:
         await site.assert_served(name, session)
 

@@ -97,7 +97,7 @@ class Census(Result, frozen=True):
     tombstones. lacking: those with the fewest replicas, at most 200. silent: {node: code of why it did not answer}.
     is_whole: whether everything has n good replicas. missing_references: {node: number of references from objects that
     its chunks lack}; they endanger no data, and the job `walk` restores them. noncurrent: how many of `files` are
-    noncurrent versions. Delete markers count as `deleted`.
+    noncurrent versions. Delete markers count as `deleted`. `files` includes the cluster's own records, such as keys.
 
     An erasure-coded chunk counts as n replicas if it has all its fragments, else as the fewer replicas that would
     survive as many lost disks. forms: {"coded", "whole", "degraded": chunks with all their fragments, with all their

@@ -41,7 +41,7 @@ def census(
     connection: Connection,
     deep: Annotated[bool, typer.Option("--deep", help="Read and verify every chunk, too.")] = False,
 ) -> None:
-    """Count the good copies of all data, and list what has too few. Exit code 1 if anything has."""
+    """Count the good replicas of all data, and list what has too few. Exit code 1 if anything has."""
 
     report = connection.talk(partial(census_with_bar, deep=deep))
     connection.show(report, _print_report)
@@ -54,7 +54,7 @@ async def census_with_bar(client: DynafsClient, *, deep: bool = False) -> Census
     with waiting_bar("counting") as update:
 
         def show(job: JobStatus) -> None:
-            text = f"{job.items} files and deletes" if job.progress is None else progress_in_words(job)
+            text = f"{job.items} objects and deletes" if job.progress is None else progress_in_words(job)
             update(f"counting: {text}", job.progress)
 
         return await _count_at_one_node(client, show, deep=deep)
@@ -117,7 +117,7 @@ def missing_in(report: Census) -> str:
     if report.silent:
         return "; ".join(f"{node} does not respond ({code})" for node, code in report.silent.items())
     parts = []
-    for what, counts in (("file", report.files), ("chunk", report.chunks), ("partition", report.partitions)):
+    for what, counts in (("object", report.files), ("chunk", report.chunks), ("partition", report.partitions)):
         count = sum(number for copies, number in counts.items() if copies != report.n)
         if count:
             parts.append(counted(count, what))
@@ -125,7 +125,7 @@ def missing_in(report: Census) -> str:
         f"{one.path} {one.what} ({', '.join(f'{node} {state}' for node, state in one.nodes.items())})"
         for one in report.lacking[:NAMED_MAX]
     ]
-    return f"copies of {' and '.join(parts[:2]) or 'nothing'} are missing: {', '.join(named)}"
+    return f"replicas of {' and '.join(parts[:2]) or 'nothing'} are missing: {', '.join(named)}"
 
 
 def survival_in_words(survives: Survival, hardware: Tolerance | None = None) -> str:
@@ -143,19 +143,20 @@ def survival_in_words(survives: Survival, hardware: Tolerance | None = None) -> 
 
 def _print_report(report: Census) -> None:
     n = report.n
-    table = Table("good copies", "partitions", "files", "chunks", box=None, pad_edge=False)
+    table = Table("good replicas", "partitions", "objects", "chunks", box=None, pad_edge=False)
     for copies in range(n, -1, -1):
         cells = [str(counts.get(copies, 0)) for counts in (report.partitions, report.files, report.chunks)]
         if copies == n or set(cells) != {"0"}:
             table.add_row(f"{copies} of {n}", *cells)
     out.print(table)
+    out.say("objects include the cluster's own records, such as access keys and multipart uploads")
     if report.forms.get("coded") or any(one.fragments is not None for one in report.lacking):
         forms = ", ".join(f"{count} {form}" for form, count in report.forms.items())
         out.say(f"chunks: {forms}; all {SLOTS} fragments count as {n} of {n}")
     if report.noncurrent:
-        out.say(f"noncurrent versions among the files: {report.noncurrent}")
+        out.say(f"noncurrent versions among the objects: {report.noncurrent}")
     seconds = (report.finished_unix_ms - report.started_unix_ms) / 1000
-    out.say(f"deleted files: {report.deleted}; counted in {seconds:.1f} s")
+    out.say(f"deleted objects: {report.deleted}; counted in {seconds:.1f} s")
     for node, code in report.silent.items():
         out.print(marked("red", f"{node} does not respond: {code}"), soft_wrap=True)
     # A node that is away would fill the screen with all that it holds.
@@ -164,11 +165,11 @@ def _print_report(report: Census) -> None:
         good = f"{one.copies} of {n}" if one.fragments is None else f"{one.fragments} of {SLOTS} fragments"
         out.print(marked("red", good), f" {one.path}  {one.what}  {states}", soft_wrap=True)
     if len(report.lacking) > LISTED_MAX:
-        out.say(f"and more; --json lists {len(report.lacking)}, those with the fewest copies first")
+        out.say(f"and more; --json lists {len(report.lacking)}, those with the fewest replicas first")
     if report.missing_references:
         where = ", ".join(f"{count} on {node}" for node, count in sorted(report.missing_references.items()))
-        out.print(marked("yellow", f"missing references: {where}; the next walk restores them"), soft_wrap=True)
+        out.say(f"bookkeeping that repairs itself: references to chunks ({where}); no replica is missing for that")
     if report.survives is not None:
-        out.say(f"the least protected file {survival_in_words(report.survives, report.hardware)}")
+        out.say(f"the least protected object {survival_in_words(report.survives, report.hardware)}")
     if report.is_whole:
-        out.say("all data has all its copies")
+        out.say("all data has all its replicas")
