@@ -45,9 +45,9 @@ class Explainer:
             explanation.noncurrent = head.history.older
             if head.history.note is not None:
                 explanation.next_steps.append("the next write, or the walk, completes a change of an older version.")
-        what = "all owners have complete copies" if explanation.versions else "no node has this file"
+        what = "all owners have complete replicas" if explanation.versions else "no node has this object"
         if explanation.coded_chunks:
-            what = "all copies and fragments are in place"
+            what = "all replicas and fragments are in place"
         explanation.next_steps = explanation.next_steps or [f"nothing: {what}."]
         return explanation
 
@@ -159,12 +159,12 @@ def _next_steps(explanation: Explanation, policy: QuorumPolicy, files: int) -> l
 
 def _chunk_steps(explanation: Explanation) -> list[str]:
     if explanation.survives == UNREADABLE:
-        return ["the nodes that answer cannot supply every chunk: bring back the others, or upload the file again."]
+        return ["the nodes that answer cannot supply every chunk: bring back the others, or upload the object again."]
     steps = []
     for bad in explanation.bad_copies:
         is_gone = bad.state in ("missing", "quarantined")
         if is_gone and bad.slot is None:
-            steps.append(f"{bad.node} lacks good copies of chunks: the next read, or anti-entropy, repairs them.")
+            steps.append(f"{bad.node} lacks good replicas of chunks: the next read, or anti-entropy, repairs them.")
         elif is_gone:
             steps.append(f"{bad.node} lacks good fragments: a refill, or the walk, rebuilds them from the others.")
         elif bad.slot is not None:

@@ -161,7 +161,7 @@ async def test_only_the_conversion_back_waits_for_a_member_whose_data_is_rebuilt
     await wait_for(cluster, "status --json", '"is_converted": ?true')
     # It may return with fragments.
     await coding.turn_code_off(cluster)
-    await wait_for(cluster, "ring transfers", "converting to whole copies.*n4: no response")
+    await wait_for(cluster, "ring transfers", "converting to whole replicas.*n4: no response")
 
 
 def reword_obstacle(monkeypatch):

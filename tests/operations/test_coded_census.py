@@ -76,7 +76,7 @@ async def test_each_stopped_holder_lowers_what_a_file_survives(make_cluster) -> 
     assert report.forms == {"coded": 1, "whole": 1, "degraded": 0}
     assert b'dynafs_census_survivable_losses{domain="zone"} 1.0' in metrics.render()
     _, page, _ = await dynafs("explain", "demo/large", url=cluster.url())
-    assert "chunks: 1 (1 coded), fragments: 6 present\nthe file survives the loss of 2 more disks or 1 zone" in page
+    assert "chunks: 1 (1 coded), fragments: 6 present\nthe object survives the loss of 2 more disks or 1 zone" in page
 
     await cluster.stop("n2")
     code, page, _ = await dynafs("census", url=cluster.url())
@@ -205,5 +205,5 @@ async def test_explain_counts_both_forms_of_a_chunk(cluster) -> None:
     await turn_code_on(cluster)
     await store(cluster, {"new": LARGE})
     _, page, _ = await dynafs("explain", "demo/old", url=cluster.url())
-    assert "copies: 3 present, fragments: 6 present\nthe file survives the loss of 2 more disks or 2 zones" in page
+    assert "replicas: 3 present, fragments: 6 present\nthe object survives the loss of 2 more disks or 2 zones" in page
     assert (await census(cluster)).missing_references == {}

@@ -107,7 +107,7 @@ async def test_census_and_explain_find_damage_in_an_old_version(bucket, session,
     name, _, row_id = report["lacking"][0]["path"].removesuffix(")").partition(" (version ")
     assert name == "demo/f"
     _, out, _ = await dynafs("explain", name, url=bucket.url)
-    assert (f"delete marker {marker}" in out, "of the file: 3" in out, "tombstone" in out) == (True, True, False)
+    assert (f"delete marker {marker}" in out, "of the object: 3" in out, "tombstone" in out) == (True, True, False)
     async with DynafsClient(bucket.url) as client:
         for version_id in (row_id, "null"):
             found = await client.explain("demo", "f", version_id)

@@ -32,4 +32,4 @@ def conversion_in_words(found: CodeStatus) -> str:
         return "the conversion is finished"
     left = "not counted yet" if found.left_bytes is None else f"{human_size(found.left_bytes)} left"
     time = "" if found.left_s is None else f", about {duration_in_words(found.left_s)}"
-    return "; ".join([f"converting to {'fragments' if found.code else 'whole copies'}: {left}{time}", *found.waits])
+    return "; ".join([f"converting to {'fragments' if found.code else 'whole replicas'}: {left}{time}", *found.waits])

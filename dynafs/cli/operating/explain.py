@@ -17,13 +17,13 @@ from dynafs.errors.counts import counted
 @connected
 def explain(
     connection: Connection,
-    target: Annotated[str, path_argument("A file, whether or not it exists.")],
+    target: Annotated[str, path_argument("An object, whether or not it exists.")],
     *,
     version_id: Annotated[
         str | None, typer.Option("--version-id", metavar="ID", help="A version other than the current one.")
     ] = None,
 ) -> None:
-    """Show what each node holds of a file, and what repair does next. Exit code 1 if no node has it."""
+    """Show what each node holds of an object, and what repair does next. Exit code 1 if no node has it."""
     bucket, path = split_target(target)
     found = connection.talk(lambda client: client.explain(bucket, path, version_id))
     connection.show(found, _print_page)
@@ -39,7 +39,7 @@ def _print_page(found: Explanation) -> None:
         what = f"{'delete marker' if found.is_delete_marker else 'version'} {found.version_id}"
     out.say(f"{what}  {', '.join(found.versions)}")
     if found.noncurrent:
-        out.say(f"noncurrent versions of the file: {found.noncurrent:,}; --version-id explains each")
+        out.say(f"noncurrent versions of the object: {found.noncurrent:,}; --version-id explains each")
     table = Table("node", "role", "up", "record", "versions", "hints for", box=None, pad_edge=False)
     for copy in found.nodes:
         hints = ", ".join(f"{node}: {number}" for node, number in copy.keeps_for.items())
@@ -47,7 +47,7 @@ def _print_page(found: Explanation) -> None:
         table.add_row(copy.node, copy.role, up, copy.state, ", ".join(copy.versions), hints)
     out.print(table)
     parts = [f"chunks: {found.chunk_count}" + (f" ({found.coded_chunks} coded)" if found.coded_chunks else "")]
-    for kind, counts in (("copies", found.chunk_copies), ("fragments", found.fragments)):
+    for kind, counts in (("replicas", found.chunk_copies), ("fragments", found.fragments)):
         if counts:
             parts.append(f"{kind}: " + ", ".join(f"{number} {state}" for state, number in sorted(counts.items())))
     out.say(", ".join(parts))
@@ -55,7 +55,7 @@ def _print_page(found: Explanation) -> None:
         piece = bad.chunk if bad.slot is None else f"fragment {bad.slot} of {bad.chunk}"
         out.print(marked("red", f"  {bad.state}"), f"on {bad.node}: {piece}", soft_wrap=True)
     if found.survives is not None:
-        out.say(f"the file {survival_in_words(found.survives)}")
+        out.say(f"the object {survival_in_words(found.survives)}")
     out.say("next:")
     for step in found.next_steps:
         out.say(f"  {step}")

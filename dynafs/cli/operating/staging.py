@@ -287,9 +287,7 @@ def _print_risks(found: RingPlan) -> None:
     for warning in (*found.warnings, *losses):
         out.warn(warning)
     if not losses and not found.coding:
-        out.say(
-            f"after the loss of any one node or zone, {counted(found.w, 'replica')} or more are left of all data"
-        )
+        out.say(f"after the loss of any one node or zone, {counted(found.w, 'replica')} or more are left of all data")
 
 
 def _loss_warnings(found: RingPlan) -> Iterator[str]:
