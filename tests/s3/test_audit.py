@@ -60,8 +60,9 @@ async def test_native_lines_name_the_files_of_moves_and_multipart_uploads(two_bu
         await session.put(f"/v1/uploads/{upload['id']}/parts/1", data=b"new")
         await session.post(f"/v1/uploads/{upload['id']}/complete")
     move, *steps = subjects(await lines_of(server.cluster))[4:]
-    assert move == (None, "aaa", "moved", "bbb/k", ["bbb/k"])
-    assert steps == [(None, "aaa", "k", None, None)] * 3
+    assert move == ("CopyObject", "aaa", "moved", "bbb/k", ["bbb/k"])
+    operations = ("CreateMultipartUpload", "UploadPart", "CompleteMultipartUpload")
+    assert steps == [(operation, "aaa", "k", None, None) for operation in operations]
 
 
 async def test_the_documented_recipe_lists_every_deleted_file(two_buckets):

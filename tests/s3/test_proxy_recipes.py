@@ -10,7 +10,7 @@ from urllib.parse import quote
 from zlib import crc32
 
 import pytest
-from aiohttp import ClientSession, CookieJar
+from aiohttp import ClientSession, CookieJar, TCPConnector
 from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
@@ -165,10 +165,20 @@ async def reaches_only_nodes(url, session):
     return True
 
 
+async def check_address(tap, *urls):
+    traced = []
+    tap.subscribe(traced.append)
+    async with ClientSession(connector=TCPConnector(local_addr=("127.0.0.9", 0))) as session:
+        for url in urls:
+            (await session.get(f"{url}/own/whose", headers={"X-Forwarded-For": "192.0.2.1"})).release()
+    assert [one.address for one in traced if one.object == "whose"] == ["127.0.0.9"] * len(urls)
+
+
 @pytest.mark.parametrize("name", PROXIES)
 async def test_proxy_passes_what_a_node_accepts(name, make_cluster, tmp_path):
     s3_port, own_s3, own_http, stopped = (free_port() for _ in range(4))
-    cluster = make_cluster(**SINGLE, http={"token": TOKEN}, s3={"listen": f"127.0.0.1:{s3_port}"})
+    http = {"token": TOKEN, "trusted_proxies": ("127.0.0.1",)}
+    cluster = make_cluster(**SINGLE, http=http, s3={"listen": f"127.0.0.1:{s3_port}"})
     await cluster.launch("n1")
     await cluster.nodes["n1"].services.access_keys.store(AccessKey(id="tester", grants={"own": ("admin",)}), SECRET)
     http_port = cluster.http_ports["n1"]
@@ -192,6 +202,7 @@ async def test_proxy_passes_what_a_node_accepts(name, make_cluster, tmp_path):
         for check in (check_names_and_headers, check_bodies, check_sdk, check_stream):
             await check(client)
         await check_console(console, session)
+        await check_address(cluster.nodes["n1"].services.request_tap, client.url, f"{console}/v1/files")
         # The native API stores more names than one S3 request can carry.
         many = {f"{number:x}": "" for number in range(1200)}
         async with DynafsClient(cluster.url(), TOKEN) as direct:
