@@ -99,6 +99,7 @@ def _log_response(request: TracedRequest) -> None:
         duration_ms=request.duration_ms,
         request=request.request,
         key=request.key,
+        session=request.session,
         address=request.address,
         operation=request.operation,
     )

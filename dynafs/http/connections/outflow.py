@@ -78,7 +78,7 @@ class Outflow(Pace):
         """Send a body; return the response even when the connection ended before it was complete. download: where the
         pieces come from."""
         assert isinstance(request, ClientRequest)
-        self._download, is_whole = download, request.method == "HEAD"
+        self._download, has_ended = download, request.method == "HEAD"
         self._schedule()
         try:
             await response.prepare(request)
@@ -92,7 +92,7 @@ class Outflow(Pace):
                     await self._write(response, data)
                 del data  # its reservation now covers other bytes
             await self._end(response)
-            is_whole = self._connection.transport is not None or not self._connection.unsent_bytes
+            has_ended = not self._has_lost_data
         except DynafsError as error:
             note_failure(request, status_of(error), error)
             self._abort(error.code)
@@ -105,14 +105,22 @@ class Outflow(Pace):
             self._abort("internal_error")
             raise
         finally:
-            status = response.status
-            request.delivery = (
-                Delivery(status, self._offered_bytes) if is_whole else Delivery(status, *self.shortfall())
-            )
+            request.delivery = self._delivery(response, has_ended=has_ended)
             self._download = None  # it refers to its client
             if self._timer is not None:
                 self._timer.cancel()
         return response
+
+    @property
+    def _has_lost_data(self) -> bool:
+        return self._connection.transport is None and self._connection.unsent_bytes > 0
+
+    def _delivery(self, response: web.StreamResponse, *, has_ended: bool) -> Delivery:
+        if has_ended:
+            return Delivery(response.status, self._offered_bytes)
+        sent_bytes, code = self.shortfall()
+        # A client can have the last byte and leave before the thread that sent it has reported back.
+        return Delivery(response.status, sent_bytes, self._code if sent_bytes == response.content_length else code)
 
     def shortfall(self) -> tuple[int, str]:
         """Return how many bytes of a body that broke off are known to have been sent, and the code of why it did."""
@@ -200,7 +208,7 @@ class Outflow(Pace):
             self.end_wait()
             if self._timer is not None:
                 self._timer.cancel()
-        return not self.is_cut and self._connection.transport is not None
+        return not (self.is_cut or self._has_lost_data)
 
     async def _write(self, response: web.StreamResponse, data: Data) -> None:
         """Write bytes and wait until the client has read most of them. Raises ConnectionError when it is gone."""
