@@ -3,11 +3,21 @@
 The rules and the time are read again before each wave, and each delete is judged again by them.
 """
 
+import asyncio
 from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from functools import partial
 from typing import NamedTuple
 
+from dynafs.auditing.own_deletes import (
+    EXPIRE_MARKER,
+    EXPIRE_OBJECT,
+    EXPIRE_UPLOAD,
+    EXPIRE_VERSION,
+    LIFECYCLE_KEY,
+    Expired,
+    OwnDeletes,
+)
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.versions import VersionLister
@@ -41,7 +51,7 @@ WAITING_MAX, WAITING_PAGES_MAX = 4096, 64
 UPLOAD_WEIGHT = 6
 #: The owners of this record check the clock.
 _CLOCK_KEY = FileName("", "clock").key
-_CAUSE = Cause(DELETE, Actor("dynafs:lifecycle"))
+_CAUSE = Cause(DELETE, Actor(LIFECYCLE_KEY))
 
 
 class PassServices(NamedTuple):
@@ -56,6 +66,7 @@ class PassServices(NamedTuple):
     events: Announcer
     policy: QuorumPolicy
     counted_ms: Callable[[int], int]
+    audit: OwnDeletes
 
 
 class _Item(NamedTuple):
@@ -64,6 +75,7 @@ class _Item(NamedTuple):
     name: FileName
     due: Callable[[Lifecycle], Due | None]
     delete: Callable[[Due], Awaitable[None]]
+    expired: Expired
     weight: int = 1
 
 
@@ -146,14 +158,19 @@ class BucketPass:
         self._quorum = buckets.quorum(await buckets.find(self._bucket), is_write=True)
 
     async def _try(self, what: str, item: _Item) -> None:
-        """Delete an item if it is still due, and count it."""
+        """Delete an item if it is still due, and count and record it."""
         if (due := item.due(self._rules)) is None or not self._has_passed(due):
             return
         try:
             await item.delete(due)
         except DynafsError as error:
             self._pace.note(error)
+            self._services.audit.add(item.expired, due.rule_id, error)
             return
+        except asyncio.CancelledError:
+            self._services.audit.add_interrupted(item.expired, due.rule_id)
+            raise
+        self._services.audit.add(item.expired, due.rule_id)
         self._deleted[what] += 1
         self._pace.job.status.items += 1
         metrics.lifecycle_deletions.labels(what).inc()
@@ -166,7 +183,7 @@ class BucketPass:
     def _file(self, name: FileName, version: Version) -> _Item:
         modified_ms = self._services.counted_ms(version.modified_ms)
         due = partial(Lifecycle.file_due, path=name.path, modified_ms=modified_ms, version=version)
-        return _Item(name, due, partial(self._delete, name, version))
+        return _Item(name, due, partial(self._delete, name, version), Expired(EXPIRE_OBJECT, name, version.version_id))
 
     async def _delete(self, name: FileName, version: Version, due: Due) -> None:
         """Delete a file if this is its version, with the tags that made it due."""
@@ -181,7 +198,8 @@ class BucketPass:
     def _upload(self, entry: FileName) -> _Item:
         one = OpenUpload(*entry.path.split("\0")[1:])
         due = partial(Lifecycle.upload_due, path=one.path, began_ms=self._services.counted_ms(one.began_unix_ms))
-        return _Item(entry, due, lambda _: self._abort(one.upload_id), UPLOAD_WEIGHT)
+        expired = Expired(EXPIRE_UPLOAD, FileName(self._bucket, one.path), one.upload_id)
+        return _Item(entry, due, lambda _: self._abort(one.upload_id), expired, UPLOAD_WEIGHT)
 
     async def _abort(self, upload_id: str) -> None:
         """Delete an upload unless it is complete."""
@@ -204,8 +222,9 @@ class BucketPass:
                 yield [], after
 
     def _version(self, candidate: Candidate) -> _Item:
-        counted_ms = self._services.counted_ms
-        return _Item(candidate.name, lambda rules: candidate.due(rules, counted_ms), lambda _: self._purge(candidate))
+        counted_ms, name, version = self._services.counted_ms, candidate.name, candidate.version
+        expired = Expired(EXPIRE_MARKER if version.is_marker else EXPIRE_VERSION, name, version.version_id)
+        return _Item(name, lambda rules: candidate.due(rules, counted_ms), lambda _: self._purge(candidate), expired)
 
     async def _purge(self, candidate: Candidate) -> None:
         name, purge = candidate.name, candidate.purge

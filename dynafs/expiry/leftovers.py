@@ -2,6 +2,7 @@
 
 from functools import partial
 
+from dynafs.auditing.own_deletes import EXPIRE_UPLOAD, Expired, OwnDeletes
 from dynafs.contents.files import FileReader
 from dynafs.contents.outcomes import KEPT_S
 from dynafs.coordinator.batch_delete import Chooses
@@ -18,7 +19,7 @@ from dynafs.jobs.cluster_throttle import ClusterThrottle
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.peer_clocks import PeerClocks
-from dynafs.multipart.upload_sessions import LIFETIME_S, began_ms_of
+from dynafs.multipart.upload_sessions import LIFETIME_S, began_ms_of, unfinished_upload
 from dynafs.ports import Store
 from dynafs.quorum import QuorumPolicy
 
@@ -27,6 +28,8 @@ INTERVAL_S = 3600.0
 WAITING_PAGES_MAX = 64
 #: {bucket: seconds after which a record that was not written again is deleted}
 LIFETIMES_S = {UPLOADS_BUCKET: LIFETIME_S, OUTCOMES_BUCKET: KEPT_S}
+#: For the audit log.
+UPLOAD_RULE = f"uploads-last-{LIFETIME_S // 86_400}-days"
 
 
 class LeftoverKeeper:
@@ -42,9 +45,11 @@ class LeftoverKeeper:
         throttle: ClusterThrottle,
         policy: QuorumPolicy,
         clocks: PeerClocks,
+        audit: OwnDeletes,
     ) -> None:
         """policy: quorum of these records."""
         self._files, self._committer, self._policy, self._clocks = files, committer, policy, clocks
+        self._audit = audit
         self.job = jobs.add("expiry", self._expire, INTERVAL_S, within_s=INTERVAL_S, frees_space=True)
         self._own = OwnFiles(cluster, store, self.job)
         self._pace = Pace(self.job, throttle, cluster.me)
@@ -90,13 +95,26 @@ class LeftoverKeeper:
         """Judge records again at a quorum, since this node may have missed a later write, and delete them."""
         if not keys:
             return
+        judged: dict[bytes, Version] = {}
+
+        def chooses(key: bytes, version: Version) -> bool:
+            judged[key] = version
+            return is_old(key, version)
+
         async with self._pace.deleting():
-            delete_one = partial(self._delete, is_old)
-            for outcome in await self._committer.bulk.delete_records(keys, self._policy, delete_one, is_old):
-                if isinstance(outcome, DynafsError):
-                    self._pace.note(outcome)
-                else:
-                    self.job.status.items += 1
+            delete_one = partial(self._delete, chooses)
+            outcomes = await self._committer.bulk.delete_records(keys, self._policy, delete_one, chooses)
+            for key, outcome in zip(keys, outcomes, strict=True):
+                self._note(FileName.from_key(key), judged.get(key), outcome)
+
+    def _note(self, name: FileName, version: Version | None, outcome: Receipt | DynafsError) -> None:
+        error = outcome if isinstance(outcome, DynafsError) else None
+        if error is None:
+            self.job.status.items += 1
+        else:
+            self._pace.note(error)
+        if version is not None and (upload := unfinished_upload(name, version)) is not None:
+            self._audit.add(Expired(EXPIRE_UPLOAD, upload.name, name.path), UPLOAD_RULE, error)
 
     async def _delete(self, is_old: Chooses, key: bytes) -> Receipt:
         name = FileName.from_key(key)

@@ -9,7 +9,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import partial
 
-from dynafs.errors import DynafsError, NotFound, PreconditionFailed, VersionLocked
+from dynafs.auditing.own_deletes import OVERTAKEN
+from dynafs.errors import DynafsError
 from dynafs.expiry.backlog import Backlog
 from dynafs.jobs.cluster_throttle import ClusterThrottle
 from dynafs.jobs.job import REQUESTED_SHARE_MIN, STEP_PAUSE_S_MAX, Job
@@ -48,6 +49,6 @@ class Pace:
 
     def note(self, error: DynafsError) -> None:
         """Count a delete that has failed, unless a client has deleted, replaced or locked the version."""
-        if not isinstance(error, NotFound | PreconditionFailed | VersionLocked):
+        if not isinstance(error, OVERTAKEN):
             self.backlog.run.failed += 1
             self.job.note(error)

@@ -110,6 +110,17 @@ def began_ms_of(upload_id: str) -> int:
     return int(upload_id[: 2 * ID_TIME_SIZE_BYTES], 16)
 
 
+def unfinished_upload(name: FileName, version: Version) -> UploadSession | None:
+    """Return the upload that a record stands for, if it is one and was not completed."""
+    if name.bucket != UPLOADS_BUCKET or not name.path.isalnum():
+        return None
+    try:
+        session = _decoder.decode(version.inline or b"")
+    except msgspec.DecodeError:
+        return None
+    return None if session.result else session
+
+
 class UploadSessions:
     """Begins, continues and completes uploads in parts."""
 

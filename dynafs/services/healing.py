@@ -2,6 +2,7 @@
 
 from functools import partial
 
+from dynafs.auditing.own_deletes import EXPIRY_KEY, LIFECYCLE_KEY, OwnDeletes
 from dynafs.config import Settings
 from dynafs.expiry.bucket_pass import PassServices
 from dynafs.expiry.leftovers import LeftoverKeeper
@@ -153,8 +154,9 @@ class HealingServices(GatewayServices):
 
     def _compose_expiry(self) -> None:
         cluster, store, jobs, policy = self.cluster, self._store, self.jobs, self.own_quorum
+        audit = OwnDeletes(self.audit_logs.expiry, self.clock, EXPIRY_KEY)
         self.expiry = LeftoverKeeper(
-            cluster, store, self.files, self.committer, jobs, self._cluster_throttle, policy, self.clocks
+            cluster, store, self.files, self.committer, jobs, self._cluster_throttle, policy, self.clocks, audit
         )
         passes = PassServices(
             self.buckets,
@@ -166,6 +168,7 @@ class HealingServices(GatewayServices):
             self.announcer,
             policy,
             self.last_run.counted_ms,
+            OwnDeletes(self.audit_logs.expiry, self.clock, LIFECYCLE_KEY),
         )
         self.lifecycle = LifecycleKeeper(
             cluster, store, self.lister, passes, jobs, self._cluster_throttle, self.upgrade, self.clocks

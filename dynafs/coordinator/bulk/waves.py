@@ -73,7 +73,7 @@ class BulkDeleter:
         chooses: Chooses = any_file,
     ) -> list[Receipt | DynafsError]:
         """Delete distinct records of one of the cluster's own buckets, which have neither versions nor events; return
-        the outcomes in any order. delete_one: for those that no batch takes. chooses: see `BatchDeleter.delete`."""
+        the outcomes in their order. delete_one: for those that no batch takes. chooses: see `BatchDeleter.delete`."""
         outcomes: dict[bytes, Receipt | DynafsError] = {}
 
         async def delete(key: bytes) -> None:
@@ -90,7 +90,7 @@ class BulkDeleter:
             for ended in await gather_bounded(deleting, min(len(batches), waves.room)):
                 outcomes |= ended
             await waves.run_all([Deletion(key, partial(delete, key)) for key in some if key not in outcomes])
-        return list(outcomes.values())
+        return [outcomes[key] for key in keys]
 
 
 class Waves:
