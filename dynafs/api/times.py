@@ -58,6 +58,11 @@ def past_ms(time: str | datetime, now_ms: int, zone: tzinfo | None = None, field
     return found_ms
 
 
+def any_ms(time: str | datetime, now_ms: int, zone: tzinfo | None = None, field: str = "until") -> int:
+    """Like `past_ms`, for the end of a period, which may be yet to come."""
+    return _parse(time, now_ms, zone, field, direction=-1)
+
+
 def future_ms(time: str | datetime, now_ms: int, zone: tzinfo | None = None, field: str = "until") -> int:
     """Like `past_ms`, for a time to come."""
     found_ms = _parse(time, now_ms, zone, field, direction=1)

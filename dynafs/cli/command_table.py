@@ -67,6 +67,7 @@ TASKS = {
     ),
     "Access": (
         Entry("key", "operating.key_group:key_app", "Make and change access keys."),
+        Entry("audit", "operating.audit:audit", "Search who changed, deleted or read what, on all nodes."),
         Entry("oidc", "operating.oidc:oidc_app", "Set up single sign-on: providers and roles."),
         Entry("policy", "policies.commands:bucket_policy_app", "Show and change the access policy of a bucket."),
         Entry("public", "policies.public:public_app", "List and close what requests without a key may do."),

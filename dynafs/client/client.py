@@ -12,6 +12,7 @@ from dynafs.api.older_clients import CURRENT_FORMAT
 from dynafs.api.outcomes import Outcome
 from dynafs.api.uploads import NewUpload
 from dynafs.client import part_upload
+from dynafs.client.audit import AuditCalls
 from dynafs.client.body import Body
 from dynafs.client.deletes import DeleteCalls
 from dynafs.client.digest import PIECE_SIZE_BYTES
@@ -44,6 +45,7 @@ Source = bytes | bytearray | Path | LocalSource | AsyncIterator[bytes]
 
 
 class DynafsClient(
+    AuditCalls,
     RestoreCalls,
     VersionCalls,
     DeleteCalls,

@@ -15,6 +15,7 @@ from dynafs.config.sections import Section, Settings, fields_of
 from dynafs.errors import PolicyRefused, RequestInvalid
 from dynafs.errors.counts import counted
 from dynafs.files.layout import read_size_bytes
+from dynafs.files.name import BUCKET_PATTERN
 from dynafs.quorum.policy import QuorumPolicy
 from dynafs.ring.keyspace import PARTITION_COUNT_MAX
 from dynafs.ring.names import checked_address, checked_label, checked_node, excerpt, is_address, is_host
@@ -49,6 +50,7 @@ def check_sections(settings: Settings, problems: Problems) -> None:
         _check_access,
         _check_seal,
         _check_limits,
+        _check_audit,
         _check_outbound,
         _check_website,
         check_encryption,
@@ -199,6 +201,17 @@ def _check_website(settings: Settings, problems: Problems) -> None:
 def _overlap(one: str, other: str) -> bool:
     is_same_port = split_address(one)[1] == split_address(other)[1]
     return one == other or (is_same_port and (is_unspecified(one) or is_unspecified(other)))
+
+
+def _check_audit(settings: Settings, problems: Problems) -> None:
+    audit = settings.audit
+    if audit.read_buckets and not audit.reads:
+        problems.add("audit.reads", "set it to true, or remove audit.read_buckets")
+    if audit.reads and not audit.enabled:
+        problems.add("audit.enabled", "set it to true, or remove audit.reads")
+    for bucket in audit.read_buckets:
+        if not BUCKET_PATTERN.fullmatch(bucket):
+            problems.add("audit.read_buckets", f"{excerpt(bucket)}: use the name of a bucket, without * or a path")
 
 
 def _check_outbound(settings: Settings, problems: Problems) -> None:

@@ -390,7 +390,7 @@ class AuditSettings(Section, frozen=True):
     size_bytes_max: Annotated[int, Meta(ge=KIB, le=1 << 40)] = 64 * MIB
     """Size at which the file is renamed to audit.log.1, and so on, and a new one is started."""
     files_max: Annotated[int, Meta(ge=1, le=1000)] = 10
-    """Number of files, including the current one. The oldest one is deleted."""
+    """Number of files of each log (changes, expiries, reads), including the current one. The oldest one is deleted."""
     reads: bool = False
     """Whether reads are recorded too, in audit.log.reads, which rotates by itself."""
     read_buckets: tuple[str, ...] = ()

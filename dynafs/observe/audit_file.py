@@ -24,6 +24,11 @@ RETRY_INTERVAL_S, FAILURE_EVENT_INTERVAL_S = 1.0, 60.0
 PENDING_SIZE_BYTES_MAX = 16 << 20
 
 
+def numbered(path: Path, number: int) -> Path:
+    """Return the path of a log's file that has been rotated so many times."""
+    return path.with_name(f"{path.name}.{number}") if number else path
+
+
 class AuditFile:
     """One log file and its predecessors: `audit.log`, `audit.log.1` and so on."""
 
@@ -126,12 +131,9 @@ class AuditFile:
             self._path.unlink()
             return
         for number in range(self._files_max - 1, 0, -1):
-            source = self._numbered(number - 1)
+            source = numbered(self._path, number - 1)
             if exists(source):
-                source.replace(self._numbered(number))
-
-    def _numbered(self, number: int) -> Path:
-        return self._path.with_name(f"{self._path.name}.{number}") if number else self._path
+                source.replace(numbered(self._path, number))
 
     async def close(self) -> None:
         """Write what is pending."""

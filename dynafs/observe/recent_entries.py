@@ -11,6 +11,15 @@ ENTRIES_MAX = 100
 DETAILS_SIZE_BYTES_MAX = 4096
 
 
+def shortened(entry: AuditEntry) -> AuditEntry:
+    """Return an entry without its long fields."""
+    if entry.details is not None and len(msgspec.json.encode(entry.details)) > DETAILS_SIZE_BYTES_MAX:
+        entry = msgspec.structs.replace(entry, details=None)
+    if sum(map(len, entry.deleted)) > DETAILS_SIZE_BYTES_MAX:
+        entry = msgspec.structs.replace(entry, deleted=[])
+    return entry
+
+
 class RecentEntries:
     """The latest entries of one node, the oldest first."""
 
@@ -19,11 +28,7 @@ class RecentEntries:
 
     def add(self, entry: AuditEntry) -> None:
         """Add an entry; the oldest one goes."""
-        if entry.details is not None and len(msgspec.json.encode(entry.details)) > DETAILS_SIZE_BYTES_MAX:
-            entry = msgspec.structs.replace(entry, details=None)
-        if sum(map(len, entry.deleted)) > DETAILS_SIZE_BYTES_MAX:
-            entry = msgspec.structs.replace(entry, deleted=[])
-        self._entries.append(entry)
+        self._entries.append(shortened(entry) if entry.details or len(entry.deleted) > 1 else entry)
 
     def all(self) -> list[AuditEntry]:
         """Return the entries."""

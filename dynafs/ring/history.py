@@ -25,6 +25,11 @@ class Past:
     began_ms: int = 0
     ended_ms: int = 0
 
+    @property
+    def leavers(self) -> set[str]:
+        """The members of the previous ring that this one lacks."""
+        return {words[0] for words in map(str.split, self.changes) if words[1:] == ["left"]}
+
 
 def extended(history: Sequence[Past], before: RingState, after: RingState, now_ms: int) -> tuple[Past, ...]:
     """Return the history after this node has received a new state. It may have missed states in between; receiving the

@@ -4,6 +4,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from dynafs.api.operating.status import ClusterStatus, Problem
+from dynafs.auditing.scan import LogScanner
+from dynafs.auditing.search import AuditSearch
 from dynafs.config import Settings
 from dynafs.errors import QuorumError
 from dynafs.healing.returning import Return
@@ -158,6 +160,8 @@ class OperationServices(HealingServices):
         self.request_tap = RequestTap()
         self.activity = ActivitySurvey(self.cluster, ActivityLog(metrics.http, clock.wall_ms))
         self.audit, self.key_usage = AuditSurvey(self.cluster, RecentEntries()), KeyUsage(self.cluster, clock)
+        self.audit_search = AuditSearch(self.cluster, self.access_keys, lambda: self.register.history)
+        self._serve(LogScanner(self.cluster.me, self.audit_logs, clock))
         self.restart_checks = RestartChecks(self.cluster, self.status)
         self.health_metrics = HealthMetrics(self.cluster, self._store, self.disk, jobs, clock)
         self.node_jobs = NodeJobs(self.cluster, jobs)

@@ -126,6 +126,7 @@ FOR_OPERATORS = {
     "GET /v1/space/reclaim", "POST /v1/space/reclaim",
     "GET /v1/ring/healing", "PUT /v1/ring/healing", "POST /v1/ring/out", "POST /v1/cluster/confirm-date",
     "POST /v1/ring/recovery-plan", "POST /v1/ring/recover", "GET /metrics", "GET /v1/activity", "GET /v1/audit",
+    "GET /v1/audit/search",
     "GET /v1/cluster", "POST /v1/nodes/{node}/drain", "POST /v1/nodes/{node}/resume", "POST /v1/nodes/{node}/restart",
     "GET /v1/nodes/{node}/restart-check", "POST /v1/ring/throttle", "GET /v1/jobs", "POST /v1/jobs/{name}/start",
     "POST /v1/jobs/{name}/pause", "POST /v1/jobs/{name}/resume", "POST /v1/jobs/{name}/limit",

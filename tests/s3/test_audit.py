@@ -1,20 +1,14 @@
 """The audit log names what a request did, wherever the request itself says it."""
 
-import asyncio
 import json
-import re
-import subprocess
-from pathlib import Path
-from shutil import which
 
 from aiohttp import ClientSession
 
-import dynafs
+from tests.cli.in_process import dynafs
 from tests.http.test_audit import lines_of
 from tests.s3.conftest import TOKEN
 from tests.s3.raw_requests import signed
 from tests.s3.test_forms import send
-from tests.support.missing import skip_unless_ci
 
 MOVE = {"from_bucket": "bbb", "from_path": "k", "to_bucket": "aaa", "to_path": "moved", "is_move": True}
 
@@ -65,9 +59,7 @@ async def test_native_lines_name_the_files_of_moves_and_multipart_uploads(two_bu
     assert steps == [(operation, "aaa", "k", None, None) for operation in operations]
 
 
-async def test_the_documented_recipe_lists_every_deleted_file(two_buckets):
-    if which("jq") is None:
-        skip_unless_ci("no jq on this machine; install Debian's package jq")
+async def test_one_command_lists_every_deleted_object(two_buckets):
     server, s3 = two_buckets
     keys = ["k", *(f"a-long-name-{number}" for number in range(999))]
     await s3.delete_objects(Bucket="aaa", Delete={"Objects": [{"Key": key} for key in keys]})
@@ -75,12 +67,8 @@ async def test_the_documented_recipe_lists_every_deleted_file(two_buckets):
         await session.post("/v1/copies", json=MOVE)
         await session.delete("/v1/files/aaa/moved")
         assert len(await (await session.get("/v1/audit")).read()) < 10_000
-    await server.cluster.stop()
-    [recipe] = re.findall("jq .+", (Path(dynafs.__file__).parent / "docs/operating/monitoring.md").read_text())
-    output = await asyncio.to_thread(
-        subprocess.check_output, ["sh", "-c", recipe], cwd=server.cluster.path / "n1", text=True
-    )
-    found = {tuple(line.split("\t")[1::2]) for line in output.splitlines()}
+    _, output, _ = await dynafs("audit", "--operation", "delete", "--token", TOKEN, url=server.cluster.url())
+    found = {(words[3], words[-2]) for words in map(str.split, output.splitlines()[1:])}
     assert found == {("token", "bbb/k"), ("token", "aaa/moved"), *(("tester", f"aaa/{key}") for key in keys)}
 
 

@@ -18,7 +18,7 @@ class AuditEntry(msgspec.Struct, omit_defaults=True):
     percent-encoded. status: 0 when the client closed the connection before a response. error: code of the error.
     details: JSON body, or the files of a form. suppressed: refusals of this address that have no entry of their own.
     operation: its name in the S3 API. bucket: that an S3 request, a copy, a form or a multipart upload is about. file:
-    its path in that bucket. source: BUCKET/PATH of what is copied or moved. deleted: BUCKET/PATH of each file whose
+    its path in that bucket. source: BUCKET/PATH of what is copied or moved. deleted: BUCKET/PATH of each object whose
     deletion was confirmed. session: id of the temporary key; `key` is its parent, or the user of a web identity.
     session_name: its RoleSessionName. roles: of a web identity. denied_by: the rule behind a refusal. claimed_key: the
     key that a request named without proving it. version: id of the version that was read or has expired. sent_bytes: of

@@ -1,17 +1,25 @@
 """`dynafs explain`: everything about one file on one page."""
 
+import asyncio
+from functools import partial
 from typing import Annotated
 
 import typer
 from rich.table import Table
 
+from dynafs.api.operating.audit_search import DELETE, AuditMatch
 from dynafs.api.operating.placement import Explanation
 from dynafs.cli.connection import Connection, connected
+from dynafs.cli.operating.audit import print_matches
 from dynafs.cli.operating.census import survival_in_words
 from dynafs.cli.output import EXIT_REFUSED, split_target
 from dynafs.cli.targets import path_argument
-from dynafs.cli.terminal import marked, out
+from dynafs.cli.terminal import marked, out, shell_line
+from dynafs.client import DynafsClient
+from dynafs.errors import DynafsError
 from dynafs.errors.counts import counted
+
+AUDIT_WAIT_S = 3.0
 
 
 @connected
@@ -27,8 +35,27 @@ def explain(
     bucket, path = split_target(target)
     found = connection.talk(lambda client: client.explain(bucket, path, version_id))
     connection.show(found, _print_page)
+    if (found.deleted or not found.versions) and not connection.as_json:
+        if matches := connection.talk(partial(_latest_delete, bucket=bucket, path=path)):
+            out.say("latest delete found in the audit logs:")
+            print_matches(matches)
+        command = shell_line(["dynafs", "audit", target, "--operation", DELETE])
+        out.say(f"to see which key or lifecycle rule has deleted it: {command}")
     if not found.versions:
         raise typer.Exit(EXIT_REFUSED)
+
+
+async def _latest_delete(client: DynafsClient, *, bucket: str, path: str) -> list[AuditMatch]:
+    """Return it if the key may search, all nodes answer, and that is quick."""
+    try:
+        async with asyncio.timeout(AUDIT_WAIT_S):
+            # A refusal would be in the audit log.
+            if "operate" not in (await client.session()).rights:
+                return []
+            found = await client.audit(bucket, path, operation=DELETE, limit=1)
+    except (DynafsError, TimeoutError):
+        return []
+    return [] if found.silent else found.matches
 
 
 def _print_page(found: Explanation) -> None:

@@ -32,6 +32,7 @@ from dynafs.api.notifications import NewTarget, Notifications, TargetList, Targe
 from dynafs.api.oidc import LoginChoices, LoginCode, LoginUrl, Providers, RevokedUser
 from dynafs.api.operating.activity import Activity
 from dynafs.api.operating.audit import AuditEntries
+from dynafs.api.operating.audit_search import AuditPage
 from dynafs.api.operating.clocks import DateConfirmation, TodaysDate
 from dynafs.api.operating.encryption import (
     BucketEncryption,
@@ -91,6 +92,7 @@ from dynafs.http.native.history.versioning import VersioningRoutes
 from dynafs.http.native.history.versions import VersionRoutes
 from dynafs.http.native.notifications import NotificationRoutes
 from dynafs.http.native.openapi import DocumentRoutes
+from dynafs.http.native.operating.audit import AuditQuery, AuditRoutes
 from dynafs.http.native.operating.clocks import ClockRoutes
 from dynafs.http.native.operating.encryption import EncryptionRoutes
 from dynafs.http.native.operating.events import EventRoutes
@@ -552,6 +554,11 @@ UPLOADS = Resource(UploadRoutes, (
           headers=(*WRITE_CONDITIONS, *REPEATABLE), others={**_CONDITIONAL, **_REUSED}),
 ))  # fmt: skip
 
+AUDIT = Resource(AuditRoutes, (
+    Route("GET", "/v1/audit/search", Action.OPERATE, AuditRoutes.search, "Search the audit logs of all nodes",
+          AuditPage, query=AuditQuery),
+))  # fmt: skip
+
 OUTCOMES = Resource(OutcomeRoutes, (
     Route("GET", "/v1/outcomes/{request_key}", Action.AUTHENTICATED, OutcomeRoutes.show, "Show what became of a write",
           Outcome, 200, sent_key),
@@ -590,7 +597,7 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 RESOURCES: tuple[Resource[Any], ...] = (
     FILES, DELETES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, STATUS, RING, HEALING, CLOCKS, TRUST,
     RECLAIM,
-    RECOVERY, NODES, JOBS, ENCRYPTION,
+    RECOVERY, NODES, AUDIT, JOBS, ENCRYPTION,
     EVENTS, KEYS, POLICIES, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS,
     TAGS, ACLS, NOTIFICATIONS, TARGETS, OUTCOMES, SESSIONS, PROVIDERS, LOGINS, DOCUMENT,
 )  # fmt: skip

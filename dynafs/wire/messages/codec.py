@@ -5,6 +5,7 @@ from typing import TypeVar
 import msgspec
 
 from dynafs.errors import LocalProtocolError, RemoteProtocolError
+from dynafs.wire.messages.audit import SearchAudit
 from dynafs.wire.messages.batches import AcceptWrites, PreparedRecords, PrepareRecords
 from dynafs.wire.messages.chunks import (
     ChunkPlaces,
@@ -111,6 +112,7 @@ Request = (
     | PrepareRecords
     | AcceptWrites
     | ApplyRules
+    | SearchAudit
     | CommitIf
     | CommitChange
     | ReadClock

@@ -1,0 +1,127 @@
+"""`dynafs audit`: who did what, by the logs of all nodes."""
+
+from collections.abc import Iterable
+from typing import Annotated
+
+import typer
+
+from dynafs.api.operating.audit import AuditEntry
+from dynafs.api.operating.audit_search import AuditEffect, AuditMatch, AuditPage
+from dynafs.api.sizes import human_size
+from dynafs.api.times import local_time
+from dynafs.cli.connection import Connection, connected
+from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail
+from dynafs.cli.targets import path_argument
+from dynafs.cli.terminal import err, out, print_text, shown, waiting_bar
+from dynafs.client import DynafsClient
+
+_HEADINGS = ("time", "node", "key", "client", "operation", "class", "object", "result")
+#: A longer cell shifts the rest of its row only.
+_COLUMN_WIDTH_MAX = 48
+_OPERATION_HELP = "read, list, write, delete, other, or a name such as PutBucketPolicy. Repeatable."
+
+
+@connected
+def audit(
+    connection: Connection,
+    target: Annotated[
+        str | None, path_argument("A bucket, an object, or a folder with a slash at its end.", "[BUCKET[/PATH]]")
+    ] = None,
+    *,
+    bucket: Annotated[str, typer.Option("--bucket", metavar="BUCKET", help="Instead of the argument.")] = "",
+    prefix: Annotated[str, typer.Option("--prefix", metavar="PREFIX", help="Objects whose paths begin so.")] = "",
+    key: Annotated[str, typer.Option("--key", metavar="KEY", help="Id or name of a key or session.")] = "",
+    operations: Annotated[list[str] | None, typer.Option("--operation", metavar="NAME", help=_OPERATION_HELP)] = None,
+    address: Annotated[str, typer.Option("--client", metavar="ADDRESS", help="An IP address or network.")] = "",
+    since: Annotated[
+        str | None, typer.Option("--since", metavar="TIME", help="Such as 2h, yesterday or '2026-12-24 18:30'.")
+    ] = None,
+    until: Annotated[str | None, typer.Option("--until", metavar="TIME", help="Only entries before this time.")] = None,
+    limit: Annotated[int, typer.Option("--limit", min=1, max=1_000_000, help="Stop after this many entries.")] = 100,
+    after: Annotated[str, typer.Option("--after", metavar="POSITION", help="Continue a search that stopped.")] = "",
+) -> None:
+    """Search the audit logs of all nodes, the newest entry first. Exit code 1 if a node does not answer, or if nothing
+    matches but the logs have gaps."""
+    if target is not None and bucket:
+        fail("name the bucket as an argument or with --bucket, not both", EXIT_USAGE)
+    bucket, _, path = (target or bucket).partition("/")
+    if path.endswith("/"):
+        path, prefix = "", path + prefix
+
+    async def search(client: DynafsClient) -> AuditPage:
+        with waiting_bar("searching") as update:
+            return await client.audit(
+                bucket,
+                path,
+                prefix=prefix,
+                key=key,
+                operation=",".join(operations or ()),
+                client=address,
+                since=since,
+                until=until,
+                limit=limit,
+                cursor=after,
+                on_progress=lambda page: update(f"searching: {len(page.matches):,} found", None),
+            )
+
+    found = connection.talk(search)
+    connection.show(found, _print_result)
+    if path and not found.matches and not connection.as_json:
+        err.warn(f"this search was for one object; for a folder, write {bucket}/{path}/", word="note")
+    for text in found.warnings:
+        err.warn(text)
+    if found.silent or (found.warnings and not found.matches):
+        raise typer.Exit(EXIT_REFUSED)
+
+
+def _print_result(found: AuditPage) -> None:
+    if found.matches:
+        print_matches(found.matches)
+    elif found.warnings:
+        out.say("no match, but the search is incomplete")
+    else:
+        out.say("no match, as far back as the logs reach")
+    if found.cursor is not None:
+        err.warn(f"there may be older entries: raise --limit, or continue with --after {found.cursor}", word="note")
+    for text in found.notes:
+        err.warn(text, word="note")
+
+
+def print_matches(matches: Iterable[AuditMatch]) -> None:
+    """Print a row for each effect. A table of rich would cut names off, and is too slow for many rows."""
+    rows = [_HEADINGS, *(_row(match, effect) for match in matches for effect in match.effects)]
+    widths = [min(max(map(len, column)), _COLUMN_WIDTH_MAX) for column in zip(*rows, strict=True)]
+    for row in rows:
+        print_text("  ".join(map(str.ljust, row, widths)).rstrip() + "\n")
+
+
+def _row(match: AuditMatch, effect: AuditEffect) -> tuple[str, ...]:
+    entry = match.entry
+    cells = (
+        local_time(entry.unix_ms),
+        match.node,
+        _sender(entry),
+        entry.address,
+        match.operation,
+        effect.kind,
+        effect.name or entry.path,
+        _result(entry, effect),
+    )
+    return tuple(shown(cell) or "-" for cell in cells)
+
+
+def _sender(entry: AuditEntry) -> str:
+    if entry.claimed_key and not entry.key:
+        return f"{entry.claimed_key} (unproven)"
+    names = [entry.key_name] if entry.key_name not in ("", entry.key) else []
+    names += [f"session {entry.session_name or entry.session}"] if entry.session else []
+    return f"{entry.key} ({', '.join(names)})" if names else entry.key
+
+
+def _result(entry: AuditEntry, effect: AuditEffect) -> str:
+    parts = [effect.error or "ok", *(f"version {one}" for one in effect.versions)]
+    parts += [f"rule {entry.rule}"] if entry.rule else []
+    parts += [entry.denied_by] if entry.denied_by and effect.error else []
+    parts += [f"{human_size(entry.sent_bytes)} sent"] if entry.sent_bytes and not effect.error else []
+    parts += [f"and {entry.suppressed:,} more refusals of this client"] if entry.suppressed else []
+    return ", ".join(parts)

@@ -1,0 +1,94 @@
+"""Searching the audit logs."""
+
+from datetime import UTC
+from ipaddress import ip_network
+from typing import Annotated
+
+import msgspec
+from aiohttp import web
+from msgspec import Meta
+
+from dynafs.api.operating.audit_search import PAGE_MATCHES_MAX
+from dynafs.api.scalars import BucketName, PastTime
+from dynafs.api.times import any_ms, past_ms
+from dynafs.errors import RequestInvalid
+from dynafs.files.name import check_bucket
+from dynafs.http.native.queries import Cursor, Prefix
+from dynafs.http.responses import json_response
+from dynafs.http.routing.route import Call
+from dynafs.services import Services
+from dynafs.wire.messages.audit import AuditFilter
+
+TEXT_SIZE_BYTES_MAX, OPERATIONS_MAX = 1024, 20
+
+
+class AuditQuery(msgspec.Struct, frozen=True):
+    """Entries must match all filters. A cursor has those of its search, and others beside it are ignored."""
+
+    bucket: BucketName | None = None
+    path: Annotated[str, Meta(description="one object of the bucket")] = ""
+    prefix: Prefix = ""
+    key: Annotated[str, Meta(description="id or name of a key or session")] = ""
+    operation: Annotated[str, Meta(description="classes such as `delete` or names, separated by commas")] = ""
+    client: Annotated[str, Meta(description="an IP address or network")] = ""
+    since: PastTime | None = None
+    until: PastTime | None = None
+    limit: Annotated[int, Meta(ge=1, le=PAGE_MATCHES_MAX, description="most matches of the page")] = 100
+    cursor: Cursor = ""
+
+
+class AuditRoutes:
+    """Searches the audit logs of all nodes."""
+
+    def __init__(self, services: Services) -> None:
+        self._search, self._clock = services.audit_search, services.clock
+
+    async def search(self, call: Call[None, AuditQuery, None]) -> web.StreamResponse:
+        """Return one page."""
+        query = call.query
+        if query.cursor:
+            return json_response(await self._search.resume(query.cursor, query.limit))
+        return json_response(await self._search.begin(_filter_of(query, self._clock.wall_ms()), query.limit))
+
+
+def _filter_of(query: AuditQuery, now_ms: int) -> AuditFilter:
+    """Raises RequestInvalid, NameInvalid."""
+    for field in ("path", "prefix", "key", "operation", "client"):
+        _check_text(field, getattr(query, field))
+    if query.path and query.prefix:
+        raise RequestInvalid("prefix", "give the path of one object or a prefix, not both")
+    if (query.path or query.prefix) and query.bucket is None:
+        raise RequestInvalid("bucket", "a path or prefix needs its bucket")
+    operations = [word for one in query.operation.split(",") if (word := one.strip().lower())]
+    if len(operations) > OPERATIONS_MAX:
+        raise RequestInvalid("operation", f"name at most {OPERATIONS_MAX}")
+    since_ms = None if query.since is None else past_ms(query.since, now_ms, UTC, "since")
+    until_ms = None if query.until is None else any_ms(query.until, now_ms, UTC, "until")
+    if since_ms is not None and until_ms is not None and until_ms <= since_ms:
+        raise RequestInvalid("until", "it must be later than `since`; a date means the start of that day")
+    return AuditFilter(
+        "" if query.bucket is None else check_bucket(query.bucket),
+        query.path,
+        query.prefix,
+        [query.key] if query.key else [],
+        operations,
+        query.client and _network(query.client),
+        since_ms,
+        until_ms,
+    )
+
+
+def _check_text(field: str, text: str) -> None:
+    try:
+        size_bytes = len(text.encode())
+    except UnicodeEncodeError:
+        raise RequestInvalid(field, "it is not valid UTF-8") from None
+    if size_bytes > TEXT_SIZE_BYTES_MAX:
+        raise RequestInvalid(field, f"use at most {TEXT_SIZE_BYTES_MAX} bytes")
+
+
+def _network(text: str) -> str:
+    try:
+        return str(ip_network(text, strict=False))
+    except ValueError:
+        raise RequestInvalid("client", "use an IP address or a network, such as 192.0.2.7 or 10.0.0.0/8") from None
