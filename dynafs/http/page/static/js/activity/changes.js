@@ -18,7 +18,7 @@ const SHOWN = 15;
 /** What a request does, by its method and path; the first that fits. @type {[RegExp, Words][]} */
 const ACTIONS = [
   [/^PUT \/v1\/files\/(.+)/, (name) => `stored ${name}`],
-  [/^POST \/v1\/files\/(.+)/, (name, files) => `stored ${Array.isArray(files) ? counted(files.length, "file") : "files"} in ${name}`],
+  [/^POST \/v1\/files\/(.+)/, (name, files) => `stored ${Array.isArray(files) ? counted(files.length, "object") : "objects"} in ${name}`],
   [/^DELETE \/v1\/files\/(.+)/, (name, purge) => (purge?.version_id ? `removed a version of ${name} for good` : `deleted ${name}`)],
   [/^POST \/v1\/restores\/(.+)/, (name, restore) => `${restore?.dry_run ? "previewed a restore of" : "restored"} ${name}${restore ? `/${restore.path} to ${restore.at}` : ""}`],
   [/^PUT \/v1\/retention\/(.+)/, (name) => `changed the retention of ${name}`],
@@ -28,9 +28,9 @@ const ACTIONS = [
   [/^PUT \/v1\/buckets\/(.+)/, (name) => `made the bucket ${name}`],
   [/^DELETE \/v1\/buckets\/(.+)/, (name) => `deleted the bucket ${name}`],
   [/^POST \/v1\/copies()$/, (_, copy) => copyInWords(copy)],
-  [/^POST \/v1\/uploads()$/, (_, upload) => `began to send ${upload ? `${upload.bucket}/${upload.path}` : "a file"}`],
-  [/^PUT \/v1\/uploads\/.+()$/, () => "sent a part of a file"],
-  [/^POST \/v1\/uploads\/.+()$/, () => "stored a file that came in parts"],
+  [/^POST \/v1\/uploads()$/, (_, upload) => `began to send ${upload ? `${upload.bucket}/${upload.path}` : "an object"}`],
+  [/^PUT \/v1\/uploads\/.+()$/, () => "sent a part of an object"],
+  [/^POST \/v1\/uploads\/.+()$/, () => "stored an object that came in parts"],
   [/^DELETE \/v1\/uploads\/.+()$/, () => "gave up an upload"],
   [/^POST \/v1\/keys()$/, (_, key) => `made the key ${key?.name || key?.id || ""}`],
   [/^DELETE \/v1\/keys\/([^/]+)\/sessions$/, (name) => `ended the sessions of ${name}`],
@@ -41,7 +41,7 @@ const ACTIONS = [
   [/^POST \/v1\/providers\/.+()$/, (_, revoked) => `ended the sessions of ${revoked?.user ?? "a user"}`],
   [/^DELETE \/v1\/providers\/(.+)/, (name) => `removed the provider ${name}`],
   [/^DELETE \/v1\/session()$/, () => "logged out"],
-  [/^POST \/v1\/signed-urls()$/, (_, url) => `shared ${url ? `${url.bucket}/${url.path}` : "a file"}`],
+  [/^POST \/v1\/signed-urls()$/, (_, url) => `shared ${url ? `${url.bucket}/${url.path}` : "an object"}`],
   [/^POST \/v1\/ring\/(.+)/, (name) => `changed the ring (${name})`],
   [/^POST \/v1\/nodes\/(.+)/, (name) => `gave an order to a node (${name})`],
   [/^POST \/v1\/jobs\/(.+)/, (name) => `gave an order to a job (${name})`],
@@ -49,7 +49,7 @@ const ACTIONS = [
 
 /** @param {any} copy @returns {string} */
 function copyInWords(copy) {
-  if (!copy) return "copied a file";
+  if (!copy) return "copied an object";
   const [from, to] = [`${copy.from_bucket}/${copy.from_path}`, `${copy.to_bucket}/${copy.to_path}`];
   if (from === to && copy.from_version_id) return `restored a version of ${from}`;
   return from === to ? `changed the metadata of ${from}` : `${copy.is_move ? "moved" : "copied"} ${from} to ${to}`;
@@ -109,13 +109,13 @@ function outcomeOf({ status, error }) {
 
 /** @param {Entry} entry @returns {string} */
 function inWords({ method, path, details, operation, bucket, file }) {
-  if (operation) return `${operation} ${[bucket, file].filter(Boolean).join("/")}`;
   const text = `${method} ${path}`;
-  for (const [pattern, words] of ACTIONS) {
+  // With the bucket in its host name, the path of an S3 request is that of an object, and may look like a route.
+  for (const [pattern, words] of decoded(path) === `/${file}` ? [] : ACTIONS) {
     const found = text.match(pattern);
     if (found) return words(decoded(found[1]), details);
   }
-  return text;
+  return operation && !operation.includes(" ") ? `${operation} ${[bucket, file].filter(Boolean).join("/")}` : text;
 }
 
 /** @param {string} text @returns {string} */

@@ -6,6 +6,7 @@ import { fill, h, redraw, setTitle } from "../element.js";
 import { count, size } from "../format.js";
 import { icon } from "../icons.js";
 import { follow } from "../repeat.js";
+import { auditSearch } from "./audit.js";
 import { showChanges } from "./changes.js";
 import { chart } from "./chart.js";
 
@@ -22,7 +23,7 @@ export function showActivity({ view, session, signal }) {
   const charts = h("div", { class: "charts" });
   const changes = h("section", { class: "changes-section", hidden: true });
   const mayOperate = session.rights.includes("operate");
-  fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Activity")), h("div", { class: "view-body activity", tabindex: "0" }, state, charts, changes));
+  fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Activity")), h("div", { class: "view-body activity", tabindex: "0" }, state, charts, mayOperate && auditSearch(signal), changes));
   const draw = async () => {
     const [audit, activity, verdict] = await Promise.all([
       mayOperate && call("GET", "/v1/audit", { signal }),
