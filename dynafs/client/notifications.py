@@ -1,20 +1,18 @@
 """Requests about events: watching them, notification rules, and targets."""
 
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import aclosing, asynccontextmanager
 
-import aiohttp
 from msgspec import UNSET
 
 from dynafs.api.notifications import FileEvent, NewTarget, Notifications, TargetList, TargetStatus, TargetTest
-from dynafs.client.requests.connection import JSON_SIZE_BYTES_MAX, Connection, body_of, encoded
-from dynafs.client.requests.failures import reason_of, refusal
+from dynafs.client.requests.connection import JSON_SIZE_BYTES_MAX, body_of, encoded
+from dynafs.client.requests.streams import StreamCalls
 from dynafs.client.requests.urls import quoted
-from dynafs.errors import ServerUnreachable
 from dynafs.files.notifications import NotificationRule, Rules
 
 
-class NotificationCalls(Connection):
+class NotificationCalls(StreamCalls):
     """Each raises DynafsError as `request` does."""
 
     @asynccontextmanager
@@ -27,23 +25,8 @@ class NotificationCalls(Connection):
         """
         query = {"prefix": prefix, "suffix": suffix, "events": ",".join(events)}
         request = self.request("GET", f"/v1/watch/{quoted(bucket, 'bucket')}", query=query)
-        async with request as response, aclosing(self._events_in(response)) as found:
+        async with request as response, aclosing(self._events_in(response, FileEvent)) as found:
             yield found
-
-    async def _events_in(self, response: aiohttp.ClientResponse) -> AsyncGenerator[FileEvent, None]:
-        status = 0
-        try:
-            async for line in response.content:
-                field, _, value = line.strip().partition(b": ")
-                if field == b"status" and value.isdigit():
-                    status = int(value[:3])
-                elif field == b"data" and status:
-                    raise refusal(self.url, status, value, {})
-                elif field == b"data":
-                    yield await self._decoded(response, value, FileEvent)
-        except (aiohttp.ClientError, TimeoutError) as error:
-            raise ServerUnreachable(f"the stream of events broke off: {reason_of(error)}") from error
-        raise ServerUnreachable("the stream of events has ended")
 
     async def notifications(self, bucket: str) -> Notifications:
         """Return a bucket's notification rules."""

@@ -6,6 +6,8 @@ Rule: while a node has listeners, it polls all members, with one request each fo
 member keeps the events of those buckets in memory until the next poll confirms them, and stops when the polls stop
 (`mailboxes`). So listening stores nothing, never delays a write, and costs nothing while nobody listens.
 
+The polls (`rounds`), their expiry (`leases`) and a client's wait (`subscription`) also serve `dynafs.tracing`.
+
 Alternatives: pushing each event is sooner, but costs a message per write, and needs the same leases and retries.
 
 Tested in tests/contract/test_listening.py, with real nodes and mc.

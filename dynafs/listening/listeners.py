@@ -2,17 +2,17 @@
 
 import asyncio
 from collections import Counter, deque
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager
 
 import msgspec
 
-from dynafs.errors import DynafsError, NotSafe, Overloaded
+from dynafs.errors import NotSafe, Overloaded
 from dynafs.events.event import Event
 from dynafs.files.notifications import EventFilter
-from dynafs.jobs.tasks import note_failure
+from dynafs.listening.rounds import POLL_S, PollRounds, unawaited
+from dynafs.listening.subscription import STOPPING, TOO_SLOW, Subscription
 from dynafs.membership.cluster import Cluster
-from dynafs.observe.supervision import supervised
 from dynafs.ports import Answer, Clock
 from dynafs.wire.messages.listening import PolledEvents, PollEvents
 
@@ -20,24 +20,17 @@ LISTENERS_MAX, LISTENERS_PER_KEY_MAX = 256, 128
 #: Events by which a listener may fall behind.
 BEHIND_MAX = 10_000
 TAKEN_MAX = 100
-POLL_S = 0.1
-#: A node that takes longer no longer holds up the events of the others.
-ROUND_S = 0.5
 WATCH_ID_SIZE_BYTES = 12
-_TOO_SLOW, _STOPPING = "the listener has fallen too far behind, and missed events", "this node is stopping"
 _decoder = msgspec.msgpack.Decoder(dict[str, list[Event]])
 
 
-class Listener:
+class Listener(Subscription):
     """One client's events. key_id: of the client."""
 
     def __init__(self, wanted: EventFilter, key_id: str) -> None:
+        super().__init__()
         self._wanted, self.key_id = wanted, key_id
         self._events: deque[Event] = deque()
-        self._arrival = asyncio.Event()
-        self._end_reason = ""
-        #: lets a server interrupt a write that the client does not read
-        self.on_end: Callable[[], None] | None = None
 
     def add(self, event: Event) -> None:
         """Queue an event, if it is wanted."""
@@ -46,25 +39,16 @@ class Listener:
         self._events.append(event)
         self._arrival.set()
         if len(self._events) > BEHIND_MAX:
-            self.end(_TOO_SLOW)
+            self.end(TOO_SLOW)
 
     def end(self, reason: str) -> None:
         """Make `take` fail."""
-        if not self._end_reason and self.on_end is not None:
-            self.on_end()
-        self._end_reason = reason
+        super().end(reason)
         self._events.clear()
-        self._arrival.set()
 
     async def take(self, timeout_s: float) -> list[Event]:
         """Return the next events, or none after a timeout. Raises Overloaded when no more will come."""
-        if not (self._events or self._end_reason):
-            self._arrival.clear()
-            with suppress(TimeoutError):
-                async with asyncio.timeout(timeout_s):
-                    await self._arrival.wait()
-        if self._end_reason:
-            raise Overloaded(self._end_reason, is_clients_fault=self._end_reason == _TOO_SLOW)
+        await self._wait(timeout_s, has_news=bool(self._events))
         return [self._events.popleft() for _ in range(min(len(self._events), TAKEN_MAX))]
 
 
@@ -83,7 +67,7 @@ class Listeners:
     def __init__(self, cluster: Cluster, clock: Clock) -> None:
         self._cluster, self._clock = cluster, clock
         self._watches: dict[str, _Watch] = {}
-        self._polling: asyncio.Task[None] | None = None
+        self._rounds = PollRounds(cluster, PollEvents, self._poll, self._deliver)
         self._is_closed = False
 
     @asynccontextmanager
@@ -94,63 +78,49 @@ class Listeners:
             self._watches[bucket] = _Watch(self._clock.random_bytes(WATCH_ID_SIZE_BYTES).hex(), bucket)
         watch, listener = self._watches[bucket], Listener(wanted, key_id)
         watch.listeners.append(listener)
-        self._polling = self._polling or supervised("listeners", self._run)
+        self._rounds.start()
         try:
-            # The replies are dropped. Their events stay unconfirmed, so `_run` gets them too.
-            await asyncio.wait([self._poll(node, [watch]) for node in self._sources()])
+            # The replies are dropped. Their events stay unconfirmed, so the rounds get them too.
+            await asyncio.wait([unawaited(self._poll(node, watch)) for node in self._rounds.sources()])
             yield listener
         finally:
             watch.listeners.remove(listener)
             if not watch.listeners:
                 del self._watches[bucket]
             if not self._watches:
-                self._polling.cancel()
-                self._polling = None
+                self._rounds.stop()
 
     def close(self) -> None:
         """End all listeners: the node stops."""
         self._is_closed = True
         for listener in self._all():
-            listener.end(_STOPPING)
+            listener.end(STOPPING)
 
     def _all(self) -> list[Listener]:
         return [listener for watch in self._watches.values() for listener in watch.listeners]
 
     def _admit(self, key_id: str) -> None:
         if self._is_closed:
-            raise Overloaded(_STOPPING)
+            raise Overloaded(STOPPING)
         keys = [listener.key_id for listener in self._all()]
         has_too_many = keys.count(key_id) >= LISTENERS_PER_KEY_MAX
         if has_too_many or len(keys) >= LISTENERS_MAX:
             limits = f"a node serves {LISTENERS_MAX} listeners, and {LISTENERS_PER_KEY_MAX} of one key"
             raise Overloaded(limits, 10, is_clients_fault=has_too_many)
-        if old := [node for node in self._cluster.lacking(PollEvents, unknown="old") if self._cluster.is_up(node)]:
+        if old := self._rounds.too_old():
             raise NotSafe("listening", [f"upgrade {', '.join(old)} first: older nodes report no events"])
 
-    def _sources(self) -> list[str]:
-        cluster, old = self._cluster, self._cluster.lacking(PollEvents, unknown="old")
-        return [cluster.me, *(node for node in cluster.others if cluster.is_up(node) and node not in old)]
+    def _poll(self, node: str, only: _Watch | None = None) -> "asyncio.Future[Answer[PolledEvents]]":
+        """After a poll that fails, the next one asks for the same events."""
+        watches = self._watches.values() if only is None else [only]
+        return self._cluster.call(node, PollEvents({one.id: (one.bucket, one.received[node]) for one in watches}))
 
-    def _poll(self, node: str, watches: Iterable[_Watch]) -> "asyncio.Future[Answer[PolledEvents]]":
-        call = self._cluster.call(node, PollEvents({one.id: (one.bucket, one.received[node]) for one in watches}))
-        call.add_done_callback(note_failure)
-        return call
-
-    async def _run(self) -> None:
-        calls: dict[str, asyncio.Future[Answer[PolledEvents]]] = {}
-        while True:
-            new = {node: self._poll(node, self._watches.values()) for node in self._sources() if node not in calls}
-            calls |= new
-            await asyncio.wait(new.values(), timeout=ROUND_S)
-            replies = {}
-            for node in [node for node, call in calls.items() if call.done()]:
-                with suppress(DynafsError):  # the next poll asks for the same events
-                    replies[node] = calls.pop(node).result()
-            events = [event for node, reply in replies.items() for event in self._received(node, reply)]
-            for event in sorted(events, key=lambda one: one.unix_ms):
-                for listener in self._watches[event.bucket].listeners:
-                    listener.add(event)
-            await asyncio.sleep(0 if any(reply.message.has_more for reply in replies.values()) else POLL_S)
+    def _deliver(self, replies: dict[str, Answer[PolledEvents]]) -> float:
+        events = [event for node, reply in replies.items() for event in self._received(node, reply)]
+        for event in sorted(events, key=lambda one: one.unix_ms):
+            for listener in self._watches[event.bucket].listeners:
+                listener.add(event)
+        return 0 if any(reply.message.has_more for reply in replies.values()) else POLL_S
 
     def _received(self, node: str, reply: Answer[PolledEvents]) -> Iterator[Event]:
         found = _decoder.decode(reply.body)
@@ -160,4 +130,4 @@ class Listeners:
             yield from events
             if watch.id in reply.message.overflowed:
                 for listener in watch.listeners:
-                    listener.end(_TOO_SLOW)
+                    listener.end(TOO_SLOW)

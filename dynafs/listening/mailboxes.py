@@ -1,18 +1,16 @@
 """The events of this node's writes that wait for the poll of a node with listeners."""
 
-import asyncio
 from collections import deque
 
 import msgspec
 
 from dynafs.events.event import Event
 from dynafs.events.feed import EventFeed
+from dynafs.listening.leases import Leases
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer
 from dynafs.wire.messages.listening import PolledEvents, PollEvents
 
-#: A watch ends after this time without a poll.
-LEASE_S = 15.0
 #: Unconfirmed events of one watch. Watches of the same bucket share the objects.
 EVENTS_MAX = 10_000
 REPLY_SIZE_BYTES = 256 << 10
@@ -23,7 +21,6 @@ class _Mailbox:
         self.bucket, self._confirmed = bucket, confirmed
         self.events: deque[Event] = deque()
         self.has_overflowed = False
-        self.expiry: asyncio.TimerHandle | None = None
 
     def add(self, event: Event) -> None:
         if len(self.events) >= EVENTS_MAX:
@@ -44,6 +41,7 @@ class Mailboxes:
     def __init__(self, feed: EventFeed) -> None:
         self._feed = feed
         self._by_watch: dict[str, _Mailbox] = {}
+        self._leases = Leases(self._end)
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer polls."""
@@ -69,9 +67,7 @@ class Mailboxes:
         if box is None:
             box = self._by_watch[watch] = _Mailbox(bucket, confirmed)
             self._feed.subscribe(bucket, box.add)
-        if box.expiry is not None:
-            box.expiry.cancel()
-        box.expiry = asyncio.get_running_loop().call_later(LEASE_S, self._end, watch)
+        self._leases.renew(watch)
         box.confirm(confirmed)
         return box
 

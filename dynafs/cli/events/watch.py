@@ -1,7 +1,8 @@
 """`dynafs watch`."""
 
-import asyncio
 import json
+from collections.abc import AsyncIterator
+from functools import partial
 from typing import Annotated
 
 import msgspec
@@ -18,12 +19,10 @@ from dynafs.cli.events.options import (
     event_names,
     warn_of_wildcards,
 )
+from dynafs.cli.following import follow
 from dynafs.cli.output import human_size
 from dynafs.cli.terminal import err, print_text, shown
 from dynafs.client import DynafsClient
-from dynafs.errors import ServerRefused, ServerUnreachable
-
-RECONNECT_S = 1.0
 
 
 @connected
@@ -40,25 +39,19 @@ def watch(
     """
     bucket, _, prefix = folder.partition("/")
     warn_of_wildcards(prefix, suffix)
+    printed = 0
+
+    async def read(stream: AsyncIterator[FileEvent]) -> None:
+        nonlocal printed
+        err.say(f"watching {folder}")
+        async for event in stream:
+            print_text(_line(event, as_json=connection.as_json) + "\n")
+            if (printed := printed + 1) == count:
+                return
 
     async def work(client: DynafsClient) -> None:
-        printed, has_begun = 0, False
-        while True:
-            is_connected = False
-            try:
-                async with client.watch(bucket, prefix, suffix=suffix, events=event_names(events)) as stream:
-                    has_begun = is_connected = True
-                    err.say(f"watching {folder}")
-                    async for event in stream:
-                        print_text(_line(event, as_json=connection.as_json) + "\n")
-                        if (printed := printed + 1) == count:
-                            return
-            except (ServerRefused, ServerUnreachable) as error:
-                if not has_begun or (isinstance(error, ServerRefused) and error.status not in (429, 502, 503, 504)):
-                    raise
-                if is_connected:
-                    err.warn(f"reconnecting; events are missed until then ({error.message})")
-            await asyncio.sleep(RECONNECT_S)
+        connect = partial(client.watch, bucket, prefix, suffix=suffix, events=event_names(events))
+        await follow(connect, read, "events are missed until then")
 
     connection.talk(work)
 

@@ -1,20 +1,18 @@
 """A bucket's notification rules, and the stream of its events."""
 
-import msgspec
 from aiohttp import web
 
 from dynafs.api.notifications import FileEvent, Notifications
 from dynafs.catalog.bucket_settings import setting_etag
-from dynafs.errors import DynafsError
 from dynafs.events.event import Event
 from dynafs.files.notifications import SETTING, EventFilter, rules_of
-from dynafs.http.errors import error_body, status_of
 from dynafs.http.fields import write_condition_of
-from dynafs.http.listening import StreamFormat, stream_events
+from dynafs.http.listening import stream_events
 from dynafs.http.native.queries import WatchQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
+from dynafs.http.streams import SERVER_SENT, server_sent
 from dynafs.services import Services
 
 
@@ -38,9 +36,9 @@ class NotificationRoutes:
 
     async def watch(self, call: Call[str, WatchQuery, None]) -> web.StreamResponse:
         """Send a bucket's events as server-sent events."""
-        query, form = call.query, StreamFormat(_message, _ending, b":\n\n")
+        query = call.query
         wanted = EventFilter(events=tuple(query.events.split(",")), prefix=query.prefix, suffix=query.suffix)
-        return await stream_events(call.request, call.access, call.target, wanted, form)
+        return await stream_events(call.request, call.access, call.target, wanted, _message, SERVER_SENT)
 
 
 def _message(event: Event) -> bytes:
@@ -58,8 +56,4 @@ def _message(event: Event) -> bytes:
         event.content_type,
         event.metadata,
     )
-    return b"data: %s\n\n" % msgspec.json.encode(shown)
-
-
-def _ending(error: DynafsError) -> bytes:
-    return b"event: end\nstatus: %d\ndata: %s\n" % (status_of(error), error_body(error))
+    return server_sent(shown)

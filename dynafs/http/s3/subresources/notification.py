@@ -9,11 +9,12 @@ from aiohttp import web
 from dynafs.access.targets import target_arn, target_of_arn
 from dynafs.events.event import Event
 from dynafs.files.notifications import EventFilter, NotificationRule
-from dynafs.http.listening import PING_S, StreamFormat, stream_events
+from dynafs.http.listening import stream_events
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.documents import Content, Element
 from dynafs.http.s3.errors import S3Error
+from dynafs.http.streams import PING_S, StreamFormat
 from dynafs.services import Services
 
 PING_S_MAX = 60
@@ -58,8 +59,8 @@ class NotificationOperations:
         wanted = EventFilter(
             events=tuple(sorted(names)), prefix=query.get("prefix", ""), suffix=query.get("suffix", "")
         )
-        form = StreamFormat(_line, lambda _: b"", b'{"Records":[]}\n', call.number("ping", PING_S, PING_S_MAX) or 1)
-        return await stream_events(call.request, call.access, call.bucket, wanted, form)
+        form = StreamFormat(lambda _: b"", b'{"Records":[]}\n', call.number("ping", PING_S, PING_S_MAX) or 1)
+        return await stream_events(call.request, call.access, call.bucket, wanted, _line, form)
 
 
 def _line(event: Event) -> bytes:

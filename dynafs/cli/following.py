@@ -1,0 +1,37 @@
+"""Commands that follow a stream reconnect when it breaks off."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import AbstractAsyncContextManager
+from typing import TypeVar
+
+from dynafs.cli.terminal import err
+from dynafs.errors import ServerRefused, ServerUnreachable
+
+RECONNECT_S = 1.0
+
+T = TypeVar("T")
+
+
+async def follow(
+    connect: Callable[[], AbstractAsyncContextManager[T]],
+    read: Callable[[T], Awaitable[None]],
+    loss: str,
+    is_over: Callable[[], bool] = lambda: False,
+) -> None:
+    """Read a stream until `read` returns. Raises DynafsError if it never opens, is refused for good, or is still
+    broken when `is_over`. loss: what an interruption means, for the warning."""
+    has_begun = False
+    while True:
+        is_connected = False
+        try:
+            async with connect() as stream:
+                has_begun = is_connected = True
+                return await read(stream)
+        except (ServerRefused, ServerUnreachable) as error:
+            is_final = isinstance(error, ServerRefused) and error.status not in (429, 502, 503, 504)
+            if not has_begun or is_final or is_over():
+                raise
+            if is_connected:
+                err.warn(f"reconnecting; {loss} ({error.message})")
+        await asyncio.sleep(RECONNECT_S)
