@@ -54,6 +54,7 @@ TASKS = {
     ),
     "Events": (
         Entry("watch", "events.watch:watch", "Print the writes and deletes in a bucket as they happen."),
+        Entry("trace", "trace.command:trace", "Follow the requests of clients, or show the busiest ones."),
         Entry("notify", "events.rules:notify_app", "Show and change which events a bucket sends to targets."),
         Entry("target", "events.targets:target_app", "Define and test the webhooks that receive events or the status."),
     ),

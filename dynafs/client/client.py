@@ -30,6 +30,7 @@ from dynafs.client.requests.urls import quoted, quoted_name
 from dynafs.client.restores import RestoreCalls
 from dynafs.client.source import LocalSource, open_source
 from dynafs.client.terms import write_terms
+from dynafs.client.trace import TraceCalls
 from dynafs.client.uploads import UploadCalls
 from dynafs.client.versions import Time, VersionCalls, version_query
 from dynafs.errors import AnswerUnexpected, ContentMismatch, DynafsError, RequestInvalid
@@ -54,6 +55,7 @@ class DynafsClient(
     PolicyCalls,
     ProviderCalls,
     NotificationCalls,
+    TraceCalls,
     PublicCalls,
     UploadCalls,
 ):

@@ -69,6 +69,8 @@ from dynafs.services.ground import Ground
 from dynafs.services.healing import HealingServices
 from dynafs.space.meter import SpaceMeter, Waiting
 from dynafs.space.survey import SpaceSurvey
+from dynafs.tracing.collectors import TraceCollectors
+from dynafs.tracing.traces import Traces
 from dynafs.wire import features
 from dynafs.wire.messages.ring import CodingStatus
 
@@ -95,6 +97,7 @@ class OperationServices(HealingServices):
         )
         self.provisioner = Provisioner(self._catalog, self.authorize, switches)
         self.listeners = Listeners(self.cluster, self.clock)
+        self.traces = Traces(self.cluster, self.clock)
         self.herald = Herald(settings, self.cluster, self._store, self.clock, self.targets, self.courier, self.verdict)
         self.target_control = TargetControl(self.notifications, self.event_queues, self.herald.ledger.backlog)
         self.target_sealing = TargetSealing(self.targets)
@@ -111,6 +114,7 @@ class OperationServices(HealingServices):
             self._range_counter,
             self.health,
             Mailboxes(self.event_feed),
+            TraceCollectors(self.request_tap, self.clock),
             self.herald.ledger,
             self.trust,
             key_changes,

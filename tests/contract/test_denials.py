@@ -134,7 +134,7 @@ FOR_OPERATORS = {
     "POST /v1/keys/{key}/reissue", "GET /v1/keys/{key}", "DELETE /v1/keys/{key}", "POST /v1/keys/{key}/allow",
     "POST /v1/keys/{key}/deny", "POST /v1/keys/{key}/expire", "GET /v1/keys/{key}/policy", "PUT /v1/keys/{key}/policy",
     "DELETE /v1/keys/{key}/policy", "POST /v1/keys/{key}/check", "POST /v1/join-tokens", "GET /v1/spec",
-    "DELETE /v1/keys/{key}/sessions", "POST /v1/keys/{key}/secret",
+    "DELETE /v1/keys/{key}/sessions", "POST /v1/keys/{key}/secret", "GET /v1/trace",
     "POST /v1/spec/secrets", "POST /v1/spec", "GET /v1/public", "POST /v1/public/close",
     "GET /v1/targets", "PUT /v1/targets/{target}", "DELETE /v1/targets/{target}", "POST /v1/targets/{target}/test",
     "POST /v1/machines/{machine}/drain", "POST /v1/machines/{machine}/resume", "POST /v1/machines/{machine}/restart",

@@ -57,6 +57,7 @@ from dynafs.api.operating.ring_keys import RingKeys
 from dynafs.api.operating.ring_recovery import ChosenRing, RecoveryCommit, RecoveryNodes, RecoveryPlan, RingChoice
 from dynafs.api.operating.space import Space
 from dynafs.api.operating.status import ClusterStatus
+from dynafs.api.operating.trace_updates import TraceQuery
 from dynafs.api.outcomes import Outcome
 from dynafs.api.policies import AccessAnswer, AccessQuestion, PathAccess, PolicyDraft, PolicyProblems, PolicyText
 from dynafs.api.public import PublicClosure, PublicEntries
@@ -114,6 +115,7 @@ from dynafs.http.native.operating.sessions import SessionRoutes
 from dynafs.http.native.operating.spec import SpecRoutes
 from dynafs.http.native.operating.status import StatusRoutes
 from dynafs.http.native.operating.targets import TargetRoutes, target_name
+from dynafs.http.native.operating.trace import TraceRoutes
 from dynafs.http.native.operating.trust import TrustRoutes
 from dynafs.http.native.outcomes import OutcomeRoutes, sent_key
 from dynafs.http.native.tags import TagRoutes
@@ -418,6 +420,11 @@ EVENTS = Resource(EventRoutes, (
           EVENT_STREAM, query=queries.EventsQuery),
 ))  # fmt: skip
 
+TRACE = Resource(TraceRoutes, (
+    Route("GET", "/v1/trace", Action.OPERATE, TraceRoutes.follow, "Follow the requests of all nodes", EVENT_STREAM,
+          query=TraceQuery),
+))  # fmt: skip
+
 NOTIFICATIONS = Resource(NotificationRoutes, (
     Route("GET", "/v1/watch/{bucket}", Action.LISTEN, NotificationRoutes.watch,
           "Follow the writes and deletes in a bucket", EVENT_STREAM, 200, bucket_name, queries.WatchQuery),
@@ -599,7 +606,7 @@ RESOURCES: tuple[Resource[Any], ...] = (
     RECLAIM,
     RECOVERY, NODES, AUDIT, JOBS, ENCRYPTION,
     EVENTS, KEYS, POLICIES, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS,
-    TAGS, ACLS, NOTIFICATIONS, TARGETS, OUTCOMES, SESSIONS, PROVIDERS, LOGINS, DOCUMENT,
+    TAGS, ACLS, TRACE, NOTIFICATIONS, TARGETS, OUTCOMES, SESSIONS, PROVIDERS, LOGINS, DOCUMENT,
 )  # fmt: skip
 #: {path: the path that it is another spelling of}
 ALIASES = {"/v1/files/": "/v1/files"}

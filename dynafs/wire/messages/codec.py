@@ -20,7 +20,7 @@ from dynafs.wire.messages.chunks import (
 )
 from dynafs.wire.messages.fragments import ListedFragments, ListFragments
 from dynafs.wire.messages.lifecycle import ApplyRules
-from dynafs.wire.messages.listening import PolledEvents, PollEvents
+from dynafs.wire.messages.listening import PolledEvents, PolledTraces, PollEvents, PollTraces
 from dynafs.wire.messages.listings import (
     CountFiles,
     FileCounts,
@@ -126,6 +126,7 @@ Request = (
     | ReportRequest
     | CountCopies
     | PollEvents
+    | PollTraces
     | CloseBucket
     | DrainCommits
     | DropBuckets
@@ -150,6 +151,7 @@ Reply = (
     | PreparedRecords
     | ClockReply
     | PolledEvents
+    | PolledTraces
     | PulledRecords
     | Differing
     | LeafRows

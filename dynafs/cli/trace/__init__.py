@@ -1,0 +1,1 @@
+"""`dynafs trace`: its options, its lines, and the tables of `--top`."""

@@ -1,0 +1,107 @@
+"""A trace as lines: requests on standard output, and what it lacks on standard error."""
+
+import json
+
+import msgspec
+
+from dynafs.api.operating.trace import TracedRequest
+from dynafs.api.operating.trace_updates import DOWN, FOLLOWED, LEFT, RESUMED, TOO_OLD, TraceUpdate
+from dynafs.cli.output import counted, human_size
+from dynafs.cli.terminal import err, print_text, shown
+
+_GAPS = {
+    DOWN: "is down or does not answer; it is followed as soon as it does",
+    TOO_OLD: "is too old to be traced; its requests are missing until it is upgraded",
+    RESUMED: "is followed again after a restart or an interruption; its requests in between are missing",
+    LEFT: "has left the cluster",
+}
+#: Columns grow to fit, up to this width.
+_WIDTH_MAX = 40
+
+
+def announce(update: TraceUpdate) -> None:
+    """Say which nodes a trace begins with."""
+    others = {node: state for node, state in update.nodes.items() if state != FOLLOWED}
+    err.say(f"tracing {', '.join(sorted(update.nodes.keys() - others.keys())) or 'no node yet'}")
+    warn_of_gaps(TraceUpdate(missed=update.missed, nodes=others))
+
+
+def warn_of_gaps(update: TraceUpdate) -> None:
+    """Say which nodes have come or gone, and how many requests were missed."""
+    for node, state in sorted(update.nodes.items()):
+        if state == FOLLOWED:
+            err.say(f"tracing {node}, too")
+        else:
+            err.warn(f"{node} {_GAPS.get(state, state)}")
+    if update.missed:
+        err.warn(f"missed {counted(update.missed, 'request')}: the trace could not keep up; narrow it with a filter")
+
+
+def json_line(body: msgspec.Struct) -> str:
+    """Return JSON in one line of ASCII."""
+    return json.dumps(msgspec.to_builtins(body)) + "\n"
+
+
+def key_words(key_id: str, name: str) -> str:
+    """Return a key's name and id, since names need not be unique."""
+    return f"{name} ({key_id})" if name and name != key_id else key_id
+
+
+class RequestLines:
+    """Prints requests. count: at most so many."""
+
+    def __init__(self, count: int | None, *, as_json: bool, is_verbose: bool) -> None:
+        self._left, self._is_verbose = count, is_verbose
+        self._text_of = json_line if as_json else self._readable
+        self._widths: dict[int, int] = {}
+
+    def show(self, update: TraceUpdate) -> bool:
+        """Print an update's requests; return whether more are wanted."""
+        requests = update.requests[: self._left]
+        print_text("".join(map(self._text_of, requests)))
+        if self._left is not None:
+            self._left -= len(requests)
+        return self._left != 0
+
+    def _readable(self, one: TracedRequest) -> str:
+        columns = (one.node, _caller(one), one.address or "-", one.api, one.operation)
+        cells = [
+            one.time.astimezone().time().isoformat("milliseconds"),
+            *(self._padded(number, shown(text)) for number, text in enumerate(columns)),
+            str(one.status or "---"),
+            f"{human_size(one.received_bytes):>9} in",
+            f"{human_size(one.sent_bytes):>9} out",
+            f"{one.duration_ms:6.1f} ms" if one.duration_ms < 10_000 else f"{one.duration_ms / 1000:7.1f} s",
+            _subject(one),
+            one.error,
+            one.denied_by and f"denied: {one.denied_by}",
+        ]
+        lines = ["  ".join(filter(None, cells)), *(_details(one) if self._is_verbose else ())]
+        return "".join(f"{shown(line)}\n" for line in lines)
+
+    def _padded(self, column: int, text: str) -> str:
+        self._widths[column] = max(self._widths.get(column, 0), min(len(text), _WIDTH_MAX))
+        return text.ljust(self._widths[column])
+
+
+def _caller(one: TracedRequest) -> str:
+    if one.key:
+        return key_words(one.key, one.key_name)
+    return f"claims {one.claimed_key}" if one.claimed_key else "-"
+
+
+def _subject(one: TracedRequest) -> str:
+    name = f"{one.bucket}/{one.object}" if one.object else one.bucket
+    return f"{one.source} -> {name}" if one.source else name
+
+
+def _details(one: TracedRequest) -> list[str]:
+    fields = {
+        "request": one.request,
+        "session": one.session,
+        "version": one.version,
+        "range": one.range,
+        "user agent": one.user_agent,
+    }
+    named = "  ".join(f"{name}: {value}" for name, value in fields.items() if value)
+    return [f"    {one.method} {one.target}", f"    {named}"]

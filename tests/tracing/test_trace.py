@@ -1,0 +1,150 @@
+"""A trace follows all nodes, and says what it lacks."""
+
+import asyncio
+import json
+import os
+from contextlib import AsyncExitStack
+
+import pytest
+
+from dynafs.api.operating.trace_updates import TraceQuery
+from dynafs.client import DynafsClient
+from dynafs.errors import ServerRefused
+from tests.cli.in_process import dynafs
+from tests.contract.test_listening import client_of, status_of
+from tests.s3.conftest import TOKEN
+from tests.support.ports import free_port
+from tests.support.reverse_proxies import printed, running
+from tests.support.waiting import WAIT_S_MAX, until
+from tests.tracing.traced import traced
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+
+def tap_of(deployment, node="n2"):
+    return deployment.cluster.nodes[node].services.request_tap
+
+
+async def taps_are_off(deployment):
+    await until(lambda: not any(tap_of(deployment, node).sinks for node in deployment.cluster.nodes))
+
+
+async def first(updates, accepts):
+    async with asyncio.timeout(WAIT_S_MAX):
+        while not accepts(update := await anext(updates)):
+            pass
+    return update
+
+
+async def start_trace(deployment, *arguments):
+    await taps_are_off(deployment)
+    command = asyncio.create_task(dynafs("trace", *arguments, "--token", TOKEN, url=deployment.url))
+    await until(lambda: command.done() or tap_of(deployment).sinks)
+    return command
+
+
+async def test_requests_of_every_node_pass_nginx_at_once(deployment, tmp_path, monkeypatch):
+    monkeypatch.setattr("dynafs.listening.leases.LEASE_S", 3600)
+    bucket, port, nodes = await deployment.bucket(), free_port(), list(deployment.cluster.http_ports.values())
+    async with (
+        running("nginx", printed("nginx", [free_port(), *nodes], [port, *nodes]), tmp_path / "nginx", [port]),
+        DynafsClient(f"http://127.0.0.1:{port}", TOKEN, is_ring_aware=False) as client,
+        client.trace(TraceQuery(bucket=bucket, prefix="a/")) as updates,
+    ):
+        assert (await anext(updates)).nodes == dict.fromkeys(deployment.cluster.names, "followed")
+        for node in deployment.cluster.names:
+            async with client_of(deployment, node) as writer:
+                for path in ("b/x", "a/x"):
+                    await writer.put(bucket, path, b"four")
+            [one] = (await first(updates, lambda update: update.requests)).requests
+            assert (one.node, one.operation, one.object, one.received_bytes) == (node, "PutObject", "a/x", 4)
+    await taps_are_off(deployment)
+
+
+@pytest.mark.parametrize("way", ["revoked", "expired"])
+async def test_only_an_operator_traces_and_only_while_the_key_is_valid(deployment, way):
+    assert await status_of((await deployment.user({"*": ["admin"]}, ("inspect",))).client.trace()) == 403
+    user, admin = await deployment.user({}, ("operate",)), deployment.admin.client
+    async with user.client.trace() as updates:
+        soon_ms = deployment.cluster.nodes["n1"].services.clock.wall_ms() + 2000
+        await (admin.revoke_key(user.key_id) if way == "revoked" else admin.expire_key(user.key_id, soon_ms))
+        with pytest.raises(ServerRefused) as caught:
+            await first(updates, lambda _: False)
+    assert caught.value.status == 401
+
+
+async def test_bad_and_surplus_traces_are_refused(deployment):
+    client = deployment.admin.client
+    for bad in ({"client": "host"}, {"node": "n9"}, {"prefix": "x" * 1025}, {"bucket": "a/b"}, {"top": 101}):
+        assert await status_of(client.trace(TraceQuery(**bad))) == 400
+    await taps_are_off(deployment)
+    async with AsyncExitStack() as opened:
+        for _ in range(8):
+            await opened.enter_async_context(client.trace(TraceQuery(node="n3")))
+        assert await status_of(client.trace()) == 503
+        assert not tap_of(deployment, "n2").sinks
+    await taps_are_off(deployment)
+
+
+async def test_a_flood_is_shown_or_counted_as_missed_and_top_has_all_of_it(deployment):
+    client = deployment.admin.client
+    async with (
+        client.trace(TraceQuery(key="flood", top=1)) as tops,
+        client.trace(TraceQuery(key="flood", for_s=2)) as updates,
+    ):
+        for number in range(6000):
+            request = traced(key="flood", bucket=f"b{number}" if number % 6 else "busy", object=os.urandom(500).hex())
+            tap_of(deployment, "n2" if number < 5000 else "n3").publish(request)
+        found = [update async for update in updates]
+        top = (await first(tops, lambda update: update.top and update.top.total.requests == 6000)).top
+    assert 0 < sum(len(update.requests) for update in found) == 6000 - sum(update.missed for update in found)
+    assert 500 * sum(len(update.requests) for update in found) < 800_000, "2 s at 2 Mbit/s, and the last round"
+    assert [(one.name, one.requests) for one in top.buckets.by_requests] == [("busy", 1000)]
+    assert (top.missed, top.keys.by_bytes[0].sent_bytes, top.keys.is_exact) == (0, 60_000, True)
+
+
+async def test_a_listener_that_takes_nothing_keeps_the_latest_requests(deployment, monkeypatch):
+    monkeypatch.setattr("dynafs.tracing.backlog.BACKLOG_SIZE_BYTES_MAX", 1500)
+    query = TraceQuery(key="slow")
+    async with (
+        deployment.cluster.nodes["n1"].services.traces.listen(query) as slow,
+        deployment.admin.client.trace(query) as quick,
+    ):
+        for letter in "abc":
+            tap_of(deployment).publish(traced(key="slow", object=letter * 900))
+            await first(quick, lambda update: update.requests)
+        update = await slow.take(0)
+    assert (update.missed, [one.object[0] for one in update.requests]) == (2, ["c"])
+
+
+async def test_a_node_that_stops_is_named_loses_its_traces_and_is_picked_up(deployment, monkeypatch):
+    cluster = deployment.cluster
+    async with client_of(deployment, "n3") as client, client.trace() as ended:
+        monkeypatch.setattr("dynafs.listening.leases.LEASE_S", 2)
+        async with deployment.admin.client.trace(TraceQuery(node="n3", key="back")) as updates:
+            await asyncio.sleep(0.3)  # for a poll that shortens the lease
+            await cluster.stop("n3")
+            with pytest.raises(ServerRefused, match="stopping"):
+                await first(ended, lambda _: False)
+            await first(updates, lambda update: update.nodes == {"n3": "down"})
+            await taps_are_off(deployment)
+            monkeypatch.undo()
+            await cluster.launch("n3")
+            await first(updates, lambda update: update.nodes == {"n3": "resumed"})
+            tap_of(deployment, "n3").publish(traced(key="back"))
+            await first(updates, lambda update: update.requests)
+    await until(lambda: cluster.nodes["n3"].services.readiness() == "ready")
+
+
+@pytest.mark.parametrize("options", ["--count=1 -v", "--count=1 --json", "--top --for=2s"])
+async def test_the_command_escapes_names(deployment, options):
+    command, odd = await start_trace(deployment, "--client=10.0.0.1", *options.split()), "[red]\x1b[2J\n\x9b\u202e"
+    for _ in range(2):
+        tap_of(deployment).publish(traced(key="K", key_name=odd, bucket=odd, denied_by=odd, user_agent=odd))
+    code, output, notes = await command
+    assert (code, notes.splitlines()[0]) == (0, "tracing n1, n2, n3")
+    assert output.replace("\n", "").isprintable()
+    if "--json" in options:
+        assert json.loads(output)["bucket"] == odd
+    else:
+        assert output.count(r"[red]\x1b[2J\n\x9b\u202e") == (2 if "--top" in options else 4)
