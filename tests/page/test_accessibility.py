@@ -16,7 +16,7 @@ Store = Callable[..., Awaitable[None]]
 VIEWS = {
     "files/": ".bucket", "files/seen/": ".grid-row", "transfers": ".empty", "cluster": ".health",
     "cluster/change": ".members", "nodes/n2": ".jobs", "activity": ".health", "keys": ".key, .empty",
-    "buckets/seen": ".settings", "nowhere": ".empty",
+    "buckets/seen": ".settings", "nowhere": ".empty", "activity/top": ".trace table",
 }  # fmt: skip
 
 

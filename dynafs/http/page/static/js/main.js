@@ -3,6 +3,7 @@
 import { homeAddress } from "./access/home.js";
 import { showActivity } from "./activity/overview.js";
 import { showTargets } from "./activity/targets.js";
+import { showTrace } from "./activity/trace.js";
 import { showChange } from "./cluster/change.js";
 import { showMachine } from "./cluster/machine.js";
 import { showNode } from "./cluster/node.js";
@@ -32,7 +33,7 @@ const VIEWS = {
   cluster: (context) => (context.route.parts[0] === "change" ? showChange(context) : showCluster(context)),
   machines: showMachine,
   nodes: showNode,
-  activity: showActivity,
+  activity: (context) => (["requests", "top"].includes(context.route.parts[0]) ? showTrace(context) : showActivity(context)),
   keys: (context) => (context.route.parts[0] === "sign-on" ? showProviders(context) : showKeys(context)),
   targets: showTargets,
 };

@@ -9,6 +9,7 @@ import { follow } from "../repeat.js";
 import { auditSearch } from "./audit.js";
 import { showChanges } from "./changes.js";
 import { chart } from "./chart.js";
+import { activityHead } from "./tabs.js";
 
 /**
  * @typedef {object} NodeActivity lists with one value per interval
@@ -23,7 +24,7 @@ export function showActivity({ view, session, signal }) {
   const charts = h("div", { class: "charts" });
   const changes = h("section", { class: "changes-section", hidden: true });
   const mayOperate = session.rights.includes("operate");
-  fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Activity")), h("div", { class: "view-body activity", tabindex: "0" }, state, charts, mayOperate && auditSearch(signal), changes));
+  fill(view, activityHead("", mayOperate), h("div", { class: "view-body activity", tabindex: "0" }, state, charts, mayOperate && auditSearch(signal), changes));
   const draw = async () => {
     const [audit, activity, verdict] = await Promise.all([
       mayOperate && call("GET", "/v1/audit", { signal }),
