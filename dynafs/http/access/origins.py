@@ -91,7 +91,7 @@ class Gatekeeper:
         if (site := headers.get("Sec-Fetch-Site")) is not None:
             _refuse_foreign_site(site, method, headers)
             if headers.get("Sec-Fetch-Dest") in RUN_BY_PAGES:
-                raise OriginRefused("stored files are neither scripts nor styles of a page (Sec-Fetch-Dest)")
+                raise OriginRefused("stored objects are neither scripts nor styles of a page (Sec-Fetch-Dest)")
         if (origin := headers.get("Origin")) is not None and not self._is_own_page(origin, host, headers):
             raise OriginRefused(
                 f"requests of foreign pages are refused (Origin {origin[:200]}, Host {(host or '')[:200]})"
