@@ -117,7 +117,7 @@ async def test_an_export_recreates_everything_with_another_n(cluster, store):
         assert await on_three("apply", "-f", file, "--prune") == "no changes\n"
     out = await store.run("apply", "-f", "moved/all.toml")
     assert "r and w are ignored" in out
-    assert "everyone has more rights" in out
+    assert "everyone has more permissions" in out
     exported = tomllib.loads(await on_three("export"))
     assert [exported["buckets"]["odd"].pop(field) for field in ("r", "w", "for_copies")] == [1, 3, 3]
     assert tomllib.loads(await store.run("export")) == exported

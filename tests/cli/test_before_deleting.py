@@ -111,7 +111,7 @@ async def test_question_leaves_nothing_in_a_pipe(client):
     await client.set_versioning("work", keep_days=1)
     _, out, err = await typed(client, "dynafs rm -r work/a/1 | cat", "y")
     assert out == "1 objects deleted\n"
-    assert err.startswith("Delete 1 file (3 B) in 'work/a/1'? This can be undone for 1 day. [y/N]: ")
+    assert err.startswith("Delete 1 object (3 B) in 'work/a/1'? This can be undone for 1 day. [y/N]: ")
 
 
 async def test_restore_says_when_every_file_is_younger_than_the_time(client):
@@ -150,12 +150,12 @@ async def test_rm_says_whether_it_can_be_undone(client):
 
     await store(client)
     await store(client, bucket="plain")
-    what = "Delete 2 files (6 B) in"
+    what = "Delete 2 objects (6 B) in"
     assert await question("plain/a") == f"{what} 'plain/a' for good? The bucket has no versioning."
     assert await question() == f"{what} 'work/a'? This can be undone."
     await client.set_versioning("work", keep_days=30)
     assert await question("work/a plain") == (
-        "Delete 4 files (12 B) in 'work/a', 'plain', some for good? work: This can be undone for 30 days. "
+        "Delete 4 objects (12 B) in 'work/a', 'plain', some for good? work: This can be undone for 30 days. "
         "plain: The bucket has no versioning."
     )
     await client.set_lifecycle("work", Lifecycle((LifecycleRule(id="tidy", noncurrent_days=1),)))

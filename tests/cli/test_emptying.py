@@ -88,7 +88,7 @@ async def test_rm_says_when_its_undo_misses_a_later_write(client, monkeypatch):
     await client.put("work", "b/early", b"x")
     before_listing(monkeypatch, "list", PATHS[-1], lambda own: own.put("work", "b/late", b"x"))
     _, _, err = await dynafs("rm", "-r", "work/a", "work/b", url=client.url)
-    assert "the undo misses files that were written after this command began, such as work/b/late" in err
+    assert "the undo misses objects that were written after this command began, such as work/b/late" in err
 
 
 async def test_client_empties_a_bucket_but_for_what_is_locked(client):

@@ -106,7 +106,7 @@ async def test_folders_are_moved_copied_measured_and_deleted(cluster) -> None:
         for name in ("1", "b/1"):
             await client.put("chain", name, name.encode())
         code, _, err = await dynafs("mv", "-r", "chain", "chain/b", url=url)
-        assert (code, "'chain/b/1' is one of the files" in err) == (2, True), err
+        assert (code, "'chain/b/1' is one of the objects" in err) == (2, True), err
         assert await client.get("chain", "b/1") == b"b/1"
     code, _, err = await dynafs("mv", "demo/none", "demo/ab", "demo/x/", url=url)
     assert (code, "object not found: demo/none" in err) == (1, True), err

@@ -95,7 +95,7 @@ async def test_grants_take_urls(run) -> None:
     assert "may  logs: write" in await run("key allow backup s3://logs/ write")
     assert (await run("key check backup read s3://photos/2026/b.txt")).startswith("yes")
     assert "logs" not in await run("key deny backup s3://logs write")
-    assert "name the rights" in await run("key allow backup s3://operate", 2)
+    assert "name the permissions" in await run("key allow backup s3://operate", 2)
     assert "name a bucket" in await run("key allow backup s3:// read", 2)
 
 
@@ -206,8 +206,8 @@ async def test_times_are_shown_on_a_terminal_and_with_l(run, cluster) -> None:
 
 async def test_no_bar_is_shown_for_no_files(run, cluster) -> None:
     shown = await on_terminal("get", "-r", "photos", "copy", url=cluster.url())
-    assert ("transfer 2 files" in shown, "0 files" in shown) == (True, False)
-    assert "0 files" not in await on_terminal("sync", "s3://photos", "copy", url=cluster.url())
+    assert ("transfer 2 objects" in shown, "0 objects" in shown) == (True, False)
+    assert "0 objects" not in await on_terminal("sync", "s3://photos", "copy", url=cluster.url())
 
 
 @pytest.mark.parametrize(("line", "advice"), [

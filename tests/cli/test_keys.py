@@ -97,7 +97,7 @@ async def test_links_read_and_store_one_file(guarded: str, session: ClientSessio
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        (("key", "create", "x", "--allow", "photos"), "write BUCKET=RIGHTS"),
+        (("key", "create", "x", "--allow", "photos"), "write BUCKET=PERMISSIONS"),
         (("key", "create", "x", "--allow", "photos=raed"), "use get, list, read, write, purge, admin, create"),
         (("key", "create", "x", "--expires", "soon"), "--expires: 'soon' is not a valid time; write 2h, 3d"),
         (("key", "allow", "some-key", "photos"), "use inspect, operate"),

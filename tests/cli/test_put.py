@@ -221,4 +221,4 @@ async def test_conditions_protect_what_others_have_written(cluster) -> None:
     assert (await dynafs("rm", "demo/lock", "--if-match", etag, url=url))[0] == 1
     assert await stored(cluster, "lock") == b"second"
     code, _, error = await dynafs("rm", "demo/lock", "demo/other", "--if-match", etag, url=url)
-    assert (code, "--if-match belongs to one file" in error) == (2, True)
+    assert (code, "--if-match belongs to one object" in error) == (2, True)

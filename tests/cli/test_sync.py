@@ -69,7 +69,7 @@ async def test_nothing_is_deleted_when_something_was_left_out(cluster, own_bucke
     (here / "z/caf\udce9").write_bytes(b"")
     (here / "a").unlink()
     code, _, err = await dynafs("sync", here, own_bucket, "--delete", url=url)
-    assert (code, "1 file is not deleted" in err, "not valid UTF-8" in err) == (2, True, True), err
+    assert (code, "1 object is not deleted" in err, "not valid UTF-8" in err) == (2, True, True), err
     assert await names(url, own_bucket) == ["a", "link", "z/b"]
     (tmp_path / "empty").mkdir()
     code, _, err = await dynafs("sync", tmp_path / "empty", own_bucket, "--delete", url=url)

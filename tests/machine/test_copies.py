@@ -85,7 +85,7 @@ async def test_a_new_machine_loses_no_acknowledged_file_with_one_disk(box, mount
     await until(lambda: "READY=1" in told(), 180)
     found = await box.status()
     assert (found.n, len(found.nodes)) == (3, 3)
-    assert "3 copies on 3 disks" in (await box.logged("machine.founded"))["keeps"]
+    assert "3 replicas on 3 disks" in (await box.logged("machine.founded"))["keeps"]
     await asyncio.gather(*writes)
 
     mounts.unmount(a)
@@ -99,7 +99,7 @@ async def test_two_disks_keep_two_copies_and_lose_no_file_with_one(box, mounts):
     a, b = mounts.disk("a"), mounts.disk("b")
     await box.start([a, b / "one", b / "two"], "--set=cluster.max_clock_skew_ms=2000")
     (said,) = box.events("machine.founded")
-    assert said["keeps"].startswith("2 copies on 2 disks: if one fails, no file is lost, but reads and writes stop")
+    assert said["keeps"].startswith("2 replicas on 2 disks: if one fails, no object is lost, but reads and writes stop")
     assert 0.7 * DISK_BYTES < said["fits_bytes"] < DISK_BYTES
     await write_files(box)
     mounts.unmount(a)

@@ -4,9 +4,11 @@
 """
 
 import os
-from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager, suppress
 from pathlib import PureWindowsPath
+
+import typer
 
 from dynafs.cli.connection import Connection
 from dynafs.cli.files.comparison import policy_of
@@ -87,6 +89,17 @@ async def advice_if_missing(client: DynafsClient, source: str, upload_to: str = 
             elif upload_to and os.path.lexists(source):  # noqa: ASYNC240
                 error.add_note(*instead("put", [source], upload_to, is_recursive=False))
         raise
+
+
+@contextmanager
+def followed_by(note: Callable[[], None]) -> Iterator[None]:
+    """Print a note after the block, also if the command fails. Not after Ctrl-C, which must not wait for a node."""
+    try:
+        yield
+    except typer.Exit:
+        note()
+        raise
+    note()
 
 
 def _is_new_bucket(connection: Connection, bucket: str) -> bool:

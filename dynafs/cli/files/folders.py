@@ -13,6 +13,7 @@ import typer
 from dynafs.api.buckets import Bucket
 from dynafs.api.files import ListedFile
 from dynafs.cli.connection import Connection, connected
+from dynafs.cli.files.advice import followed_by
 from dynafs.cli.files.bulk import Outcome, Total
 from dynafs.cli.files.uncounted import note_uncounted
 from dynafs.cli.output import human_size
@@ -111,10 +112,9 @@ def du(
             return [await _usage_of(client, await client.bucket(target.rstrip("/")))]
         return await _usage_in(client, target, is_summary=summary)
 
-    try:
+    # A folder that has only incomplete uploads is not found.
+    with followed_by(partial(note_uncounted, connection, target)):
         connection.report(work, _print_usage)
-    finally:  # a folder that has only incomplete uploads is not found
-        note_uncounted(connection, target)
 
 
 async def _usage_of(client: DynafsClient, bucket: Bucket) -> Usage:

@@ -6,6 +6,7 @@ from contextlib import contextmanager, suppress
 from typing import TypeVar
 
 from dynafs.cli.connection import Connection
+from dynafs.cli.files.advice import followed_by
 from dynafs.cli.targets import without_scheme
 from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
@@ -25,13 +26,15 @@ def noting_new_bucket(connection: Connection, target: str, *, is_dry_run: bool =
     is_new = bool(BUCKET_PATTERN.fullmatch(bucket)) and _exists(connection, bucket) is False
     if is_new and not S3_BUCKET_PATTERN.fullmatch(bucket):
         err.warn(f"{bucket}: {NOT_FOR_S3}")
-    try:
-        yield
-    finally:
+
+    def note() -> None:
         if is_new and (is_dry_run or _exists(connection, bucket)):
             done = f"{'would create' if is_dry_run else 'created'} the bucket {bucket}"
             guess = did_you_mean(bucket, _try(connection, _some_buckets) or ())
             err.warn(f"{done}; {guess}" if guess else done, word="note")
+
+    with followed_by(note):
+        yield
 
 
 def _exists(connection: Connection, bucket: str) -> bool | None:

@@ -66,7 +66,10 @@ async def _run(paths: dict[int, Path], port: int, data: Path, done: Sequence[str
             out.say(f"n{number}  {scheme}://127.0.0.1:{port + number - 1}  pid {process.pid}  log {data}/n{number}.log")
         if authority is not None:
             out.say(f"their certificate is signed by {authority}: curl --cacert {authority}, or DYNAFS_CA={authority}")
-        for line in (*done, *await s3_lines(data, authority, min(paths))):
+        has_token = bool(os.environ.get("DYNAFS_HTTP_TOKEN"))
+        login = "log in with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY" if has_token else "no login"
+        console = f"console: {scheme}://127.0.0.1:{port + min(paths) - 1}/ ({login})"
+        for line in (*done, console, *await s3_lines(data, authority, min(paths))):
             out.say(line)
         await stop
         return 0
