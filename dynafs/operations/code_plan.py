@@ -21,14 +21,29 @@ def tolerance_of(ring: Ring, reports: Mapping[str, NodeReport], without: Collect
 
     without: nodes that are lost already; -1 means that data is unreadable then.
     """
+    return Tolerance(*(losses_survived(ring, domains, without) for domains in _failure_domains(ring, reports)))
+
+
+def hardware_of(ring: Ring, reports: Mapping[str, NodeReport]) -> Tolerance:
+    """Return the most that any object can survive, given which nodes share a disk or a machine."""
+    # A node that is down would pass for hardware of its own.
+    up = [node for node in ring.zones if node in reports and not reports[node].problem]
+    bounds = []
+    for domains in _failure_domains(ring, reports):
+        spare = max(len({domains[node] for node in up}) - 1, 0)
+        bounds.append(min(losses_survived(ring, domains, ()), spare))
+    return Tolerance(*bounds)
+
+
+def _failure_domains(ring: Ring, reports: Mapping[str, NodeReport]) -> tuple[Mapping[str, str], ...]:
+    """Return the zone, the machine and the disk of each member."""
     spaces = {node: one.status.disk.space for node, one in reports.items() if one.status.disk.space}
     machines, disks = {}, {}
     for one in ring.members:
         space = spaces.get(one.node)
         machines[one.node] = one.machine, space.host if space else ""
         disks[one.node] = one.disk_id, space.file_system if space else ""
-    kinds = ring.zones, domains_of(machines), domains_of(disks)
-    return Tolerance(*(losses_survived(ring, domains, without) for domains in kinds))
+    return ring.zones, domains_of(machines), domains_of(disks)
 
 
 def check_convertible(plan: Plan, reports: Mapping[str, NodeReport], out: Collection[str]) -> None:

@@ -46,6 +46,12 @@ async def census(cluster, *, is_deep=False):
         return await client.census()
 
 
+async def explained_survival(cluster, path="large") -> Survival:
+    """Return it as if the nodes did not share the test's disk."""
+    async with DynafsClient(cluster.url(), is_ring_aware=False) as client:
+        return (await client.explain("demo", path)).survives
+
+
 def test_survival_agrees_with_trying_every_loss(rng) -> None:
     members = tuple(Member(f"n{i}", f"z{i % 4}", machine=f"m{i % 4}", disk=f"d{i % 8}") for i in range(9))
     view = RingView(RingState(1, place(members, 8, 3), epoch_max=1))
@@ -76,14 +82,16 @@ async def test_each_stopped_holder_lowers_what_a_file_survives(make_cluster) -> 
     assert report.forms == {"coded": 1, "whole": 1, "degraded": 0}
     assert b'dynafs_census_survivable_losses{domain="zone"} 1.0' in metrics.render()
     _, page, _ = await dynafs("explain", "demo/large", url=cluster.url())
-    assert "chunks: 1 (1 coded), fragments: 6 present\nthe object survives the loss of 2 more disks or 1 zone" in page
+    assert "chunks: 1 (1 coded), fragments: 6 present\n" in page
+    assert await explained_survival(cluster) == Survival(2, 1)
 
     await cluster.stop("n2")
     code, page, _ = await dynafs("census", url=cluster.url())
     assert (code, "5 of 6 fragments  demo/large" in page) == (1, True)
     assert "may not survive the loss of one disk, because nodes share it" in page
     _, page, _ = await dynafs("explain", "demo/large", url=cluster.url())
-    assert "survives the loss of 1 more disk, but not of a zone, assuming separate hardware" in page
+    assert "may not survive the loss of one disk, because nodes share it" in page
+    assert await explained_survival(cluster) == Survival(1, 0)
     assert "on n2: fragment" in page
     for node, left in (("n5", 0), ("n3", -1)):
         await cluster.stop(node)
@@ -205,5 +213,6 @@ async def test_explain_counts_both_forms_of_a_chunk(cluster) -> None:
     await turn_code_on(cluster)
     await store(cluster, {"new": LARGE})
     _, page, _ = await dynafs("explain", "demo/old", url=cluster.url())
-    assert "replicas: 3 present, fragments: 6 present\nthe object survives the loss of 2 more disks or 2 zones" in page
+    assert "replicas: 3 present, fragments: 6 present\n" in page
+    assert await explained_survival(cluster, "old") == Survival(2, 2)
     assert (await census(cluster)).missing_references == {}

@@ -1,5 +1,6 @@
 """One file's place in the cluster: where it belongs, and which node holds what of it."""
 
+from dynafs.api.operating.coding import Tolerance
 from dynafs.api.result import Result
 from dynafs.api.scalars import Count
 
@@ -43,6 +44,7 @@ class Explanation(Result, frozen=False):  # type: ignore[misc]
     noncurrent, the number of the object's noncurrent versions and markers.
     coded_chunks: how many of its chunks are erasure-coded. fragments: {state: fragments}.
     survives: null if there is no object.
+    hardware: the most that any object can survive, given which nodes share a disk or a machine.
     """
 
     seen_by: str
@@ -62,6 +64,7 @@ class Explanation(Result, frozen=False):  # type: ignore[misc]
     coded_chunks: Count = 0
     fragments: dict[str, Count] = {}
     survives: Survival | None = None
+    hardware: Tolerance | None = None
 
 
 class Place(Result, frozen=True):

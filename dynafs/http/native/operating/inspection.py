@@ -17,6 +17,7 @@ from dynafs.http.responses import file_version, json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
 from dynafs.http.tags import reading_tags
+from dynafs.operations.code_plan import hardware_of
 from dynafs.operations.whereabouts import ChunkWhereabouts
 from dynafs.ring import file_hash, partition_of
 from dynafs.ring.fragments import slot_of
@@ -86,7 +87,11 @@ class InspectionRoutes:
         version_id = call.query.version_id
         action = Action.GET_FILE if version_id is None else Action.GET_VERSION
         await call.access.on_version(version_id).refuse_denied(action, call.target)
-        return json_response(await self._services.explainer.explain(call.target, version_id))
+        found = await self._services.explainer.explain(call.target, version_id)
+        if found.survives is not None:
+            reports = await self._services.surveyor.ask_briefly()
+            found.hardware = hardware_of(self._services.cluster.view.reading_ring, reports)
+        return json_response(found)
 
     async def locate(self, call: Call[FileName, NoQuery, None]) -> web.StreamResponse:
         """List the nodes of a file's preference list, whether or not the file exists."""

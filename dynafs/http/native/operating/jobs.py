@@ -9,7 +9,7 @@ from dynafs.http.native.queries import CensusQuery, JobQuery, JobRateQuery, Lost
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call, PlainCall
-from dynafs.operations.code_plan import tolerance_of
+from dynafs.operations.code_plan import hardware_of
 from dynafs.operations.maintenance import check_known
 from dynafs.services import Services
 from dynafs.wire.messages.operations import ControlJob
@@ -77,7 +77,7 @@ class JobRoutes:
         if (found := await self._services.health.census(node)) is None:
             where = "this node" if node == cluster.me else node
             raise NotFound("census", f"none was taken on {where}; POST /v1/jobs/census/start")
-        hardware = tolerance_of(cluster.view.reading_ring, await self._services.surveyor.ask())
+        hardware = hardware_of(cluster.view.reading_ring, await self._services.surveyor.ask())
         return json_response(replace(found, hardware=hardware))
 
     async def lost(self, call: Call[None, LostQuery, None]) -> web.StreamResponse:

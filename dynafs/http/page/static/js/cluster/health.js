@@ -25,7 +25,7 @@ export function health(verdict) {
   return h(
     "section",
     { class: `health ${toneOf(verdict)}`, role: "status" },
-    icon(problems.length ? "warning" : "check"),
+    icon(toneOf(verdict) === "good" ? "check" : "warning"),
     h("div", {}, h("strong", {}, summary), lines.map((/** @type {string} */ one) => h("p", {}, withCode(one)))),
   );
 }
@@ -58,9 +58,10 @@ export function watchVerdict(banner) {
   return () => void look();
 }
 
-/** @param {{verdict: string}} status @returns {string} */
-function toneOf({ verdict }) {
-  return verdict === "healthy" ? "good" : verdict === "warning" || verdict === "degraded" ? "attention" : "bad";
+/** @param {{verdict: string, survives: {disks: number} | null}} status @returns {string} */
+function toneOf({ verdict, survives }) {
+  if (verdict === "healthy") return survives?.disks ? "good" : "attention";
+  return verdict === "warning" || verdict === "degraded" ? "attention" : "bad";
 }
 
 /** @param {string} text @param {Set<string>} names of nodes, which stay as they are @returns {string} */
