@@ -30,6 +30,11 @@ class Quota(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
             self.size_bytes_max is None or size_bytes <= self.size_bytes_max
         )
 
+    def share_of(self, files: int, size_bytes: int) -> float | None:
+        """Return how much of the nearer limit so much takes; 1 is all. None without a limit."""
+        pairs = (files, self.files_max), (size_bytes, self.size_bytes_max)
+        return max((held / limit if limit else 1.0 for held, limit in pairs if limit is not None), default=None)
+
     def times(self, factor: int) -> "Quota":
         """Return a multiple of this quota."""
         files, size_bytes = self.files_max, self.size_bytes_max

@@ -31,8 +31,8 @@ async def test_sizes(run) -> None:
 
 async def test_number_of_files_as_quota_prints_it(run) -> None:
     await run("mb demo")
-    assert "files  0  (at most 1,250,000)" in await run("quota demo --files 1,250,000")
-    assert "write a number of files" in await run("quota demo --files 1,25", 2)
+    assert "objects  0  (at most 1,250,000)" in await run("quota demo --files 1,250,000")
+    assert "write a number of objects" in await run("quota demo --files 1,25", 2)
     assert "at most" not in await run("quota demo --files 'no limit' --size 'no limit'")
 
 

@@ -133,7 +133,7 @@ async def test_command_shows_and_changes_limits(cluster: LocalCluster) -> None:
         await client.make_bucket("photos")
     assert (await dynafs("quota", "photos", "--size", "2TiB", url=url))[0] == 0
     code, out, err = await dynafs("quota", "photos", "--files", "1000", url=url)
-    assert (code, out) == (0, "files  0  (at most 1,000)\nsize   0 B  (at most 2.0 TiB)\n"), err
+    assert (code, out) == (0, "objects  0  (at most 1,000)\nsize     0 B  (at most 2.0 TiB)\n"), err
     _, out, _ = await dynafs("quota", "photos", "--size", "none", "--json", url=url)
     assert json.loads(out)["quota"] == {"files_max": 1000, "size_bytes_max": None}
     assert (await dynafs("quota", "photos", "--files", "many", url=url))[0] == 2

@@ -8,15 +8,18 @@ import typer
 from msgspec import UNSET
 
 from dynafs.api.buckets import Bucket, NewBucket
+from dynafs.api.durations import parse_duration
 from dynafs.api.sizes import parse_size_bytes
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.files.uncounted import note_uncounted
-from dynafs.cli.output import counted, human_size, usage_errors
-from dynafs.cli.targets import BucketArgument, bucket_argument
+from dynafs.cli.inspection.quotas import bucket_fills, print_fills
+from dynafs.cli.output import EXIT_USAGE, counted, fail, human_size, usage_errors
+from dynafs.cli.targets import bucket_argument
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.files.name import NOT_FOR_S3, S3_BUCKET_PATTERN
 
+GROWTH_S_MAX = 3600
 _NO_LIMIT = ("none", "no limit")
 _COUNT = re.compile(r"[0-9]{1,18}|[1-9][0-9]{0,2}(,[0-9]{3}){1,5}")
 
@@ -56,7 +59,7 @@ def mb(
 @connected
 def rb(
     connection: Connection,
-    buckets: Annotated[list[str], bucket_argument("Buckets without files.")],
+    buckets: Annotated[list[str], bucket_argument("Buckets without objects.")],
 ) -> None:
     """Delete empty buckets. All nodes have to be up.
 
@@ -80,29 +83,39 @@ def _print_bucket(found: Bucket) -> None:
         out.say("  strongly consistent: a read returns the latest write")
     out.say(
         f"  a write is confirmed by {counted(policy.w, 'node')} and a read asks {policy.r}; "
-        f"files are stored in chunks of {human_size(policy.chunk_size_bytes)}"
+        f"objects are stored in chunks of {human_size(policy.chunk_size_bytes)}"
     )
 
 
 @connected
 def quota(
     connection: Connection,
-    bucket: BucketArgument,
+    bucket: Annotated[str | None, bucket_argument("Default: list all, the fullest first.")] = None,
     size: Annotated[
         str, typer.Option("--size", metavar="SIZE", help="Most bytes that it may hold, such as 500GiB; none: no limit.")
     ] = "",
     files: Annotated[
-        str, typer.Option("--files", metavar="COUNT", help="Most files that it may hold; none: no limit.")
+        str, typer.Option("--files", metavar="COUNT", help="Most objects that it may hold; none: no limit.")
     ] = "",
     count_uploads: Annotated[
         bool | None,
         typer.Option("--count-uploads/--ignore-uploads", help="Count incomplete multipart uploads towards the size."),
     ] = None,
+    growth: Annotated[
+        str,
+        typer.Option("--growth", metavar="DURATION", help="Measure for this long, such as 30s, which buckets grow."),
+    ] = "",
 ) -> None:
-    """Show what a bucket holds and may hold, or change the limits.
+    """Show what buckets hold and may hold, or change the limits of one.
 
-    A write that makes the bucket larger than a limit is rejected. Deletes and smaller versions of files always work.
+    A write that makes the bucket larger than a limit is rejected. Deletes and smaller versions always work.
     """
+    if bucket is None or growth:
+        if size or files or count_uploads is not None:
+            fail("to change a quota, name its bucket" + (" and leave out --growth" if growth else ""), EXIT_USAGE)
+        growth_s = _parse_growth_s(growth) if growth else 0
+        connection.report(lambda client: bucket_fills(client, bucket, growth_s), print_fills)
+        return
     changes: dict[str, int | None] = {}
     if size:
         with usage_errors():
@@ -121,9 +134,17 @@ def quota(
     note_uncounted(connection, bucket, counts_versions=True)
 
 
+def _parse_growth_s(text: str) -> float:
+    with usage_errors():
+        seconds = parse_duration(text, "--growth").seconds
+    if not 0 < seconds <= GROWTH_S_MAX:
+        fail("--growth: the command waits that long, so use 1s to 1h; the dashboard shows longer periods", EXIT_USAGE)
+    return seconds
+
+
 def _parse_count(text: str) -> int:
     if not _COUNT.fullmatch(text):
-        raise typer.BadParameter(f"{text[:50]!r}: write a number of files, or none")
+        raise typer.BadParameter(f"{text[:50]!r}: write a number of objects, or none")
     return int(text.replace(",", ""))
 
 
@@ -131,7 +152,7 @@ def _print_quota(found: Bucket) -> None:
     limits, size_bytes = found.quota, found.size_bytes
     most_files = "no limit" if limits.files_max is None else f"at most {limits.files_max:,}"
     most_bytes = "no limit" if limits.size_bytes_max is None else f"at most {human_size(limits.size_bytes_max)}"
-    out.say(f"files  {'unknown' if found.files is None else f'{found.files:,}'}  ({most_files})")
-    out.say(f"size   {'unknown' if size_bytes is None else human_size(size_bytes)}  ({most_bytes})")
+    out.say(f"objects  {'unknown' if found.files is None else f'{found.files:,}'}  ({most_files})")
+    out.say(f"size     {'unknown' if size_bytes is None else human_size(size_bytes)}  ({most_bytes})")
     if found.quota_counts_uploads:
         out.say("incomplete uploads count towards the limit, too; `dynafs uploads` lists them")
