@@ -18,7 +18,7 @@ Map:
 - The ring and its changes: `ring_report`, `ring_changes`, `plan_report`, `room`, `data_sizes`, `more_copies`,
   `code_plan`, `code_status`, `weights`, `ring_recovery`.
 - Nodes that join: `join_tokens`, `newcomers`, `local_nodes`, `node_trust`.
-- Nodes that stop or fail: `maintenance`, `restart_check`, `absences`, `rebuilds`, `date_confirmation`.
+- Nodes that stop or fail: `maintenance`, `restart_check`, `absences`, `rebuilds`, `timetable`, `date_confirmation`.
 - Encryption: `encryption`, `master_keys`, `store_key_changes`, `unreadable_files`.
 - Targets of events: `target_control`, `target_sealing`.
 

@@ -7,6 +7,7 @@ from typing import NamedTuple
 from dynafs.api.operating.status import Problem
 from dynafs.operations.node_health import NodeHealth, Survey
 from dynafs.operations.remedies import give_up
+from dynafs.operations.timetable import utc_minute
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring.absence import can_vacate, is_healing_change, why_needed
 from dynafs.ring.view import RingView
@@ -38,7 +39,8 @@ def absence_problems(survey: Survey, rules: HealingRules) -> Iterator[Problem]:
     if able := [node for node in gone if not why_needed(state, node, rules.quorum.needed_at)]:
         text = f"garbage collection and some changes of settings wait for {', '.join(able)}"
         if rules.is_on:
-            yield Problem("warning", f"{text} until `healing.out_after_s` has passed, or `dynafs ring out {able[0]}`")
+            when = _about(max(map(survey.timetables.out_at_ms, able)))
+            yield Problem("warning", f"{text} until self-healing steps in{when}, or `dynafs ring out {able[0]}`")
         else:
             action = f"{TURN_ON}, or `dynafs ring out {able[0]}`"
             yield Problem("warning", f"{text}, since self-healing is off; to go on without, {action}", action)
@@ -62,8 +64,13 @@ def _rebuild_problem(survey: Survey, nodes: list[str], rules: HealingRules) -> P
         return Problem("degraded", f"{data} is not rebuilt, since self-healing is off", TURN_ON)
     if any(_is_blocked(health, nodes) for health in survey.healths.values()):
         return None  # it is due, and that node says what stands in its way
-    when = "`healing.rebuild_after_s` has passed" if view.is_stable else "the ring has finished its change"
-    return Problem("degraded", f"{data} will be rebuilt on the others when {when}")
+    when = _about(survey.timetables.rebuild_at_ms()) if view.is_stable else " when the ring has finished its change"
+    return Problem("degraded", f"{data} will be rebuilt on the others{when}")
+
+
+def _about(unix_ms: int) -> str:
+    """Return a time as a remark, whose change is no news for webhooks (`notices.damper`)."""
+    return f", at about {utc_minute(unix_ms)}" if unix_ms else ""
 
 
 def _is_blocked(health: NodeHealth, nodes: Sequence[str]) -> bool:
@@ -81,8 +88,8 @@ def hidden_problems(view: RingView, buckets: Mapping[str, QuorumPolicy], default
         return []
     named = ", ".join(names[:NAMED_BUCKETS_MAX]) + (" and more" if len(names) > NAMED_BUCKETS_MAX else "")
     text = (
-        f"{', '.join(sorted(view.out))} may have the only record of a file in {named}, which acknowledge writes at few "
-        "nodes: these buckets cannot be deleted, and some of their space is not freed"
+        f"{', '.join(sorted(view.out))} may have the only record of an object in {named}, which acknowledge writes at "
+        "few nodes: these buckets cannot be deleted, and some of their space is not freed"
     )
     removal = give_up(view.state, min(view.out))
     return [Problem("warning", text, removal and f"bring it back, or give it up: {removal}")]

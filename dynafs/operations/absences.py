@@ -21,6 +21,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.operations.maintenance import check_known
 from dynafs.operations.rebuilds import Rebuilds
+from dynafs.operations.timetable import Outages, Timetable
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock
 from dynafs.quorum import QuorumPolicy
@@ -57,6 +58,7 @@ class AbsenceKeeper:
         #: {required member that is not up, or this node if its disk is gone: since when, by the monotonic clock}
         self._missed_s: dict[str, float] = {}
         self._unmet: tuple[str, ...] = ()
+        self._outages = Outages(cluster, clock)
         self.job = jobs.add("absences", self._work, None)
 
     def register(self, dispatcher: Dispatcher) -> None:
@@ -72,11 +74,20 @@ class AbsenceKeeper:
 
     def note_missed(self, nodes: Iterable[str]) -> None:
         """Take the members that are not up now. Called about once a second."""
+        self._outages.look()
         missed = (*nodes, self._cluster.me) if self._disk.progress.failure else nodes
         now_s, before = self._clock.monotonic_s(), self._missed_s
         self._missed_s = {node: before.get(node, now_s) for node in missed if node not in self._cluster.view.out}
         if self._missed_s.keys() - before.keys():
             self.job.run_soon(self._pause_s)
+
+    def timetable(self) -> Timetable:
+        """Return since when this node misses members, and when it would go on without them."""
+        outages, now_ms, now_s = self._outages.look(), self._clock.wall_ms(), self._clock.monotonic_s()
+        since_ms = {node: now_ms - 1000 * (now_s - since_s) for node, since_s in self._missed_s.items()}
+        since_ms |= {node: one.since_ms for node, one in outages.items()}
+        out_at_ms = {node: int(one + 1000 * self._patience_s(node)) for node, one in since_ms.items()}
+        return Timetable(outages, out_at_ms, self._rebuilds.due_at_ms())
 
     def wake(self) -> None:
         """Run now if the ring state calls for it."""
@@ -144,10 +155,12 @@ class AbsenceKeeper:
         return {node: int(now_s - since_s) for node, since_s in self._missed_s.items()}
 
     def _is_due(self, node: str, absent_s: float) -> bool:
+        return absent_s >= self._patience_s(node)
+
+    def _patience_s(self, node: str) -> float:
         # A leave may be waiting for the space that collection can free only without the member.
         is_leaving = node not in self._cluster.ring.zones
-        after_s = min(self._out_after_s, self._cluster.limits.grace_s) if is_leaving else self._out_after_s
-        return absent_s >= after_s
+        return min(self._out_after_s, self._cluster.limits.grace_s) if is_leaving else self._out_after_s
 
     async def _work(self, job: Job) -> None:
         cluster, view = self._cluster, self._cluster.view

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from dynafs import __version__
 from dynafs.api.operating.jobs import Census, JobStatus
 from dynafs.api.operating.status import Problem
 from dynafs.errors import DynafsError, PeerOutdated, PeerUnreachable, failure_code
@@ -21,6 +22,7 @@ from dynafs.observe.failures import Failing, Failures, sendable
 from dynafs.operations.copies import CopyInspector
 from dynafs.operations.node_reports import decode_report
 from dynafs.operations.node_status import NodeReport, StatusSurvey
+from dynafs.operations.timetable import Timetable, Timetables
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
 from dynafs.ring.view import RingView
@@ -29,6 +31,8 @@ from dynafs.wire.messages.operations import ReadHealth, Report
 
 #: Time without progress after which a repair has stalled, in multiples of `timeouts.request_s`.
 STALL_TIMEOUTS = 5
+#: {wire version: the only release that has it}, for those that do not report theirs.
+EARLIER_RELEASES = {5: "0.2.0", 6: "0.3.0", 7: "0.4.0", 8: "0.5.0"}
 
 
 class Directory(msgspec.Struct, frozen=True):
@@ -89,6 +93,8 @@ class NodeHealth(msgspec.Struct, frozen=True):
     aside: str = ""
     clock_behind_ms: int = 0
     deleted: Waiting = Waiting()
+    release: str = ""
+    timetable: Timetable = Timetable()
 
 
 class Survey(NamedTuple):
@@ -105,6 +111,18 @@ class Survey(NamedTuple):
     def silent(self) -> dict[str, str]:
         """{member that does not answer: error code}"""
         return {node: one.problem for node, one in self.reports.items() if one.problem}
+
+    @property
+    def releases(self) -> dict[str, str]:
+        """{member that answers: its release}"""
+        return {
+            node: one.release for node, one in self.healths.items() if one.release and not self.reports[node].problem
+        }
+
+    @property
+    def timetables(self) -> Timetables:
+        """What the nodes know of the times of absences."""
+        return Timetables(self.view, {node: one.timetable for node, one in self.healths.items()})
 
     @property
     def directories(self) -> dict[str, Directory]:
@@ -189,6 +207,7 @@ class OwnHealth(NamedTuple):
     aside: Callable[[], str]
     deleted: Callable[[], Waiting]
     unreached: Callable[[], Mapping[str, Mapping[str, str]]]
+    timetable: Callable[[], Timetable]
 
 
 class HealthSurvey:
@@ -230,6 +249,8 @@ class HealthSurvey:
             unreached={node: {at: sendable(why) for at, why in one.items()} for node, one in own.unreached().items()},
             aside=own.aside(),
             deleted=own.deleted(),
+            release=__version__,
+            timetable=own.timetable(),
             moving=[job for job, one in repairs.items() if one.is_moving(stall_s)],
             stalled={job: error for job, one in repairs.items() if (error := one.stall(stall_s))},
         )
@@ -262,4 +283,9 @@ class HealthSurvey:
                 return NodeHealth(error=failure_code(error))
 
         names = sorted(nodes)
-        return dict(zip(names, await asyncio.gather(*map(ask, names)), strict=True))
+        healths = await asyncio.gather(*map(ask, names))
+        return {node: self._with_release(node, one) for node, one in zip(names, healths, strict=True)}
+
+    def _with_release(self, node: str, health: NodeHealth) -> NodeHealth:
+        release = health.release or EARLIER_RELEASES.get(self._cluster.membership.wire_version(node), "")
+        return msgspec.structs.replace(health, release=release)

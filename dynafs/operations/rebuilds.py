@@ -61,6 +61,15 @@ class Rebuilds:
         elif state.away != before.away or state.ring.epoch != before.ring.epoch:
             self._not_before_s = -math.inf
 
+    def due_at_ms(self) -> int:
+        """Return when the data of the members that are out is due to be rebuilt, 0 if none waits for that."""
+        state, now_ms = self._consensus.state, self._clock.wall_ms()
+        out_ms = [state.away[node].since_ms for node in state.out if node not in state.ring.vacated]
+        if not out_ms:
+            return 0
+        not_before_ms = now_ms + 1000 * (self._not_before_s - self._clock.monotonic_s())
+        return int(max(min(now_ms, *out_ms) + 1000 * self._after_s, not_before_ms))
+
     async def step(self, *, is_on: bool) -> None:
         """Begin or cancel a change if one is due. is_on: whether members may be vacated. Raises DynafsError."""
         state, now_s = self._consensus.state, self._clock.monotonic_s()

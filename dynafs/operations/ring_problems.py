@@ -79,7 +79,7 @@ def access_key_problems(unreadable: Sequence[str]) -> list[Problem]:
 
 def room_problems(full: Sequence[str], cures: Mapping[str, str]) -> list[Problem]:
     """Return that these nodes, which have reached storage.hard_mark, take no new contents. cures: see `Survey`."""
-    effect = "it misses new copies, and uploads get 507 once too few nodes have room; free space or add nodes"
+    effect = "it misses new replicas, and uploads get 507 once too few nodes have room; free space or add nodes"
     return [
         Problem(
             "degraded",
@@ -112,7 +112,7 @@ def _outage(view: RingView, reports: Mapping[str, NodeReport]) -> Problem:
     cause = "too few of their owners serve, or this node refills"
     if short := unreadable_partitions(view, reports):
         cause = f"{counted(short, 'partition has', 'partitions have')} too few fragments on intact nodes"
-    return Problem("unavailable", f"broken: some files cannot be read or written: {cause}")
+    return Problem("unavailable", f"broken: some objects cannot be read or written: {cause}")
 
 
 def _decision_problems(survey: Survey, *, has_quorum: bool) -> Iterator[Problem]:
@@ -161,6 +161,7 @@ def _absences(survey: Survey, *, has_quorum: bool) -> Iterator[Problem]:
         state = cause or ("cannot be reached" if code == PeerUnreachable.code else f"does not answer ({code})")
         text = f"{what} {state}" + (f"; {', '.join(effects)}" if effects else "")
         text += "" if cause else dialled(survey, nodes)
+        text += _down_since(survey, nodes[0])
         return Problem("warning" if is_healed else "degraded", text, action)
 
     for node, action, cause in _exclusions(survey, sorted(left)):
@@ -193,6 +194,11 @@ def _exclusions(survey: Survey, nodes: Sequence[str]) -> Iterator[tuple[str, str
         elif node in survey.shut_out:
             # The nodes that refuse it report the remedy.
             yield node, "", "is shut out because of its key"
+
+
+def _down_since(survey: Survey, node: str) -> str:
+    outage = survey.timetables.outage(node)
+    return f"; {outage}" if outage and node not in survey.shut_out else ""
 
 
 def _out_in_words(view: RingView, nodes: Sequence[str]) -> list[str]:
@@ -287,13 +293,13 @@ def _placement_problems(view: RingView) -> Iterator[Problem]:
     zones, disks = view.ring.zones, view.ring.disks
     crowded = sum(len({zones[node] for node in owners}) < view.ring.n for owners in view.ring.owners)
     if crowded and len({zones[node] for node in zones if node not in view.ring.vacated}) >= view.ring.n:
-        text = f"{crowded} partitions have two copies in one zone; give the zones similar weights"
+        text = f"{crowded} partitions have two replicas in one zone; give the zones similar weights"
         commands = "`dynafs ring stage weight NODE WEIGHT`, then `dynafs ring commit`"
         yield Problem("warning", text, f"give the zones similar weights with {commands}")
     shared = sum(len({disks[node] for node in owners}) < view.ring.n for owners in view.ring.owners)
     # With too few disks no change helps, and scripts that wait for `ring check` would hang. `status` says it.
     if shared and disk_count(view.ring.members) >= view.ring.n:
-        text = f"{shared} partitions have two copies on one disk; the next change of the ring separates them"
+        text = f"{shared} partitions have two replicas on one disk; the next change of the ring separates them"
         member = view.ring.members[0]
         commands = f"`dynafs ring stage weight {member.node} {member.weight:g}`, then `dynafs ring commit`"
         yield Problem("warning", text, f"make any change of the ring, such as {commands}")

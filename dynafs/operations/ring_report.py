@@ -15,6 +15,7 @@ def member_statuses(survey: Survey, trips_s: Mapping[str, float]) -> list[Member
     view, reports, directories, shut_out = survey.view, survey.reports, survey.directories, survey.shut_out
     before = {member.node: member for member in view.state.ring.members}
     after = {member.node: member for member in view.ring.members}
+    releases, timetables = survey.releases, survey.timetables
     rows = []
     for node in sorted(view.nodes):
         member, report = after.get(node) or before[node], reports[node]
@@ -24,6 +25,7 @@ def member_statuses(survey: Survey, trips_s: Mapping[str, float]) -> list[Member
             phase = "J" if node not in before else "L" if node not in after else "M"
         owned = view.ring.loads.get(node, 0)
         space, directory = report.status.disk.space, directories.get(node, Directory(""))
+        outage = timetables.outage(node) if report.problem else None
         rows.append(
             MemberStatus(
                 node,
@@ -58,6 +60,9 @@ def member_statuses(survey: Survey, trips_s: Mapping[str, float]) -> list[Member
                 waits_for_room=report.status.waits_for_room,
                 absence="out" if node in view.out else "returning" if node in view.away else "",
                 is_vacated=node in view.vacated,
+                release=releases.get(node, ""),
+                down_since_unix_ms=outage.since_ms if outage else 0,
+                may_be_down_longer=outage is not None and not outage.is_seen,
             )
         )
     return rows

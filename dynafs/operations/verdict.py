@@ -96,6 +96,7 @@ def verdict_of(
         code_status(view, reports),
         LatestCensus(census.seen_by, census.finished_unix_ms, census.is_whole) if census else None,
         space=[*space],
+        releases=survey.releases,
     )
 
 

@@ -239,6 +239,7 @@ class OperationServices(HealingServices):
             unreached=self._ground.unreached,
             aside=self._past_losses.aside,
             deleted=self._waiting,
+            timetable=self.absences.timetable,
         )
         self.health = HealthSurvey(self.cluster, self.clock, self.surveyor, self.inspector, own)
         self.changes = Changes(self.health, self.newcomers, self.node_jobs, self.activity.log, self.usage)

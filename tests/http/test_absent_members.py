@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -74,7 +75,12 @@ async def test_a_member_is_put_out_by_hand_and_returns_by_itself(cluster, monkey
     for line in ("mb strong", "mb loose --available"):
         await run(cluster, line)
     await cluster.stop("n3")
-    await wait_for(cluster, "status", "wait for n3 until `healing.out_after_s` has passed, or `dynafs ring out n3`")
+    times = (
+        "down since (.{16}) UTC - .* wait for n3 until self-healing steps in, at about (.{16}) UTC, or `dynafs ring out"
+    )
+    down, out = map(datetime.fromisoformat, (await wait_for(cluster, "status", times)).groups())
+    assert out - down == timedelta(minutes=10)
+    assert datetime.now(UTC) - down.replace(tzinfo=UTC) < timedelta(minutes=2)
     assert await metrics(cluster) == [1, 0, 0, 0]
 
     for _ in range(2):
@@ -83,8 +89,8 @@ async def test_a_member_is_put_out_by_hand_and_returns_by_itself(cluster, monkey
     assert "n3 is out" in await run(cluster, "ring status")
     text = await run(cluster, "status", code=1)
     assert "the data of n3 cannot be rebuilt: too few disks are left" in text
-    assert "n3 may have the only record of a file in loose, which" in text
-    assert "out_after_s" not in text
+    assert "n3 may have the only record of an object in loose, which" in text
+    assert "steps in" not in text
     await run(cluster, "rb strong")
     assert "n3" in await run(cluster, "rb loose", code=1)
 
@@ -206,3 +212,12 @@ async def test_members_that_return_together_get_their_data_back_together(make_cl
     assert "returned" not in await run(cluster, "ring history")
     may_end.set()
     await wait_for(cluster, "ring history", "n4 returned, n5 returned")
+
+
+async def test_the_status_says_when_a_rebuild_begins(make_cluster):
+    cluster = make_cluster(count=4)
+    await cluster.start()
+    await cluster.stop("n4")
+    await run(cluster, "ring out n4")
+    found = await wait_for(cluster, "status", "will be rebuilt on the others, at about (.{16}) UTC")
+    assert timedelta(minutes=58) < datetime.fromisoformat(f"{found[1]}Z") - datetime.now(UTC) <= timedelta(hours=1)

@@ -128,7 +128,7 @@ async def test_code_stays_on_unless_the_copies_fit(cluster, monkeypatch) -> None
     await run(cluster, "ring clear")
     status = await run(cluster, "ring status")
     assert ("code 4+2" in status, "staged" in status) == (True, False)
-    assert "1.0 MiB more with 3 copies, limited by n1, n2, n3 or for 2.0 MiB of large" in status
+    assert "1.0 MiB more with 3 replicas, limited by n1, n2, n3 or for 2.0 MiB of large" in status
     await cluster.stop("n3")
     assert "start n3 first" in await run(cluster, "ring stage code off", code=1)
 

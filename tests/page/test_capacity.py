@@ -10,7 +10,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="session")
 async def test_capacity_fits_on_a_phone(open_page, expect):
     page = await open_page("/ui/cluster", viewport={"width": 360, "height": 1200})
     section = page.locator(".capacity")
-    await expect(section).to_contain_text(re.compile(r"Room for about [\d.]+ .iB more with 3 copies"))
+    await expect(section).to_contain_text(re.compile(r"Room for about [\d.]+ .iB more with 3 replicas"))
     await expect(section).to_contain_text("n1, n2, n3 share a file system")
     free = section.get_by_role("cell").last
     await expect(free).to_contain_text("iB")

@@ -112,7 +112,7 @@ async def test_more_copies_are_staged_after_a_join(
     page = await open_page("/ui/cluster/change", expected=("status of 409",))
 
     async def stage_four() -> None:
-        await page.get_by_role("button", name="More copies").click()
+        await page.get_by_role("button", name="More replicas").click()
         await page.get_by_role("spinbutton").fill("4")
         await page.get_by_role("button", name="Set").click()
 
@@ -122,7 +122,7 @@ async def test_more_copies_are_staged_after_a_join(
     await stage_four()
     await expect(page.get_by_text("a read will need 2 nodes (now 2) and a write 3 (now 2)")).to_be_visible()
     await page.get_by_role("button", name="Discard these changes").click()
-    await expect(page.get_by_text("3 copies of every file")).to_be_visible()
+    await expect(page.get_by_text("3 replicas of every object")).to_be_visible()
 
 
 async def test_erasure_code_is_staged_with_its_costs(open_page: OpenPage, expect: Any) -> None:
@@ -142,13 +142,13 @@ async def test_staged_changes_are_not_told_as_facts(open_page: OpenPage, expect:
     lines = await page.locator("p.row").all_inner_texts()
     await discard.click()
     await expect(discard).to_have_count(0)
-    assert lines[0].startswith("3 copies of every file")
+    assert lines[0].startswith("3 replicas of every object")
     assert lines[1].startswith("No erasure code; 4+2 after the commit")
 
 
 async def test_buttons_for_changes_have_an_outline(open_page: OpenPage, expect: Any) -> None:
     page = await open_page("/ui/cluster/change")
-    for name in ("Weight…", "Remove", "More copies…", "Use code 4+2"):
+    for name in ("Weight…", "Remove", "More replicas…", "Use code 4+2"):
         button = page.get_by_role("button", name=name).first
         await expect(button).to_be_visible()
         assert await button.evaluate("one => getComputedStyle(one).borderColor") != "rgba(0, 0, 0, 0)", name

@@ -19,9 +19,9 @@ async def test_census_and_details_show_fragments_and_what_survives(browser, expe
         await turn_code_on(cluster)
         await store(cluster, {"large.bin": os.urandom(600_000)})
         await page.goto("/ui/cluster")
-        await page.get_by_role("button", name="Count copies now").click()
+        await page.get_by_role("button", name="Count replicas now").click()
         await expect(page.locator(".census")).to_contain_text(
-            "1 coded, 0 whole, 0 degraded. The least protected file may not survive the loss of one disk, because "
+            "1 coded, 0 whole, 0 degraded. The least protected object may not survive the loss of one disk, because "
             "nodes share it."
         )
         await cluster.stop("n3")

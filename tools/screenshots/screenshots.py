@@ -183,7 +183,7 @@ async def shoot_cluster(studio: Studio) -> None:
         await session.post("/v1/ring/commit", json={"hash": plan["hash"]})
         page = await studio.open("cluster", {"width": 1200, "height": 900})
         await expect(page.get_by_text("n4 joined")).to_be_visible(timeout=JOIN_MS_MAX)
-        await page.get_by_role("button", name="Count copies now").click()
+        await page.get_by_role("button", name="Count replicas now").click()
         await expect(page.locator(".health")).to_contain_text("The census found all replicas", timeout=JOIN_MS_MAX)
         await studio.cluster.kill("n3")
         await session.put("/v1/buckets/scratch", json={"consistency": "available"})

@@ -44,7 +44,7 @@ class MemberStatus(Result, frozen=True):
     """A member as it reports itself.
 
     state: U or D for up or down, then N normal, J joining, L leaving, M staying in a ring that changes.
-    share: of all copies, 0 to 1. bytes: stored. clock_offset_ms: how far its clock is ahead of that of `seen_by`.
+    share: of all replicas, 0 to 1. bytes: stored. clock_offset_ms: how far its clock is ahead of that of `seen_by`.
     dead_bytes: the part of `bytes` that compaction has yet to free; null until it is counted after a start.
     http: HOST:PORT for clients. problem: code of why it did not answer, else empty.
     disk_bytes, free_bytes: of its file system; null if it is down or runs 0.1.0, whose `bytes` omit the index.
@@ -57,6 +57,8 @@ class MemberStatus(Result, frozen=True):
     is_refilling: it has yet to get back what it lost with a disk. is_shut_out: it runs, but its key is refused.
     waits_for_room: its disk is too full for what it gains in the ring change.
     absence: "out", "returning", or empty if it is in. is_vacated: the others have taken over its partitions.
+    release: of dynafs, empty if it does not answer. down_since_unix_ms: 0 if it is up, or if no node can tell.
+    may_be_down_longer: the nodes that tell have started since it went down.
     """
 
     node: str
@@ -91,6 +93,9 @@ class MemberStatus(Result, frozen=True):
     waits_for_room: bool = False
     absence: str = ""
     is_vacated: bool = False
+    release: str = ""
+    down_since_unix_ms: UnixMs = 0
+    may_be_down_longer: bool = False
 
 
 class MachineStatus(Result, frozen=True):
@@ -117,10 +122,10 @@ class MachineStatus(Result, frozen=True):
 class Capacity(Result, frozen=True):
     """How much more the cluster can store.
 
-    fits_bytes: of files with `n` copies, until the nodes in `limited_by` reach their hard mark; null if no node reports
-    its space. unknown: nodes that do not, so less may fit. shared: groups of nodes on one file system.
-    coded_fits_bytes, coded_limited_by: the same for large files under an erasure code; null and empty without one.
-    reweighted_fits_bytes: what would fit with weights by size, of large files under a code; null unless clearly more.
+    fits_bytes: of objects with `n` replicas, until the nodes in `limited_by` reach their hard mark; null if no node
+    reports its space. unknown: nodes that do not, so less may fit. shared: groups of nodes on one file system.
+    coded_fits_bytes, coded_limited_by: the same for large objects under an erasure code; null and empty without one.
+    reweighted_fits_bytes: what would fit with weights by size, of large objects under a code; null unless clearly more.
     """
 
     fits_bytes: Count | None
@@ -185,7 +190,7 @@ class PlannedTransfer(Result, frozen=True):
 
 
 class PlannedLoss(Result, frozen=True):
-    """What is left after the loss of a node or zone. kind: "node" or "zone". copies: {copies left: partitions}.
+    """What is left after the loss of a node or zone. kind: "node" or "zone". copies: {replicas left: partitions}.
     fragments: the fewest that are left of a coded chunk, null without a code."""
 
     kind: str
@@ -195,7 +200,7 @@ class PlannedLoss(Result, frozen=True):
 
 
 class PlannedQuorum(Result, frozen=True):
-    """Buckets with equal quorums, and what a change of the number of copies makes of those.
+    """Buckets with equal quorums, and what a change of the number of replicas makes of those.
 
     buckets: the first ten names. is_default: the quorum also applies to new buckets, access keys and multipart uploads.
     """
@@ -212,7 +217,7 @@ class PlannedQuorum(Result, frozen=True):
 class RingPlan(ResultWithKeys, frozen=True):
     """What the staged changes would take.
 
-    epoch: of the newest ring, which the plan changes. hash: names the plan for its commit. moves: copies of partitions
+    epoch: of the newest ring, which the plan changes. hash: names the plan for its commit. moves: partition replicas
     that change their node; moves_min: the least that any plan needs. imbalance: how far the fullest node is above its
     share, 0 for not at all. keys: {new node: fingerprint of the key that the commit accepts}. n, w: after the
     change. quorums: empty unless n differs from n_before. coding: null unless the ring has or gets fragments;

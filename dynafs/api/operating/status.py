@@ -65,6 +65,7 @@ class ClusterStatus(Result, frozen=True):
     summary: the verdict as a sentence. problems: the worst first. next_step: empty if there is nothing to do.
     survives: what can be lost in addition to what is missing now; null while data cannot be read.
     space: sentences about deleted data that waits, and about incomplete uploads.
+    releases: {node that answers: its release of dynafs}.
     """
 
     seen_by: str
@@ -81,3 +82,4 @@ class ClusterStatus(Result, frozen=True):
     coding: CodeStatus | None
     census: LatestCensus | None
     space: list[str] = []
+    releases: dict[str, str] = {}

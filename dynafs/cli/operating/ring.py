@@ -11,6 +11,7 @@ from dynafs.api.operating.placement import Places
 from dynafs.api.operating.ring import Capacity, MachineStatus, MemberStatus, RingHistory, RingStatus
 from dynafs.api.times import local_time
 from dynafs.cli.connection import Connection, connected
+from dynafs.cli.inspection.releases import releases_in_words
 from dynafs.cli.operating.coding import conversion_in_words, tolerance_in_words
 from dynafs.cli.operating.healing import add_healing_commands
 from dynafs.cli.operating.progress import progress_in_words
@@ -93,7 +94,7 @@ def _print_nodes(nodes: list[MemberStatus]) -> None:
         "state",
         "zone",
         "weight",
-        "copies",
+        "replicas",
         "share",
         "stored",
         "epoch",
@@ -120,12 +121,14 @@ def _print_nodes(nodes: list[MemberStatus]) -> None:
 
 
 def _print_status(found: RingStatus, *, with_nodes: bool = False) -> None:
-    copies = counted(found.n, "copy", "copies")
+    copies = counted(found.n, "replica")
     out.say(f"epoch {found.epoch}, {counted(found.partitions, 'partition')} x {copies}, seen by {found.seen_by}")
     if found.machines:
         _print_machines(found.machines, found.nodes)
     if listed := [node for node in found.nodes if with_nodes or not node.machine]:
         _print_nodes(listed)
+    for line in releases_in_words({node.node: node.release for node in found.nodes if node.release}):
+        out.say(f"release {line}")
     _print_absences(found.nodes)
     drained = {one.machine for one in found.machines if one.is_draining}
     for node in found.nodes:
@@ -158,6 +161,9 @@ def _print_change(found: RingStatus) -> None:
 
 def _print_absences(nodes: list[MemberStatus]) -> None:
     for node in nodes:
+        if node.down_since_unix_ms:
+            doubt = " or earlier" if node.may_be_down_longer else ""
+            out.say(f"{node.node} has been down since {local_time(node.down_since_unix_ms)}{doubt}")
         if node.absence:
             rebuilt = "; the others have taken over its data" if node.is_vacated else ""
             out.say(f"{node.node} is {node.absence}{rebuilt}")
@@ -189,12 +195,12 @@ def _print_capacity(found: Capacity, machines: list[MachineStatus]) -> None:
     if found.fits_bytes is not None:
         room = f"room for {'at most' if found.unknown else 'about'} {human_size(found.fits_bytes)} more"
         out.say(
-            f"{room if found.fits_bytes else 'no room for more files'} with {found.n} "
-            f"{'copy' if found.n == 1 else 'copies'}, limited by {', '.join(found.limited_by)}"
+            f"{room if found.fits_bytes else 'no room for more objects'} with {found.n} "
+            f"{'replica' if found.n == 1 else 'replicas'}, limited by {', '.join(found.limited_by)}"
         )
     if found.coded_fits_bytes:
         limiting = ", ".join(found.coded_limited_by)
-        out.say(f"or for {human_size(found.coded_fits_bytes)} of large, erasure-coded files, limited by {limiting}")
+        out.say(f"or for {human_size(found.coded_fits_bytes)} of large, erasure-coded objects, limited by {limiting}")
     if found.reweighted_fits_bytes:
         out.say(f"with weights by size, about {human_size(found.reweighted_fits_bytes)}: `dynafs ring stage weights`")
     for nodes in found.shared:
@@ -215,7 +221,7 @@ def _state_in_words(state: str) -> str:
 def check(connection: Connection) -> None:
     """List problems of the ring.
 
-    Exit code 0: none; 1: some; 2: some files cannot be read or written.
+    Exit code 0: none; 1: some; 2: some objects cannot be read or written.
     """
     found = connection.talk(lambda client: client.ring_status())
     connection.show(found, _print_problems)
@@ -274,9 +280,9 @@ def _when(unix_ms: int) -> str:
 @connected
 def locate(
     connection: Connection,
-    target: Annotated[str, path_argument("A file, whether or not it exists.")],
+    target: Annotated[str, path_argument("An object, whether or not it exists.")],
 ) -> None:
-    """Show the owners and fallbacks of a file.
+    """Show the owners and fallbacks of an object.
 
     Also prints a curl command for each owner.
     """

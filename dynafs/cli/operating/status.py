@@ -10,6 +10,7 @@ from dynafs.api.operating.jobs import RunningTransfer
 from dynafs.api.operating.status import ClusterStatus, Disk
 from dynafs.api.times import local_time
 from dynafs.cli.connection import Connection, connected
+from dynafs.cli.inspection.releases import releases_in_words
 from dynafs.cli.operating.coding import conversion_in_words, tolerance_in_words
 from dynafs.cli.operating.progress import progress_in_words
 from dynafs.cli.output import EXIT_USAGE, fail, human_size, usage_errors
@@ -78,9 +79,10 @@ def _print_probe(found: ProbeReport) -> None:
 
 
 def _print_verdict(found: ClusterStatus | ProbeReport) -> None:
-    out.print(
-        marked(VERDICTS.get(found.verdict, BROKEN)[0], found.verdict), f" {found.summary}", sep=":", soft_wrap=True
-    )
+    colour = VERDICTS.get(found.verdict, BROKEN)[0]
+    if colour == "green" and isinstance(found, ClusterStatus) and not (found.survives and found.survives.disks):
+        colour = "yellow"
+    out.print(marked(colour, found.verdict), f" {found.summary}", sep=":", soft_wrap=True)
     _print_some("  - ", [one.text for one in found.problems])
 
 
@@ -133,6 +135,7 @@ def _facts(found: ClusterStatus) -> dict[str, list[str]]:
             kind = "" if coded_bytes is None else " of large objects"
             facts["Room"].append(f"about {human_size(room_bytes)}{kind} after `dynafs ring stage weights`")
     facts["Space"] = found.space
+    facts["Release"] = releases_in_words(found.releases)
     if found.census is not None and found.census.is_whole:
         facts["Census"] = [f"found all replicas at {local_time(found.census.finished_unix_ms)}"]
     return facts | {"Running": _background(found) or ["nothing"]}

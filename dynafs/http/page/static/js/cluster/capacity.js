@@ -36,7 +36,7 @@ export function fillLevel({ node, disk_bytes: total, free_bytes: free }) {
 
 /** @param {Capacity} capacity @param {NodeStatus[]} rows */
 function summary({ fits_bytes: fits, n, limited_by: limiting, unknown, shared, coded_fits_bytes: coded, coded_limited_by: codedLimiting = [], reweighted_fits_bytes: reweighted }, rows) {
-  const room = fits ? `Room for ${unknown.length ? "at most" : "about"} ${size(fits)} more` : "No room for more files";
+  const room = fits ? `Room for ${unknown.length ? "at most" : "about"} ${size(fits)} more` : "No room for more objects";
   const acrossRows = shared.filter((nodes) => !rows.some(({ whole }) => nodes.every((node) => whole?.nodes.includes(node))));
   const remarks = acrossRows.map((nodes) => `${nodes.join(", ")} share a file system.`);
   if (reweighted) remarks.push(`With weights by size, about ${size(reweighted)} would fit.`);
@@ -44,8 +44,8 @@ function summary({ fits_bytes: fits, n, limited_by: limiting, unknown, shared, c
   return h(
     "div",
     {},
-    fits !== null && h("p", {}, h("strong", { class: fits ? "" : "bad" }, room), ` with ${counted(n, "copy", "copies")}, limited by ${limiting.join(", ")}.`),
-    coded ? h("p", {}, h("strong", {}, `Or for ${size(coded)}`), ` of large, erasure-coded files, limited by ${codedLimiting.join(", ")}.`) : null,
+    fits !== null && h("p", {}, h("strong", { class: fits ? "" : "bad" }, room), ` with ${counted(n, "replica")}, limited by ${limiting.join(", ")}.`),
+    coded ? h("p", {}, h("strong", {}, `Or for ${size(coded)}`), ` of large, erasure-coded objects, limited by ${codedLimiting.join(", ")}.`) : null,
     h("p", { class: "soft" }, remarks.join(" ")),
   );
 }

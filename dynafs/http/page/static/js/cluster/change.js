@@ -61,7 +61,7 @@ function stageSection(status, plan, draw) {
     heading(1, "Choose changes"),
     staged.length > 0 && h("ul", { class: "staged" }, staged, h("li", {}, h("button", { onclick: () => clear(draw) }, "Discard these changes"))),
     h("ul", { class: "members" }, rows),
-    h("p", { class: "row" }, copiesInWords(plan), h("button", { onclick: () => raiseCopies(plan, draw) }, "More copies…")),
+    h("p", { class: "row" }, copiesInWords(plan), h("button", { onclick: () => raiseCopies(plan, draw) }, "More replicas…")),
     h("p", { class: "row" }, codeInWords(plan), h("button", { onclick: () => stage({ kind: "code", code: code ? "off" : "4+2" }, draw) }, code ? (plan.coding.code_before ? "Turn the code off" : "Leave it off") : "Use code 4+2")),
     h("p", { class: "row" }, weightsInWords(status), h("button", { onclick: () => stage({ kind: "weights" }, draw) }, "Follow disk sizes")),
     joins.length > 0 ? h("p", { class: "row" }, joins) : h("p", { class: "soft" }, "To add a node, run ", h("code", {}, "dynafs join-token"), " on a member and ", h("code", {}, "dynafs serve --data DIR --join TOKEN"), " on the new machine. It then appears here."),
@@ -77,14 +77,14 @@ function weightsInWords({ capacity }) {
 /** @param {any} plan */
 function copiesInWords({ n, n_before, coding }) {
   const before = n_before ?? n;
-  const now = `${counted(before, "copy", "copies")} of ${coding?.code_before ? "small and compressible files" : "every file"}`;
+  const now = `${counted(before, "replica")} of ${coding?.code_before ? "small and compressible objects" : "every object"}`;
   return n === before ? now : `${now}; ${n} after the commit`;
 }
 
 /** @param {any} plan */
 function codeInWords({ coding }) {
   const { code = "", code_before: before = "" } = coding ?? {};
-  const now = before ? `Large files use the erasure code ${before}` : "No erasure code";
+  const now = before ? `Large objects use the erasure code ${before}` : "No erasure code";
   return code === before ? now : `${now}; ${code || "none"} after the commit`;
 }
 
@@ -104,10 +104,10 @@ async function reweigh({ node, weight }, draw) {
 async function raiseCopies(plan, draw) {
   const least = plan.n_before + 1;
   const field = h("input", { type: "number", min: least, step: 1, value: Math.max(least, Math.min(3, plan.nodes.length)), required: true, autofocus: true });
-  const hint = h("span", { class: "soft" }, "Each copy needs a disk of its own, so add the nodes first. The number cannot be lowered again.");
+  const hint = h("span", { class: "soft" }, "Each replica needs a disk of its own, so add the nodes first. The number cannot be lowered again.");
   const json = await ask({
-    title: "Copies of every file", submit: "Set",
-    content: [h("label", { class: "field" }, h("span", {}, "Copies"), field, hint)],
+    title: "Replicas of every object", submit: "Set",
+    content: [h("label", { class: "field" }, h("span", {}, "Replicas"), field, hint)],
     read: () => ({ kind: "copies", copies: Number(field.value) }),
   });
   if (json) await stage(json, draw);
@@ -139,7 +139,7 @@ function planSection(status, plan) {
     h("div", { class: "before-after" }, picture("before", "nodes now"), icon("right"), picture("after", "nodes then")),
     h("p", {}, movesInWords(plan)),
     plan.coding && plannedCode(plan.coding),
-    plan.quorums.length > 0 && h("p", {}, `Copies go from ${plan.n_before} to ${plan.n} and cannot be lowered again.`),
+    plan.quorums.length > 0 && h("p", {}, `Replicas go from ${plan.n_before} to ${plan.n} and cannot be lowered again.`),
     plan.quorums.map((/** @type {any} */ one) => h("p", {}, quorumInWords(one))),
     plan.warnings.map((/** @type {string} */ text) => h("p", { class: "attention" }, asSentence(text))),
     !plan.coding && h("ul", { class: "losses" }, lossesInWords(plan.losses).map(({ text, isGrave }) => h("li", { class: isGrave ? "attention" : "" }, icon(isGrave ? "warning" : "check"), text))),
@@ -149,8 +149,8 @@ function planSection(status, plan) {
 /** @param {any} plan */
 function movesInWords({ moves, moves_bytes: bytes, coding }) {
   const slots = coding?.slot_moves ? `, with ${counted(coding.slot_moves, "slot")} of fragments` : "";
-  if (!moves && !slots) return coding?.effects.length ? "Files stay readable and writable." : "No data moves.";
-  return `${counted(moves, "copy of a partition moves", "copies of partitions move")}${slots}, about ${size(bytes)}. Files stay readable and writable.`;
+  if (!moves && !slots) return coding?.effects.length ? "Objects stay readable and writable." : "No data moves.";
+  return `${counted(moves, "replica of a partition moves", "replicas of partitions move")}${slots}, about ${size(bytes)}. Objects stay readable and writable.`;
 }
 
 /** @param {{r: number, w: number, r_before: number, w_before: number, is_default: boolean, bucket_count: number, buckets: string[]}} one */
@@ -179,7 +179,7 @@ function lossesInWords(losses) {
   }
   return [...byCopies].sort(([a], [b]) => a - b).map(([least, names]) => {
     const lost = byCopies.size === 1 ? "Whichever single node or zone is lost then" : `Without ${new Intl.ListFormat("en", { type: "disjunction" }).format(names)}`;
-    return { isGrave: least === 0, text: `${lost}, ${least ? `every file keeps at least ${counted(least, "copy", "copies")}` : "some files have no copy left"}.` };
+    return { isGrave: least === 0, text: `${lost}, ${least ? `every object keeps at least ${counted(least, "replica")}` : "some objects have no replica left"}.` };
   });
 }
 

@@ -33,7 +33,7 @@ export function codeSection({ code, survives, is_converted: isConverted, left_by
     "section",
     {},
     h("h2", {}, `Erasure code ${code || "off"}`),
-    h("p", {}, isConverted ? "The conversion is finished." : `Converting to ${code ? "fragments" : "whole copies"}: ${rest}.`),
+    h("p", {}, isConverted ? "The conversion is finished." : `Converting to ${code ? "fragments" : "whole replicas"}: ${rest}.`),
     waits.map((text) => h("p", { class: "attention" }, text)),
     h("p", { class: "soft" }, `With nothing missing, ${toleranceInWords(survives)}.`),
   );

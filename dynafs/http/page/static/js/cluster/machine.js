@@ -8,7 +8,7 @@ import { follow } from "../repeat.js";
 import { spaceFacts } from "./capacity.js";
 import { machineRows, pathOf } from "./machines.js";
 import { actions } from "./node.js";
-import { stateInWords } from "./overview.js";
+import { stateFacts, stateInWords } from "./overview.js";
 
 /** @typedef {import("./ring.js").NodeStatus} NodeStatus */
 
@@ -35,7 +35,7 @@ export function showMachine({ view, route, signal }) {
 
 /** @param {NodeStatus} row */
 function facts(row) {
-  const rows = [["State", stateInWords(row)], ["Zone", row.zone], ["Share", `${(row.share * 100).toFixed(1)} %`], ...spaceFacts(row)];
+  const rows = [...stateFacts(row), ["Zone", row.zone], ["Share", `${(row.share * 100).toFixed(1)} %`], ...spaceFacts(row)];
   return h("dl", { class: "facts" }, rows.flatMap(([title, value]) => [h("dt", {}, title), h("dd", {}, value)]));
 }
 

@@ -25,6 +25,7 @@ export function machineRows({ nodes, machines = [] }) {
       ...first, ...whole, whole, node: whole.machine,
       state: up.every((one) => one.state === first.state) ? first.state : "UM",
       is_refilling: up.some((one) => one.is_refilling),
+      release: [...new Set(up.map((one) => one.release).filter(Boolean))].join(", "),
       partitions: sum(own.map((one) => one.partitions)),
       started_unix_ms: Math.max(...own.map((one) => one.started_unix_ms)),
       dead_bytes: known("dead_bytes"), saved_bytes: known("saved_bytes"),

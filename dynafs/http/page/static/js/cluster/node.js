@@ -9,7 +9,7 @@ import { follow } from "../repeat.js";
 import { spaceFacts } from "./capacity.js";
 import { jobsSection } from "./jobs.js";
 import { pathOf } from "./machines.js";
-import { stateInWords } from "./overview.js";
+import { stateFacts } from "./overview.js";
 
 /** @typedef {import("./ring.js").NodeStatus} NodeStatus */
 
@@ -45,7 +45,7 @@ function absence({ node, problem, machine, path, path_problem: pathProblem }, { 
     ? `${node} cannot be reached from ${seenBy}. It may be stopped, or cut off by the network.`
     : `${node} does not answer ${seenBy} (${problem.replaceAll("_", " ")}). Its log may say why.`;
   const cause = pathProblem ? `The disk ${path} of ${machine} has failed: ${pathProblem}` : silence;
-  const effect = hasQuorum ? "Reads and writes go on, with fewer copies." : "Too few nodes are up: some files cannot be read or written.";
+  const effect = hasQuorum ? "Reads and writes go on, with fewer replicas." : "Too few nodes are up: some objects cannot be read or written.";
   return h("section", { class: `health ${hasQuorum ? "attention" : "bad"}`, role: "status" }, icon("warning"), h("div", {}, h("strong", {}, cause), h("p", {}, effect)));
 }
 
@@ -55,7 +55,7 @@ function remedies({ node, machine, path }, hasQuorum) {
   /** @param {string} title @param {import("../element.js").Child[]} text @param {HTMLElement} [more] */
   const remedy = (title, text, more) => h("li", {}, h("strong", {}, title), h("p", { class: "soft" }, text), more);
   const leave = hasQuorum
-    ? [h("a", { href: "/ui/cluster/change" }, "Change the ring"), " to remove it, and add another node if too few would be left for all copies."]
+    ? [h("a", { href: "/ui/cluster/change" }, "Change the ring"), " to remove it, and add another node if too few would be left for all replicas."]
     : ["If the other nodes that are down cannot return either, see ", code("dynafs ring recover --help"), "."];
   if (machine) {
     return h(
@@ -88,10 +88,10 @@ function shellWord(text) {
 function facts(one, seenBy) {
   /** @type {[string, string][]} */
   const rows = [
-    ["State", stateInWords(one)],
+    ...stateFacts(one),
     ["Zone", one.zone],
     ["Weight", String(one.weight)],
-    ["Copies of partitions", `${count(one.partitions)} (${(one.share * 100).toFixed(1)} %)`],
+    ["Replicas of partitions", `${count(one.partitions)} (${(one.share * 100).toFixed(1)} %)`],
   ];
   if (one.machine) rows.push(["Machine", one.disk ? `${one.machine}, disk ${one.disk}` : one.machine]);
   if (one.path) rows.push(["Data directory", one.path]);
@@ -132,8 +132,8 @@ export function actions(one, draw) {
     confirmByTyping({
       title: `Restart ${one.node}`, name: one.node, submit: "Restart",
       text: one.whole
-        ? "All its nodes restart at once. Requests fail meanwhile unless other machines have enough copies; a drain checks that."
-        : "Requests under way on this node are finished first. Others serve its files meanwhile.",
+        ? "All its nodes restart at once. Requests fail meanwhile unless other machines have enough replicas; a drain checks that."
+        : "Requests under way on this node are finished first. Others serve its objects meanwhile.",
       act: () => call("POST", `${path}/restart`),
     });
   /** @param {string} title @param {string} text @param {HTMLElement} button */

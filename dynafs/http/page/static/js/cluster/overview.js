@@ -48,19 +48,20 @@ export function showCluster({ view, signal }) {
 /** @param {any} status @param {Incoming[]} incoming */
 function nodesSection(status, incoming) {
   const shown = machineRows(status);
-  const head = [firstTitle(shown), "State", "Zone", "Share", "Started"];
+  const head = [firstTitle(shown), "State", "Zone", "Release", "Share", "Started"];
   const rows = shown.map((one) =>
     h(
       "tr",
       {},
       h("th", { scope: "row" }, h("a", { href: `/ui/${pathOf(one)}` }, one.node)),
-      h("td", { class: one.problem ? "bad" : one.is_draining || one.whole?.down.length ? "attention" : "" }, stateInWords(one)),
+      h("td", { class: one.problem ? "bad" : one.is_draining || one.whole?.down.length ? "attention" : "" }, stateInWords(one), downSince(one) && h("div", { class: "soft" }, `${one.absence ? "down since" : "since"} ${downSince(one)}`)),
       h("td", {}, one.zone),
+      h("td", {}, one.release || "–"),
       h("td", { class: "number" }, `${(one.share * 100).toFixed(1)} %`),
       h("td", { class: "number", title: one.started_unix_ms ? moment(one.started_unix_ms) : "" }, one.problem ? "–" : ago(one.started_unix_ms)),
     ),
   );
-  const table = h("table", { class: "table" }, h("thead", {}, h("tr", {}, head.map((text, i) => h("th", { scope: "col", class: i > 2 ? "number" : "" }, text)))), h("tbody", {}, rows));
+  const table = h("table", { class: "table" }, h("thead", {}, h("tr", {}, head.map((text, i) => h("th", { scope: "col", class: i > 3 ? "number" : "" }, text)))), h("tbody", {}, rows));
   const up = status.nodes.filter((/** @type {NodeStatus} */ one) => !one.problem).length;
   const waiting = waitingNames(status, Object.keys(status.waiting));
   return h(
@@ -75,6 +76,17 @@ function nodesSection(status, incoming) {
         h("p", { class: "soft" }, `${waiting.join(", ")} can join: `, h("a", { href: "/ui/cluster/change" }, "add it to the ring")),
     ),
   );
+}
+
+/** @param {NodeStatus} one @returns {string} empty if it is up, or if no node can tell */
+function downSince({ down_since_unix_ms: sinceMs, may_be_down_longer: mayBeLonger }) {
+  return sinceMs ? `${moment(sinceMs)}${mayBeLonger ? " or earlier" : ""}` : "";
+}
+
+/** @param {NodeStatus} one @returns {[string, string][]} the first facts of a node or machine */
+export function stateFacts(one) {
+  const facts = { State: stateInWords(one), "Down since": downSince(one), Release: one.release ?? "" };
+  return Object.entries(facts).filter(([, value]) => value);
 }
 
 /** @param {NodeStatus} one */
@@ -103,7 +115,7 @@ function moving(status, incoming) {
       h("span", { class: "number soft" }, `${count(one.done ?? 0)} of ${counted(one.partitions, "partition")}, ${size(stored)} stored`),
     );
   });
-  const text = rows.length ? "New owners fetch their data. Files stay readable and writable." : "All data is in place. The nodes take the new ring into use.";
+  const text = rows.length ? "New owners fetch their data. Objects stay readable and writable." : "All data is in place. The nodes take the new ring into use.";
   return h("section", {}, h("h2", {}, "Moving to the next ring"), h("p", { class: "soft" }, text), h("ul", { class: "moving" }, rows));
 }
 
@@ -149,10 +161,10 @@ function censusSection(census) {
       noteFailure(error);
     }
   };
-  const button = h("button", { onclick: start }, "Count copies now");
+  const button = h("button", { onclick: start }, "Count replicas now");
   const text = census
-    ? `${counted(total(census.files), "file")} and ${counted(total(census.chunks), "chunk")}, counted ${ago(census.finished_unix_ms)} in ${duration((census.finished_unix_ms - census.started_unix_ms) / 1000)}.`
-    : "A census looks at every node's disk and counts the good copies of everything.";
+    ? `${counted(total(census.files), "object")} and ${counted(total(census.chunks), "chunk")}, counted ${ago(census.finished_unix_ms)} in ${duration((census.finished_unix_ms - census.started_unix_ms) / 1000)}.`
+    : "A census looks at every node's disk and counts the good replicas of everything.";
   return h("section", { class: "census" }, h("div", {}, h("h2", {}, "Census"), h("p", { class: "soft" }, text), census && protection(census), census && copiesTable(census)), button);
 }
 
@@ -161,7 +173,7 @@ function protection({ forms, survives, hardware, lacking }) {
   if (!survives) return null;
   const hasFragments = forms.coded || lacking.some((/** @type {{fragments: number | null}} */ one) => one.fragments !== null);
   const chunks = hasFragments ? `Chunks: ${Object.entries(forms).map(([form, number]) => counted(number, form, form)).join(", ")}. ` : "";
-  return h("p", { class: "soft" }, `${chunks}The least protected file ${survivalInWords(survives, hardware)}.`);
+  return h("p", { class: "soft" }, `${chunks}The least protected object ${survivalInWords(survives, hardware)}.`);
 }
 
 /** @param {Record<string, number>} counts {copies: how many things have so many} */
@@ -177,12 +189,12 @@ function copiesTable({ files, chunks, n }) {
     h(
       "tr",
       { class: Number(copies) < n ? "attention" : "" },
-      h("th", { scope: "row" }, counted(Number(copies), "copy", "copies")),
+      h("th", { scope: "row" }, counted(Number(copies), "replica")),
       h("td", { class: "number" }, count(files[copies] ?? 0)),
       h("td", { class: "number" }, count(chunks[copies] ?? 0)),
     ),
   );
-  const head = h("tr", {}, h("th", { scope: "col" }, "With"), h("th", { scope: "col", class: "number" }, "Files"), h("th", { scope: "col", class: "number" }, "Chunks"));
+  const head = h("tr", {}, h("th", { scope: "col" }, "With"), h("th", { scope: "col", class: "number" }, "Objects"), h("th", { scope: "col", class: "number" }, "Chunks"));
   return h("table", { class: "table narrow" }, h("thead", {}, head), h("tbody", {}, rows));
 }
 

@@ -15,7 +15,8 @@ const GAP = 0.018;
  * @property {number | null} dead_bytes @property {number | null} disk_bytes @property {number | null} free_bytes
  * @property {number | null} [index_free_bytes] @property {number | null} [saved_bytes]
  * @property {number | null} [round_trip_ms] @property {string} [path] @property {string} [path_problem]
- * @property {boolean} [is_refilling]
+ * @property {boolean} [is_refilling] @property {string} [release]
+ * @property {number} [down_since_unix_ms] @property {boolean} [may_be_down_longer]
  * @property {string} [absence] @property {boolean} [is_vacated]
  * @property {(import("./jobs.js").Transfer & {job: string})[]} [transfers]
  * @property {string} http @property {string} problem @property {string} [machine] @property {string} [disk]
@@ -38,7 +39,7 @@ export function ringPicture(nodes, incoming, center, below, zones = zonesOf(node
   for (const one of nodes) {
     const end = start + (2 * Math.PI * one.partitions) / whole;
     const group = svg("g", { class: one.state.startsWith("U") ? `zone-${zones.indexOf(one.zone) % 6}` : "down" });
-    group.append(svg("title", {}, `${one.node}: ${count(one.partitions)} copies of partitions, ${size(one.bytes)}, zone ${one.zone}`));
+    group.append(svg("title", {}, `${one.node}: ${count(one.partitions)} replicas of partitions, ${size(one.bytes)}, zone ${one.zone}`));
     if (end > start) group.append(arc(start, end, RADIUS, WIDTH));
     const pulls = incoming.filter((pull) => (one.whole?.nodes ?? [one.node]).includes(pull.node));
     const wanted = pulls.reduce((sum, pull) => sum + pull.partitions, 0);

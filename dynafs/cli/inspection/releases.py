@@ -1,0 +1,16 @@
+"""Which release the nodes run, in words."""
+
+from collections.abc import Mapping
+
+#: More nodes are counted instead, if all run the same release.
+NAMED_NODES_MAX = 6
+
+
+def releases_in_words(releases: Mapping[str, str]) -> list[str]:
+    """Return a line for each release. releases: {node: its release}."""
+    nodes_of: dict[str, list[str]] = {}
+    for node, release in releases.items():
+        nodes_of.setdefault(release, []).append(node)
+    if len(nodes_of) == 1 and len(releases) > NAMED_NODES_MAX:
+        return [f"{release} on {len(releases)} nodes" for release in nodes_of]
+    return [f"{release} on {', '.join(nodes)}" for release, nodes in sorted(nodes_of.items())]

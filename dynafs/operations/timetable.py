@@ -1,0 +1,86 @@
+"""Since when members are down, and when the cluster goes on without them.
+
+Each node reports what it has seen, so that the times are the same whichever node is asked. They decide nothing.
+"""
+
+from collections.abc import Mapping
+from datetime import UTC
+from typing import NamedTuple
+
+import msgspec
+
+from dynafs.api.times import iso_time
+from dynafs.membership.cluster import Cluster
+from dynafs.ports import Clock
+from dynafs.ring.view import RingView
+
+
+class Outage(NamedTuple):
+    """is_seen: a node saw it begin; otherwise it may have begun earlier."""
+
+    since_ms: int
+    is_seen: bool
+
+    def __str__(self) -> str:
+        return f"down since {utc_minute(self.since_ms)}{'' if self.is_seen else ' or earlier'}"
+
+
+class Timetable(msgspec.Struct, frozen=True):
+    """What one node knows, by its wall clock. out_at_ms: {member: when the node agrees to put it out}.
+    rebuild_at_ms: when it would rebuild the data of those that are out, 0 without any."""
+
+    outages: dict[str, Outage] = {}
+    out_at_ms: dict[str, int] = {}
+    rebuild_at_ms: int = 0
+
+
+class Outages:
+    """Remembers when this node lost its peers."""
+
+    def __init__(self, cluster: Cluster, clock: Clock) -> None:
+        self._cluster, self._clock = cluster, clock
+        self._known: dict[str, Outage] = {}
+
+    def look(self) -> dict[str, Outage]:
+        """Note and return the peers that are down now."""
+        membership = self._cluster.membership
+        self._known = {
+            node: self._known.get(node) or Outage(self._clock.wall_ms(), is_seen=membership.wire_version(node) > 0)
+            for node in self._cluster.view.nodes
+            if not membership.is_up(node)
+        }
+        return self._known
+
+
+class Timetables(NamedTuple):
+    """The timetables of all nodes. That of an older or silent one is empty."""
+
+    view: RingView
+    by_node: Mapping[str, Timetable]
+
+    def outage(self, node: str) -> Outage | None:
+        """Return since when no node has reached a member, None if none can tell."""
+        found = [one.outages[node] for one in self.by_node.values() if node in one.outages]
+        if seen := [one for one in found if one.is_seen]:
+            return max(seen)
+        if found and node in self.view.out:
+            found.append(Outage(self.view.state.away[node].since_ms, is_seen=False))
+        return min(found, default=None)
+
+    def out_at_ms(self, node: str) -> int:
+        """Return when the first member and a majority agree to put a member out, 0 if none can tell."""
+        times = [one.out_at_ms[node] for one in self._in_order() if node in one.out_at_ms]
+        majority = len(self.view.state.voters) // 2 + 1
+        return max([*times[:1], *sorted(times)[:majority]], default=0)
+
+    def rebuild_at_ms(self) -> int:
+        """Return when the first member begins a rebuild, 0 if none can tell."""
+        return next((one.rebuild_at_ms for one in self._in_order() if one.rebuild_at_ms), 0)
+
+    def _in_order(self) -> list[Timetable]:
+        return [self.by_node[node] for node in self.view.nodes if node not in self.view.away]
+
+
+def utc_minute(unix_ms: int) -> str:
+    """Return a time for a sentence whose reader's zone is unknown."""
+    return f"{iso_time(unix_ms, UTC)[:16].replace('T', ' ')} UTC"

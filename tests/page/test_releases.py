@@ -1,0 +1,36 @@
+"""Releases and outages in the console, and that its pages agree on what data survives."""
+
+import re
+
+import pytest
+
+from dynafs import __version__
+
+pytestmark = pytest.mark.asyncio(loop_scope="session")
+
+
+async def test_a_node_shows_its_release_or_since_when_it_is_down(open_page, expect, nodes):
+    page = await open_page("/ui/cluster")
+    row = page.locator(".ring-and-nodes").get_by_role("row", name="n3")
+    await expect(row).to_contain_text(__version__)
+    await nodes.kill("n3")
+    try:
+        await expect(row).to_contain_text(re.compile(r"Down\s*since .*\d:\d\d"))
+        await expect(page.locator(".health")).to_contain_text(re.compile(r"steps in, at about \S+ \d\d:\d\d UTC"))
+        await row.get_by_role("link").click()
+        await expect(page.locator(".facts")).to_contain_text("Down since")
+    finally:
+        await nodes.start("n3")
+    await expect(page.locator(".facts")).to_contain_text(f"Release{__version__}")
+    await expect(page.locator(".facts")).not_to_contain_text("Down since")
+
+
+async def test_nodes_on_one_disk_get_no_green_tick_and_no_object_survives_it(open_page, expect, store):
+    page = await open_page("/ui/cluster")
+    await expect(page.locator(".health.attention")).to_contain_text("losing one disk would lose data")
+    await store(page, "one-disk/a.txt", "a")
+    await page.goto("/ui/files/one-disk/")
+    await page.get_by_role("row", name="a.txt").click()
+    await expect(page.locator(".copies")).to_contain_text(
+        "may not survive the loss of one disk, because nodes share it"
+    )
