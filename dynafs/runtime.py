@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 
 from dynafs.config import Settings
+from dynafs.config.origins import Origin
 from dynafs.errors import ConfigError
 from dynafs.membership.self_status import RestartChecker
 from dynafs.node import Node
@@ -50,11 +51,12 @@ async def serve(
     first_copies: FirstCopies | None = None,
     *,
     watch: Callable[[Services], Awaitable[None]] | None = None,
+    origins: dict[str, Origin] | None = None,
 ) -> bool:
     """Run a node until `stopped` is set or an operator orders a restart; return whether it should start again.
 
     on_started: runs in the background once the node listens; the node is not ready before it ends.
-    alongside, watch: run from then until the node stops. first_copies: of the node's machine.
+    alongside, watch: run from then until the node stops. first_copies: of the node's machine. origins: of the settings.
     """
     restarted = asyncio.Event()
     node = Node(settings, restart=restarted.set, check_restart=check_restart)
@@ -62,6 +64,7 @@ async def serve(
     asyncio.get_running_loop().set_exception_handler(partial(_on_loop_failure, node))
     node.status.is_starting = on_started is not None
     node.status.first_copies = first_copies or FirstCopies()
+    node.status.setting_origins = origins or {}
     waits: list[asyncio.Future[Any]] = [asyncio.create_task(event.wait()) for event in (stopped, restarted)]
     reporting = asyncio.create_task(report_status(lambda: _status_of(node, starting)))
     switch_threads_sooner()

@@ -85,7 +85,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has no room for new files"
+          summary: "{{ $labels.instance }} has no room for new objects"
           runbook_url: dynafs/docs/operating/alerts.md#dynafsdiskfull
 
       - alert: DynafsDiskProblem
@@ -220,3 +220,12 @@ groups:
         annotations:
           summary: "{{ $labels.target }} does not accept a change of the status of {{ $labels.job }}"
           runbook_url: dynafs/docs/operating/alerts.md#dynafsstatusnotdelivered
+
+      # Every node exports the figures of the whole cluster.
+      - alert: DynafsQuotaNearlyFull
+        expr: max by (job, bucket) (dynafs_bucket_quota_used_ratio) >= 0.9
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The bucket {{ $labels.bucket }} of {{ $labels.job }} uses {{ $value | humanizePercentage }} of its quota"
+          runbook_url: dynafs/docs/operating/alerts.md#dynafsquotanearlyfull

@@ -47,7 +47,7 @@ TASKS = {
     "Buckets": (
         Entry("mb", "operating.buckets:mb", "Make a bucket."),
         Entry("rb", "operating.buckets:rb", "Delete buckets."),
-        Entry("quota", "operating.buckets:quota", "Show or limit what a bucket may hold."),
+        Entry("quota", "operating.buckets:quota", "Show how full buckets are and which grow, or limit one."),
         Entry("lifecycle", "operating.lifecycle:lifecycle", "Show or change the rules that delete old objects."),
         Entry("apply", "spec.commands:apply", "Create and update buckets and keys to match a file."),
         Entry("export", "spec.commands:export", "Write all buckets and keys as a file for `dynafs apply`."),
@@ -77,7 +77,8 @@ TASKS = {
     ),
     "Running nodes": (
         Entry("join-token", "operating.join_token:join_token", "Print a single-use token for `dynafs serve --join`."),
-        Entry("config", "nodes.commands:config_app", "Check the settings of a node."),
+        Entry("config", "inspection.config:config_app", "Show or check the settings of nodes."),
+        Entry("logs", "inspection.logs:logs", "Show the recent log events of all nodes."),
         Entry("encryption", "operating.encryption:encryption_app", "Encrypt objects at rest; rotate the master key."),
         Entry("ring", "operating.ring:ring_app", "Show and change which nodes own which data."),
         Entry("node", "operating.maintenance:node_app", "Take a node out of service, and back."),
@@ -105,7 +106,7 @@ ENTRIES = {entry.name: entry for entries in TASKS.values() for entry in entries}
 #: {command: subcommands in the order of their use}. Typer would list one that has subcommands itself last.
 _LISTED_FIRST = {"ring": ("stage", "plan", "commit", "transfers", "status", "check")}
 #: These commands and their subcommands run a node or use its disks. All others only talk to a cluster.
-LINUX_ONLY = ("serve", "dev", "config", "credentials", "storage", "attach", "machine init-disk")
+LINUX_ONLY = ("serve", "dev", "config check", "credentials", "storage", "attach", "machine init-disk")
 
 
 def load(name: str) -> Any:

@@ -16,6 +16,7 @@ from dynafs.client.audit import AuditCalls
 from dynafs.client.body import Body
 from dynafs.client.deletes import DeleteCalls
 from dynafs.client.digest import PIECE_SIZE_BYTES
+from dynafs.client.inspection import InspectionCalls
 from dynafs.client.keys import KeyCalls
 from dynafs.client.notifications import NotificationCalls
 from dynafs.client.oidc import ProviderCalls
@@ -54,6 +55,7 @@ class DynafsClient(
     KeyCalls,
     PolicyCalls,
     ProviderCalls,
+    InspectionCalls,
     NotificationCalls,
     TraceCalls,
     PublicCalls,

@@ -272,7 +272,7 @@ def _check_cluster(settings: Settings, problems: Problems) -> None:
         )
     if names and cluster.n > len(names):
         listed = counted(len(names), "is", "are")
-        problems.add("cluster.n", f"{cluster.n} copies need {cluster.n} members, {listed} listed")
+        problems.add("cluster.n", f"{cluster.n} replicas need {cluster.n} members, {listed} listed")
     if cluster.partitions & (cluster.partitions - 1):
         problems.add("cluster.partitions", f"use a power of two up to {PARTITION_COUNT_MAX}, not {cluster.partitions}")
     if cluster.n < 1:
@@ -313,7 +313,7 @@ def _check_access(settings: Settings, problems: Problems) -> None:
             if not http.has_tls and not http.allow_plain:
                 problems.add(
                     "http.tls_certificate",
-                    f"is missing: others on the way to {address} can read keys and files; set it and http.tls_key, "
+                    f"is missing: others on the way to {address} can read keys and objects; set it and http.tls_key, "
                     "use --plain-http (http.allow_plain) behind a TLS proxy, or start with --insecure",
                 )
 

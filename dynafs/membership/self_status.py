@@ -3,6 +3,7 @@
 from collections.abc import Awaitable, Callable, Collection
 
 from dynafs.api.operating.nodes import RestartCheck
+from dynafs.config.origins import Origin
 from dynafs.observe.events import get_logger
 from dynafs.ring.machines import FirstCopies, Location
 from dynafs.wire.messages.ring import MasterKeyStatus
@@ -31,6 +32,8 @@ class SelfStatus:
         self.is_starting = False
         self.first_copies = FirstCopies()
         self.master_key = MasterKeyStatus()
+        #: {SECTION.FIELD: where it came from}; empty unless `dynafs serve` runs the node
+        self.setting_origins: dict[str, Origin] = {}
 
     @property
     def http(self) -> str:

@@ -12,6 +12,7 @@ import structlog
 from structlog.typing import EventDict
 
 from dynafs.observe import metrics
+from dynafs.observe.recent_log import RECENT_LOG
 
 #: Library messages are cut to this many characters.
 LIBRARY_MESSAGE_SIZE_MAX = 2000
@@ -167,6 +168,7 @@ def configure_logs(level: str, style: str, **bound: Any) -> None:
             structlog.processors.TimeStamper(fmt="iso", utc=True),
             _count_internal_error,
             structlog.processors.format_exc_info,
+            RECENT_LOG.keep,
             renderer,
         ],
         wrapper_class=structlog.make_filtering_bound_logger(logging.getLevelNamesMapping()[level.upper()]),

@@ -1,5 +1,6 @@
 """Metrics that describe a node's state. They are updated for each scrape, without asking any peer."""
 
+from dynafs import __version__
 from dynafs.jobs.job import JobRegistry
 from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
@@ -8,6 +9,7 @@ from dynafs.operations.disk_status import disk_status
 from dynafs.operations.rollback_report import disk_problem
 from dynafs.ports import Clock, Store
 from dynafs.ring.safety import slots_away
+from dynafs.wire.handshake import WIRE_VERSION
 
 WATERMARKS = ("", "soft", "hard", "reserve")
 
@@ -26,6 +28,7 @@ class HealthMetrics:
     def update(self, *, is_ready: bool, is_refilling_fragments: bool, is_healing: bool) -> None:
         """Set the gauges. This works with a failed disk, too."""
         cluster, disk = self._cluster, disk_status(self._store, None)
+        metrics.build_info.labels(__version__, WIRE_VERSION).set(1)
         metrics.ready.set(is_ready)
         metrics.start_time.set(self._started_ms / 1000)
         metrics.clock_time.set(self._clock.wall_ms() / 1000)

@@ -9,6 +9,9 @@ from dynafs.auditing.search import AuditSearch
 from dynafs.config import Settings
 from dynafs.errors import QuorumError
 from dynafs.healing.returning import Return
+from dynafs.inspection.bucket_metrics import BucketMetrics
+from dynafs.inspection.logs import LogSurvey
+from dynafs.inspection.settings import SettingsSurvey
 from dynafs.listening.listeners import Listeners
 from dynafs.listening.mailboxes import Mailboxes
 from dynafs.membership.peer_watch import PeerWatch
@@ -85,6 +88,7 @@ class OperationServices(HealingServices):
         self._compose_reclaim()
         self._compose_health()
         self._compose_space()
+        self._compose_inspection()
         self.status.master_key = master_key_status(self.keyring, settings.encryption)
         key_changes = StoreKeyChanges(self.cluster, self.consensus, self.keyring, self.register.kept_keys, self.clock)
         unreadable = UnreadableCount(self.lister, self.files, self.uploads, self.policies, self.clock)
@@ -264,6 +268,13 @@ class OperationServices(HealingServices):
         )
         self.space = SpaceSurvey(self.cluster, self.usage, self.upload_usage, self.bucket_settings, self.clock)
         self._serve(self.space_meter)
+
+    def _compose_inspection(self) -> None:
+        """Create what shows settings, logs and the sizes of buckets."""
+        self.settings_survey = SettingsSurvey(self.cluster, self.settings, self.status, self.buckets)
+        self.log_survey = LogSurvey(self.cluster, self.settings, self.status.started_ms)
+        self.bucket_metrics = BucketMetrics(self.lister, self.usage, self.upload_usage, self.own_quorum, self.clock)
+        self._serve(self.settings_survey, self.log_survey)
 
     def _waiting(self) -> Waiting:
         backlog = self.collector.backlog

@@ -89,6 +89,7 @@ class Services(OperationServices):
         await self.watch.close()
         await self.herald.close()
         await self.backlogs.close()
+        await self.bucket_metrics.tasks.cancel()
         await self.jobs.close()
         await self.audit_logs.close()
         await self.collector.grace.store()

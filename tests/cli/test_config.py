@@ -84,7 +84,7 @@ def test_annotated_settings_show_every_field_with_its_default() -> None:
     [
         (('name = "n1"', 'name = "n9"'), "node.name: 'n9' is not among cluster.members ['n1']"),
         (("0123456789abcdef", "short"), "cluster.secret: needs at least 16 bytes"),
-        (("n = 1", "n = 3"), "cluster.n: 3 copies need 3 members, 1 is listed"),
+        (("n = 1", "n = 3"), "cluster.n: 3 replicas need 3 members, 1 is listed"),
         (("r = 1", "r = 2"), "cluster.r: use 1 to 1"),
         (('id = "c"', 'id = "c"\npartitions = 1000'), "cluster.partitions: use a power of two"),
         (('id = "c"', 'id = "c"\ncolour = 1'), "cluster.colour: unknown setting; choose from id, secret"),

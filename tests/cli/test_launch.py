@@ -96,7 +96,7 @@ def test_nothing_is_regenerated_over_existing_data(tmp_path, name, is_emptied):
         (["--set", "level"], {}, "SECTION.FIELD=VALUE"),
         (["--set", "http.token=hunter2"], {}, "http.token_file"),
         (["--set", "cluster.seeds=127.0.0.1:1"], {}, "DYNAFS_CLUSTER_SECRET"),
-        (["--set", "cluster.n=3"], {}, "3 copies need 3 members"),
+        (["--set", "cluster.n=3"], {}, "3 replicas need 3 members"),
         (["--set", "storage.require_mount=true"], {}, "mount"),
         (["--listen", "127.0.0.1:9000"], {}, "without a port"),
         (["--name", "a b"], {}, "not a node name"),
@@ -128,7 +128,7 @@ async def test_variables_of_the_image_do_not_affect_a_settings_file(tmp_path, mo
         monkeypatch.setenv(f"DYNAFS_{name}", value)
     code, output = await command("config", "check", settings_file(tmp_path, "n = 2"))
     (problem,) = output.splitlines()[1:]
-    assert (code, "2 copies need 2 members" in problem) == (2, True)
+    assert (code, "2 replicas need 2 members" in problem) == (2, True)
 
 
 def test_plain_http_keeps_authentication_on(tmp_path):

@@ -40,6 +40,7 @@ def _start_prometheus(cluster: DevCluster, work: Path) -> None:
     run(*DYNAFS, "target", "set", "dead", f"http://{ADDRESS}/no-webhook", "--status", env=access)
     run(*DYNAFS, "notify", "add", "watched", "dead", env=access)
     run(*DYNAFS, "put", SOURCE / "alerts.yaml", "watched/second", env=access)
+    run(*DYNAFS, "quota", "watched", "--size", "1GiB", env=access)
     (work / "dynafs-token").write_text(re.findall(r"DYNAFS_TOKEN=(\S+)", created)[0])
     (work / "dynafs-ca.pem").write_bytes(authority.read_bytes())
     (work / "alerts.yaml").write_text(re.sub(r"for: \w+", "for: 2s", (SOURCE / "alerts.yaml").read_text()))

@@ -58,6 +58,10 @@ CASES = {
         'dynafs_status_messages_total{result="failed"}', ONCE, RISING,
         others={'dynafs_status_messages_total{result="delivered"}': RISING},
     ),
+    "DynafsQuotaNearlyFull": Case(
+        'dynafs_bucket_quota_used_ratio{bucket="a"}', "0.89+0x20", "0.9+0x20",
+        others={'dynafs_bucket_quota_used_ratio{bucket="a",instance="b"}': "0.89+0x20"},
+    ),
 }  # fmt: skip
 
 

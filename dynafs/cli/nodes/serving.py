@@ -20,6 +20,7 @@ from dynafs.cli.nodes.loop_watch import LoopWatch
 from dynafs.cli.nodes.machine.copies import check_single
 from dynafs.cli.nodes.managed import ManagedDirectory
 from dynafs.cli.nodes.memory import warn_of_memory_limit
+from dynafs.cli.nodes.origins import origins_of
 from dynafs.cli.nodes.own_ports import taken_ports
 from dynafs.cli.nodes.provisioning import provision, provisions_of
 from dynafs.cli.nodes.seat import seat_in
@@ -107,8 +108,8 @@ async def _serve(settings: Settings, launch: Launch) -> bool:
     alongside = SupervisorLink(stopped.set).admit_local_nodes if is_supervised() else None
     seat = seat_in(launch.data) if launch.data is not None and is_supervised() else None
     check, first_copies = InstalledVersion(launch, settings).check, seat.roster.first_copies if seat else None
-    watch = LoopWatch(launch, settings).run
-    return await serve_node(settings, stopped, check, on_started, alongside, first_copies, watch=watch)
+    watch, origins = LoopWatch(launch, settings).run, origins_of(launch, settings)
+    return await serve_node(settings, stopped, check, on_started, alongside, first_copies, watch=watch, origins=origins)
 
 
 async def _welcome(managed: ManagedDirectory, services: Services, *, is_new: bool) -> None:

@@ -45,6 +45,7 @@ from dynafs.api.operating.encryption import (
     SavedKey,
 )
 from dynafs.api.operating.healing import Healing, HealingChoice, OutNode
+from dynafs.api.operating.inspection import Logs, SettingsInForce
 from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
 from dynafs.api.operating.join_tokens import IssuedJoinToken, NewJoinToken
 from dynafs.api.operating.losses import LostObjects
@@ -99,6 +100,7 @@ from dynafs.http.native.operating.encryption import EncryptionRoutes
 from dynafs.http.native.operating.events import EventRoutes
 from dynafs.http.native.operating.healing import HealingRoutes
 from dynafs.http.native.operating.inspection import InspectionRoutes
+from dynafs.http.native.operating.introspection import IntrospectionRoutes, LogsQuery, NodesQuery
 from dynafs.http.native.operating.jobs import JobRoutes, job_name
 from dynafs.http.native.operating.joining import JoinRoutes
 from dynafs.http.native.operating.keys import KeyRoutes, key_id
@@ -278,6 +280,13 @@ CHUNKS = Resource(ChunkRoutes, (
 OWNERS = Resource(OwnerRoutes, (
     Route("GET", "/v1/ring/owners", Action.AUTHENTICATED, OwnerRoutes.owners, "List the owners of all partitions",
           RingOwners),
+))  # fmt: skip
+
+INTROSPECTION = Resource(IntrospectionRoutes, (
+    Route("GET", "/v1/config", Action.OPERATE, IntrospectionRoutes.settings, "Show the settings of nodes",
+          SettingsInForce, query=NodesQuery),
+    Route("GET", "/v1/logs", Action.OPERATE, IntrospectionRoutes.logs, "Show the recent log events of nodes", Logs,
+          query=LogsQuery),
 ))  # fmt: skip
 
 STATUS = Resource(StatusRoutes, (
@@ -604,7 +613,7 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 RESOURCES: tuple[Resource[Any], ...] = (
     FILES, DELETES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, STATUS, RING, HEALING, CLOCKS, TRUST,
     RECLAIM,
-    RECOVERY, NODES, AUDIT, JOBS, ENCRYPTION,
+    RECOVERY, NODES, AUDIT, JOBS, ENCRYPTION, INTROSPECTION,
     EVENTS, KEYS, POLICIES, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS,
     TAGS, ACLS, TRACE, NOTIFICATIONS, TARGETS, OUTCOMES, SESSIONS, PROVIDERS, LOGINS, DOCUMENT,
 )  # fmt: skip

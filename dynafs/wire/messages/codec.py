@@ -19,6 +19,7 @@ from dynafs.wire.messages.chunks import (
     StoreHint,
 )
 from dynafs.wire.messages.fragments import ListedFragments, ListFragments
+from dynafs.wire.messages.inspection import InspectionRequest
 from dynafs.wire.messages.lifecycle import ApplyRules
 from dynafs.wire.messages.listening import PolledEvents, PolledTraces, PollEvents, PollTraces
 from dynafs.wire.messages.listings import (
@@ -122,6 +123,7 @@ Request = (
     | ReportPosition
     | AskStatus
     | AskIntroduction
+    | InspectionRequest
     | OperatorRequest
     | ReportRequest
     | CountCopies

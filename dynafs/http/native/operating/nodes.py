@@ -36,6 +36,8 @@ class NodeRoutes:
 
     async def metrics(self, _: PlainCall) -> web.StreamResponse:
         """Return the metrics in the text format of Prometheus."""
+        if self._services.has_quorum():
+            await self._services.bucket_metrics.update()
         await self._services.space_meter.update_metrics()
         is_ready, is_refilling = self._services.readiness() == "ready", self._services.fragment_refill.is_refilling
         self._services.health_metrics.update(

@@ -1,0 +1,66 @@
+"""The settings and the recent log events of running nodes."""
+
+from typing import Any, Literal, get_args
+
+from dynafs.api.result import Result
+from dynafs.api.scalars import Count, UnixMs
+
+LogLevel = Literal["debug", "info", "warning", "error"]
+LOG_LEVELS: tuple[LogLevel, ...] = get_args(LogLevel)
+#: Log events in a response: by default, and at most.
+EVENTS, EVENTS_MAX = 100, 1000
+
+
+class Setting(Result, frozen=True):
+    """A setting in force.
+
+    name: SECTION.FIELD. value: null for a secret that is set. source: "default", "file", "environment", "flag",
+    "derived", "ring", or "program" for a node that Python code has started. detail: the path, variable or flag, or
+    what the value is derived from.
+    """
+
+    name: str
+    value: Any
+    source: str
+    detail: str = ""
+
+
+class SettingsInForce(Result, frozen=True):
+    """nodes: {node: its settings}. silent: {node: code of why it did not answer}."""
+
+    nodes: dict[str, list[Setting]]
+    silent: dict[str, str]
+
+
+class LogEvent(Result, frozen=True):
+    """A line of a node's log. fields: as text, which may be shortened."""
+
+    unix_ms: UnixMs
+    node: str
+    level: str
+    event: str
+    fields: dict[str, str]
+
+
+class LogReach(Result, frozen=True):
+    """How far back a node's events reach.
+
+    level: the lowest one that it logs. dropped_unix_ms: {level that no longer reaches back to the node's start: time
+    of its newest event that is gone}.
+    """
+
+    started_unix_ms: UnixMs
+    level: str
+    dropped_unix_ms: dict[str, UnixMs]
+
+
+class Logs(Result, frozen=True):
+    """The newest log events that match, the oldest first.
+
+    omitted: how many earlier ones match, too. reach: by node. silent: {node: code of why it did not answer}.
+    """
+
+    events: list[LogEvent]
+    omitted: Count
+    reach: dict[str, LogReach]
+    silent: dict[str, str]

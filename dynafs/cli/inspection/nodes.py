@@ -1,0 +1,21 @@
+"""What commands share that ask several nodes."""
+
+from collections.abc import Mapping
+from typing import Annotated
+
+import typer
+
+from dynafs.cli.output import EXIT_REFUSED
+from dynafs.cli.terminal import err
+from dynafs.errors import PeerOutdated
+
+NodeOption = Annotated[str, typer.Option("--node", metavar="NODE", help="Only this node or machine; default: all.")]
+
+
+def exit_if_incomplete(silent: Mapping[str, str]) -> None:
+    """Name the nodes that did not answer, and exit if there are any. silent: {node: error code}."""
+    for node, code in silent.items():
+        why = "is too old for this command" if code == PeerOutdated.code else f"did not answer ({code})"
+        err.warn(f"{node} {why}")
+    if silent:
+        raise typer.Exit(EXIT_REFUSED)

@@ -1,0 +1,19 @@
+"""Requests for the settings and logs of nodes."""
+
+from dynafs.api.operating.inspection import EVENTS, Logs, SettingsInForce
+from dynafs.client.requests.connection import Connection
+
+
+class InspectionCalls(Connection):
+    """Both need the permission `operate`. node: a node or machine; empty for all."""
+
+    async def node_settings(self, node: str = "") -> SettingsInForce:
+        """Return the settings in force and where each came from, without secrets."""
+        return await self.json("GET", "/v1/config", SettingsInForce, query={"node": node} if node else {})
+
+    async def logs(
+        self, node: str = "", *, level: str = "info", since: str = "", until: str = "", limit: int = EVENTS
+    ) -> Logs:
+        """Return the newest log events from a level on. since, until: such as 2h, or ISO 8601."""
+        query = {"node": node, "level": level, "since": since, "until": until, "limit": str(limit)}
+        return await self.json("GET", "/v1/logs", Logs, query={name: text for name, text in query.items() if text})
