@@ -69,6 +69,7 @@ from dynafs.api.versions import BucketVersioning, RestoreProgress, RestoreReques
 from dynafs.files.cors import Cors
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.files.quota import Quota
+from dynafs.files.website import Website
 from dynafs.http.native import queries
 from dynafs.http.native.acls import AclRoutes
 from dynafs.http.native.archives import ArchiveRoutes
@@ -122,6 +123,7 @@ from dynafs.http.native.operating.trust import TrustRoutes
 from dynafs.http.native.outcomes import OutcomeRoutes, sent_key
 from dynafs.http.native.tags import TagRoutes
 from dynafs.http.native.uploads import UploadRoutes, part_name, upload_id
+from dynafs.http.native.website import WebsiteRoutes
 from dynafs.http.responses import EVENT_STREAM
 from dynafs.http.routing.parameters import file_name, limits_of
 from dynafs.http.routing.route import FORM, OCTETS, AnyRoute, JsonBody, Resource, Route
@@ -606,6 +608,17 @@ LOGINS = Resource(LoginRoutes, (
           None, 204, provider_name, takes=JsonBody(LoginCode, '{"code": "C", "state": "S"}', size_bytes_max=16 << 10)),
 ))  # fmt: skip
 
+_WEBSITE = "/v1/buckets/{bucket}/website"
+WEBSITE = Resource(WebsiteRoutes, (
+    Route("GET", _WEBSITE, Action.GET_WEBSITE, WebsiteRoutes.show, "Show a bucket's website configuration", Website,
+          200, bucket_name),
+    Route("PUT", _WEBSITE, Action.PUT_WEBSITE, WebsiteRoutes.replace, "Replace a bucket's website configuration",
+          Website, 200, bucket_name, headers=RULES_CONDITION, others=_RULES_CHANGED,
+          takes=JsonBody(Website, '{"index": "index.html", "error": "404.html"}', size_bytes_max=LARGE)),
+    Route("DELETE", _WEBSITE, Action.DELETE_WEBSITE, WebsiteRoutes.remove, "Turn a bucket's website off", None, 204,
+          bucket_name, headers=RULES_CONDITION, others=_RULES_CHANGED),
+))  # fmt: skip
+
 DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services)), (
     Route("GET", "/openapi.json", Action.AUTHENTICATED, DocumentRoutes.get, "Read this document", msgspec.Raw),
 ))  # fmt: skip
@@ -615,7 +628,7 @@ RESOURCES: tuple[Resource[Any], ...] = (
     RECLAIM,
     RECOVERY, NODES, AUDIT, JOBS, ENCRYPTION, INTROSPECTION,
     EVENTS, KEYS, POLICIES, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS,
-    TAGS, ACLS, TRACE, NOTIFICATIONS, TARGETS, OUTCOMES, SESSIONS, PROVIDERS, LOGINS, DOCUMENT,
+    TAGS, ACLS, WEBSITE, TRACE, NOTIFICATIONS, TARGETS, OUTCOMES, SESSIONS, PROVIDERS, LOGINS, DOCUMENT,
 )  # fmt: skip
 #: {path: the path that it is another spelling of}
 ALIASES = {"/v1/files/": "/v1/files"}
