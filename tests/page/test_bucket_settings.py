@@ -21,7 +21,7 @@ SUMMARIES = {
     "File ACLs": "Follow private only", "Versioning": "locked in governance mode for 30 days",
     "Lifecycle": "logs: Deletes files that begin with “logs/” 7 days after their last write. Aborts uploads after 1",
     "CORS": "GET from https://3.testand 3 more", "Events": "No rules", "Quota": "At most 1.0 GiB", "Tags": "team=web",
-    "Consistency": "Strong consistency", "Website": "Off",
+    "Consistency": "Strong consistency", "Website": "Off", "Encryption": "Off",
 }  # fmt: skip
 
 
@@ -61,3 +61,37 @@ async def test_buttons_for_folders_keep_their_labels(open_page, expect):
             button = page.get_by_role("button", name=name)
             assert await button.inner_text() == name, width
             await expect(button).to_be_in_viewport(ratio=0.99)
+
+
+async def test_a_website_is_edited_without_losing_its_rules(open_page, expect):
+    page = await open_page("/healthz", expected=("status of 400", "status of 412"))
+    address, dialog = "buckets/edited-site/website", page.get_by_role("dialog")
+    summary = page.get_by_role("region", name="Website")
+    site = {"index": "i.html", "error": "<b>\u202e.html", "rules": [{"prefix": "old/", "replace_prefix": ""}]}
+    await api(page, "PUT", "buckets/edited-site", {})
+    await page.goto("/ui/buckets/edited-site")
+    await press(page, "Edit Website")
+    await dialog.get_by_label("Serve this bucket").check()
+    await api(page, "PUT", address, site)
+    await press(page, "Save")
+    await expect(dialog).to_contain_text("someone else has changed the website")
+    await press(page, "Cancel", "Edit Website")
+    await dialog.get_by_label("Index document").fill("a/b.html")
+    await press(page, "Save")
+    await expect(dialog).to_contain_text("without a slash")
+    await dialog.get_by_label("Index document").fill("home.html")
+    await press(page, "Save")
+    await expect(summary).to_contain_text(r"home.html, error document <b>\u202e.html, 1 routing rule")
+
+    await press(page, "Edit Website")
+    await dialog.get_by_label("Redirect all").check()
+    await dialog.get_by_label("Host name").fill("example.test")
+    await press(page, "Save")
+    assert await api(page, "GET", address) == site | {"index": "home.html"}
+    await dialog.get_by_label("Also remove its 1 routing rule").check()
+    await press(page, "Save")
+    await expect(summary).to_contain_text("Redirects all requests to example.test")
+    await press(page, "Edit Website")
+    await dialog.get_by_label("Off").check()
+    await press(page, "Save")
+    await expect(summary).to_contain_text("Off")

@@ -5,23 +5,12 @@ from typing import Any
 
 import pytest
 
+from tests.support.console import load_less
+
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
 OpenPage = Callable[..., Awaitable[Any]]
 Store = Callable[..., Awaitable[None]]
-
-
-async def _load_less(page: Any, bucket: str, count: int) -> None:
-    """Let the page load this many names at once, as if its folders were large."""
-
-    async def change(route: Any) -> None:
-        response = await route.fetch()
-        text = await response.text()
-        assert "WHOLE_MAX = 5000" in text
-        await route.fulfill(response=response, body=text.replace("WHOLE_MAX = 5000", f"WHOLE_MAX = {count}"))
-
-    await page.route("**/files/listing.js", change)
-    await page.route(f"**/v1/files/{bucket}?*", lambda route: route.continue_(url=f"{route.request.url}&limit={count}"))
 
 
 async def test_selection_outlives_a_new_file(open_page: OpenPage, expect: Any, store: Store) -> None:
@@ -57,7 +46,7 @@ async def test_large_folder_stays_as_it_was_read(open_page: OpenPage, expect: An
     page = await open_page("/")
     for number in range(12):
         await store(page, f"large/{number:02}.txt", "x" * (1 + number))
-    await _load_less(page, "large", 3)
+    await load_less(page, "large", 3)
     await page.goto("/ui/files/large/")
     await expect(page.locator("footer")).to_contain_text("12 entries")
     await page.get_by_role("row", name="11.txt").click()
@@ -71,7 +60,7 @@ async def test_all_are_selected_and_not_only_those_in_sight(open_page: OpenPage,
     page = await open_page("/", viewport={"width": 1000, "height": 300})
     for number in range(40):
         await store(page, f"long/{number}.txt", "")
-    await _load_less(page, "long", 10)
+    await load_less(page, "long", 10)
     await page.goto("/ui/files/long/")
     await expect(page.locator("footer")).to_contain_text("so far")
     await page.keyboard.press("Control+a")
@@ -171,10 +160,10 @@ async def test_one_reason_makes_one_note(open_page: OpenPage, expect: Any, store
     await page.route("**/v1/files/failing?*", lambda route: route.fulfill(status=503, json={"error": error}))
     for letter in "ab":
         async with page.expect_response("**/v1/files/failing?*"):
-            await page.get_by_label("Show names that begin with").fill(letter)
+            await page.get_by_label("Search this folder").fill(letter)
     await page.unroute_all(behavior="wait")
     async with page.expect_response("**/v1/files/failing?*"):
-        await page.get_by_label("Show names that begin with").fill("")
+        await page.get_by_label("Search this folder").fill("")
     await expect(page.get_by_text("The read needs 2 nodes.")).to_have_count(1)
 
 

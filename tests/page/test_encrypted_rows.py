@@ -40,3 +40,21 @@ async def test_files_are_marked_and_only_readable_ones_are_offered(nodes, token,
     await panel.locator("summary").click()
     await expect(panel).to_contain_text("SSE-C")
     await expect(page.get_by_role("link", name="Download")).to_have_count(0)
+
+
+async def test_settings_show_and_change_the_default(nodes, token, open_page, expect, monkeypatch):
+    monkeypatch.setattr("dynafs.catalog.bucket_settings.LIFETIME_S", 0.1)
+    async with DynafsClient(nodes.url(), token) as client:
+        await client.put("demo", "plain.txt", b"plain")
+        page = await open_page("/ui/buckets/demo", expected=("status of 501",))
+        summary = page.get_by_role("region", name="Encryption")
+        await press(page, "Edit Encryption")
+        await page.get_by_label("Encrypt new objects").check()
+        await press(page, "Save")
+        await expect(page.get_by_role("dialog").get_by_role("alert")).to_contain_text("dynafs encryption on")
+        await turn_on(client)
+        await press(page, "Save")
+        await expect(summary).to_contain_text("On: new objects are encrypted")
+        await turn_on(client, for_all=True)
+    await page.reload()
+    await expect(summary).to_contain_text("On for all buckets")

@@ -19,7 +19,7 @@ async def test_login_takes_a_right_secret(open_page: OpenPage, expect: Any, toke
     """Until then there is nothing to see; after logging out neither."""
     page = await open_page("/", is_logged_in=False, expected=("status of 401",))
     await expect(page.get_by_text("dynafs credentials --data DIR")).to_be_visible()
-    await page.get_by_label("Key").fill("token")
+    await page.get_by_label("Access key").fill("token")
     await page.get_by_label("Secret").fill("wrong")
     await page.keyboard.press("Enter")
     await expect(page.get_by_role("alert")).to_contain_text("wrong")
@@ -70,7 +70,7 @@ async def test_a_reader_is_offered_no_changes(open_page: OpenPage, expect: Any, 
     grant = {"bucket": "letterbox", "rights": ["write"]}
     assert (await page.request.post("/v1/keys/anonymous/allow", data=grant, headers=headers)).status == 200
     reader = await open_page("/", is_logged_in=False)
-    await reader.get_by_label("Key").fill(made["key"]["id"])
+    await reader.get_by_label("Access key").fill(made["key"]["id"])
     await reader.get_by_label("Secret").fill(made["secret"])
     await reader.keyboard.press("Enter")
     await expect(reader.get_by_role("link", name="lent")).to_be_visible()

@@ -77,7 +77,7 @@ async def cookie_of_another_key(endpoint):
 
 async def log_in_by_form(page, endpoint, expect):
     await page.goto("/ui/keys")
-    await page.get_by_label("Key").fill("token")
+    await page.get_by_label("Access key").fill("token")
     await page.get_by_label("Secret").fill(endpoint.token({}))
     await press(page, "Log in")
     await expect(page.get_by_role("button", name="New key")).to_be_visible()

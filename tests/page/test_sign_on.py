@@ -64,7 +64,7 @@ async def test_a_key_logs_in_while_the_provider_is_down(provider, open_page, exp
     page = await open_page(is_logged_in=False, expected=("503",))
     await page.get_by_role("button", name="Use single sign-on").click()
     await expect(page.get_by_role("alert")).to_contain_text("The provider failed")
-    await page.get_by_label("Key").fill("token")
+    await page.get_by_label("Access key").fill("token")
     await page.get_by_label("Secret").fill(token)
     await page.keyboard.press("Enter")
     await expect(page.get_by_role("button", name="Log out")).to_be_visible()

@@ -49,7 +49,7 @@ async def page(browser, sites):
         context.set_default_timeout(WAIT_MS_MAX)
         opened = await context.new_page()
         await opened.goto("/")
-        await opened.get_by_label("Key").fill("token")
+        await opened.get_by_label("Access key").fill("token")
         await opened.get_by_label("Secret").fill(TOKEN)
         await press(opened, "Log in")
         await opened.locator(".account > span").wait_for()

@@ -1,5 +1,7 @@
 """Steps that tests of the console share."""
 
+#: A name with markup and control characters, and how the console shows it.
+ODD, ODD_SHOWN = "<img src=x>\x1b\n\u202e", r"<img src=x>\x1b\n\u202e"
 GRAVE = ("serious", "critical")
 #: To describe all that passed and to send it here would cost more than the checks.
 VIOLATIONS = "async options => (await axe.run({ ...options, resultTypes: ['violations'] })).violations"
@@ -40,6 +42,19 @@ async def open_settings(page):
 async def loaded(page):
     """Wait until the page has what it asked for, and what that made it ask for. Needs `ORDERLY_REQUESTS`."""
     await page.evaluate("readsEnded()")
+
+
+async def load_less(page, bucket, count):
+    """Let the page load this many names at once, as if its folders were large."""
+
+    async def change(route):
+        response = await route.fetch()
+        text = await response.text()
+        assert "WHOLE_MAX = 5000" in text
+        await route.fulfill(response=response, body=text.replace("WHOLE_MAX = 5000", f"WHOLE_MAX = {count}"))
+
+    await page.route("**/files/listing.js", change)
+    await page.route(f"**/v1/files/{bucket}?*", lambda route: route.continue_(url=f"{route.request.url}&limit={count}"))
 
 
 async def download(page):

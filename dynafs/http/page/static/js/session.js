@@ -66,13 +66,13 @@ function logIn(failure) {
         button.disabled = false;
       }
     };
-    const hint = h("p", { class: "soft" }, "Use an access key, or the key ", h("code", {}, "token"), " with DYNAFS_TOKEN (the node's http.token) as the secret. On the node's machine, ", h("code", {}, "dynafs credentials --data DIR"), " shows both.");
+    const hint = h("p", { class: "soft" }, "On the node's machine, ", h("code", {}, "dynafs credentials --data DIR"), " prints them as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.");
     const form = h(
       "form",
       { class: "login stack", onsubmit },
       h("h1", {}, "Log in to dynafs"),
-      h("label", { class: "field" }, h("span", {}, "Key"), id),
-      h("label", { class: "field" }, h("span", {}, "Secret"), secret),
+      h("label", { class: "field" }, h("span", {}, "Access key"), id),
+      h("label", { class: "field" }, h("span", {}, "Secret key"), secret),
       problem,
       button,
       hint,

@@ -11,6 +11,7 @@ import { counted, size } from "../format.js";
 import { icon } from "../icons.js";
 import { noteFailure } from "../notes.js";
 import { folderAddress, settingsAddress } from "../router.js";
+import { editEncryption, encryptionInLines } from "./bucket_encryption.js";
 import { corsInWords, editCors, editLifecycle, editNotifications, lifecycleInWords, notificationInWords } from "./bucket_rules.js";
 import { contentsInWords, deleteBucket, policyInWords } from "./buckets.js";
 import { noSuchBucket } from "./folder_parts.js";
@@ -19,6 +20,7 @@ import { editVersioning, versioningInLines } from "./history/settings.js";
 import { showUploads, uploadsInLines } from "./incomplete_uploads.js";
 import { editQuota } from "./quota.js";
 import { editBucketTags } from "./tags.js";
+import { editWebsite, websiteInLines } from "./website.js";
 
 /**
  * @typedef {object} Setting
@@ -26,7 +28,7 @@ import { editBucketTags } from "./tags.js";
  * @property {string} route below the bucket's own
  * @property {string} get the action that reading takes
  * @property {string} [put] the action that changing takes, or "operate"
- * @property {(found: any) => (string | HTMLElement)[]} lines its value in words
+ * @property {(found: any, bucket?: import("./buckets.js").Bucket) => (string | HTMLElement)[]} lines its value in words
  * @property {(bucket: string, isOperator: boolean) => Promise<unknown>} [edit]
  * @property {string} [verb] on its button, if not "Edit"
  */
@@ -43,12 +45,13 @@ const SETTINGS = [
   { title: "Access", route: "", get: "s3:ListBucket", put: OPERATE, lines: accessInLines, edit: (bucket) => showAccess(bucket, "") },
   { title: "Policy", route: "/policy", get: "s3:GetBucketPolicy", put: "s3:PutBucketPolicy", lines: ({ policy }) => [statementsInWords(policy)], edit: editBucketPolicy },
   { title: "File ACLs", route: "/file-acls", get: "s3:GetBucketAcl", put: "s3:PutBucketAcl", lines: (found) => [aclModeInWords(found)], edit: editAclMode },
+  { title: "Encryption", route: "/encryption", get: "s3:GetEncryptionConfiguration", put: "s3:PutEncryptionConfiguration", lines: encryptionInLines, edit: editEncryption },
   { title: "Versioning", route: "/versioning", get: "s3:GetBucketVersioning", put: "s3:PutBucketVersioning", lines: versioningInLines, edit: editVersioning },
   {
     title: "Lifecycle", route: "/lifecycle", get: "s3:GetLifecycleConfiguration", put: "s3:PutLifecycleConfiguration",
     lines: ruleLines(lifecycleInWords), edit: async (bucket) => editLifecycle(bucket, await readVersioning(bucket)),
   },
-  { title: "Website", route: "", get: "s3:ListBucket", lines: websiteInLines },
+  { title: "Website", route: "/website", get: "s3:GetBucketWebsite", put: "s3:PutBucketWebsite", lines: websiteInLines, edit: editWebsite },
   { title: "CORS", route: "/cors", get: "s3:GetBucketCORS", put: "s3:PutBucketCORS", lines: ruleLines(corsInWords), edit: editCors },
   { title: "Events", route: "/notifications", get: "s3:GetBucketNotification", put: "s3:PutBucketNotification", lines: ruleLines(notificationInWords), edit: editNotifications },
   { title: "Quota", route: "", get: "s3:ListBucket", put: OPERATE, lines: quotaInLines, edit: editQuota },
@@ -78,12 +81,14 @@ export async function showBucketSettings({ view, route, session, signal }) {
     const shown = SETTINGS.filter(({ get }) => may(get));
     const values = await readAll(bucket, shown, signal);
     if (mine !== latest || signal.aborted) return;
-    if ([...values.values()].some((one) => hasStatus(one, 404))) return redraw(body, noSuchBucket(bucket, may("s3:CreateBucket")));
+    // A node of an earlier release, behind the same load balancer, says 404 to the routes that it lacks.
+    const [first] = values.values();
+    if (hasStatus(first, 404)) return redraw(body, noSuchBucket(bucket, may("s3:CreateBucket")));
     const rows = shown.map(({ title, route: below, put, lines, edit, verb = "Edit" }) => {
       const found = values.get(below);
       const mayEdit = edit && put && (put === OPERATE ? isOperator : may(put));
       const button = mayEdit && h("button", { "aria-label": `${verb} ${title}`, onclick: () => edit(bucket, isOperator).catch(noteFailure).then(draw) }, icon("edit"), verb);
-      return row(title, found instanceof ApiError ? [h("p", { class: "bad" }, found.message)] : paragraphs(lines(found)), button);
+      return row(title, found instanceof ApiError ? [h("p", { class: "bad" }, found.message)] : paragraphs(lines(found, values.get(""))), button);
     });
     if (may("s3:DeleteBucket")) rows.push(deletionRow(bucket, values.get("")?.versioning));
     redraw(body, rows.length ? h("div", { class: "settings" }, rows) : h("div", { class: "empty" }, icon("lock"), h("h2", {}, "Your key may not see this bucket's settings")));
@@ -119,15 +124,6 @@ function deletionRow(bucket, versioning = "off") {
 function accessInLines(bucket) {
   const lines = publicInWords(bucket);
   return lines.length ? lines : ["Not public"];
-}
-
-/** @param {import("./buckets.js").Bucket & {website_urls?: string[]}} bucket */
-function websiteInLines(bucket) {
-  const urls = bucket.website_urls;
-  if (!urls) return ["Off"];
-  if (!urls.length) return ["Configured, but this node does not serve it. That takes the setting website.listen, and a bucket name in lower case."];
-  const links = urls.map((url) => h("a", { href: url, target: "_blank", rel: "noopener noreferrer" }, url));
-  return publicInWords(bucket).length ? links : [...links, "The bucket is not public, so visitors get no files."];
 }
 
 /** @param {string} policy JSON text, empty for none */

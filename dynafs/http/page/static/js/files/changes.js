@@ -158,7 +158,7 @@ export async function pathsBelow(bucket, prefix, delimiter) {
  * @param {string} bucket @param {string} prefix @param {string} [delimiter] @param {(request: () => Promise<any>) => Promise<any>} [attempt]
  * @returns {AsyncGenerator<{path: string, modified_unix_ms: number}[]>}
  */
-async function* pagesBelow(bucket, prefix, delimiter, attempt = (request) => request()) {
+export async function* pagesBelow(bucket, prefix, delimiter, attempt = (request) => request()) {
   /** @type {string | null} */
   let cursor = null;
   do {

@@ -6,7 +6,7 @@ import { waysDown } from "../access/home.js";
 import { publicBadge } from "../access/public.js";
 import { ApiError } from "../api.js";
 import { fill, h, redraw, setTitle } from "../element.js";
-import { count, counted, size } from "../format.js";
+import { counted, size } from "../format.js";
 import { Grid } from "../grid.js";
 import { icon } from "../icons.js";
 import { noteFailure } from "../notes.js";
@@ -16,14 +16,17 @@ import { mayUse } from "../session.js";
 import { dropZone, pickFiles, pickFolder } from "../transfers/picking.js";
 import { hasSettings } from "./bucket_settings.js";
 import { finishDeletions, isBeingDeleted, newFolder, removeEntries } from "./changes.js";
+import { copyEntries } from "./copying.js";
 import { needsKey } from "./encryption.js";
 import { breadcrumb, cells, downloadLink, entryUrl, noSuchBucket, nothingAllowed, nothingFound, nothingHere, nothingSeen, nothingThen } from "./folder_parts.js";
+import { measureFolder, sizeButton } from "./folder_size.js";
 import { HistoryControls } from "./history/controls.js";
 import { UNVERSIONED, readVersioning } from "./history/requests.js";
 import { FolderListing, WHOLE_MAX, sorted } from "./listing.js";
 import { dragToFolders, renameEntry } from "./moving.js";
 import { FilePanel } from "./panel.js";
 import { placesFor } from "./places.js";
+import { FolderSearch } from "./search.js";
 
 /** @typedef {import("./listing.js").Entry} Entry */
 
@@ -60,17 +63,21 @@ class Folder {
     const { may } = access;
     this.mode = folderMode(context.route);
     /** @type {import("./history/requests.js").Scope} */
-    this.scope = { bucket, prefix, may, versioning: lastVersioning.get(bucket) ?? UNVERSIONED, onchanged: () => void this.load(), signal: context.signal };
+    this.scope = { bucket, prefix, may, versioning: lastVersioning.get(bucket) ?? UNVERSIONED, onchanged: () => this.onOwnChange(), signal: context.signal };
     this.history = new HistoryControls(this.scope, this.mode);
     this.mayList = may(this.mode.at || this.mode.deleted ? "s3:ListBucketVersions" : "s3:ListBucket");
     this.mayWrite = may("s3:PutObject") && !this.mode.at;
     this.mayDelete = this.mayList && may("s3:DeleteObject") && !this.mode.at;
     this.mayMove = this.mayWrite && this.mayDelete && may("s3:GetObject");
+    this.mayCopy = this.mayList && may("s3:GetObject") && !this.mode.at;
     this.mayGrant = mayUse(context.session, "keys") && !this.mode.at;
     this.badge = publicBadge(bucket, prefix, context.signal);
     this.listing = new FolderListing(bucket, prefix);
     /** what replaces the listing as soon as it is loaded */
     this.next = this.listing;
+    this.search = new FolderSearch(this.scope, this.mode, () => this.draw());
+    /** of the folders that have been counted, by path @type {Map<string, import("./folder_size.js").FolderSize>} */
+    this.sizes = new Map();
     this.hasAskedVersioning = false;
     this.hasSelection = false;
     this.order = { by: "name", isDescending: false };
@@ -79,14 +86,14 @@ class Folder {
     this.columns = h("div", { class: "grid-head" });
     this.empty = h("div", { class: "folder-empty", hidden: true });
     this.filter = h("input", {
-      type: "search", placeholder: "Begins with…", "aria-label": "Show names that begin with",
-      oninput: () => this.load(), spellcheck: "false",
+      type: "search", placeholder: "Search this folder", "aria-label": "Search this folder",
+      oninput: () => this.onSearch(), spellcheck: "false",
     });
     /** @type {Grid<Entry>} */
     this.grid = new Grid({
       label: `Files in ${bucket}/${prefix}`,
       id: (entry) => entry.path,
-      cells,
+      cells: (entry) => cells(entry, entry.isFolder && this.mayList && sizeButton(this.sizes.get(entry.path), () => this.measure(entry.path))),
       folder: (entry) => (entry.isFolder ? entry.path : undefined),
       onopen: (entry) => this.open(entry),
       onselect: (chosen) => this.onSelect(chosen),
@@ -105,18 +112,33 @@ class Folder {
     const head = h("header", { class: "view-head" }, breadcrumb(this.bucket, this.prefix, this.mode), this.mayList && this.filter, this.history.buttons, this.mayWrite && h("div", { class: "adding" }, add, upload, uploadFolder));
     const list = h("div", { class: "folder-list" }, this.columns, this.grid.element, this.empty, h("footer", {}, this.status, this.actions));
     const body = h("div", { class: "folder" }, list, this.panel.element);
-    fill(view, head, this.badge.element, this.history.bar, body);
+    fill(view, head, this.badge.element, this.history.bar, this.search.bar, body);
     if (this.mayWrite) dropZone(body, this.bucket, this.prefix, (files, folder) => this.upload(files, folder), this.context.signal);
-    if (this.mayMove) dragToFolders(view, this.bucket, () => present(this.grid.dragged()), () => this.load(), this.context.signal);
+    if (this.mayMove) dragToFolders(view, this.bucket, () => present(this.grid.dragged()), this.scope.onchanged, this.context.signal);
     document.addEventListener("keydown", (event) => this.onKey(event), { signal: this.context.signal });
     this.context.transfers.onstored(({ bucket, path }) => {
       if (bucket === this.bucket && path.startsWith(this.prefix)) this.reloadSoon();
     }, this.context.signal);
     this.drawColumns();
     if (!this.mayList || this.mode.at) void this.load();
-    else if (!this.access.mayWatch) pollQuietly(() => this.load(), this.context.signal);
-    else follow(() => this.load(), { watch: "files", bucket: this.bucket }, this.context.signal);
+    else if (!this.access.mayWatch) pollQuietly(() => this.keepUp(), this.context.signal);
+    else follow(() => this.keepUp(), { watch: "files", bucket: this.bucket }, this.context.signal);
     this.grid.element.focus();
+  }
+
+  onSearch() {
+    void this.search.begin(this.filter.value, this.grid.items);
+    void this.load();
+  }
+
+  async keepUp() {
+    await Promise.all([this.load(), !this.search.isExtended && this.search.refresh()]);
+  }
+
+  onOwnChange() {
+    this.sizes.clear();
+    void this.search.refresh();
+    void this.load();
   }
 
   async load() {
@@ -126,7 +148,7 @@ class Folder {
     try {
       await listing.all(this.context.signal, WHOLE_MAX);
       // What was loaded on the way down stays, also if that was just now.
-      while (!listing.isComplete && (!this.isAsListed || listing.entries.length < this.grid.items.length)) await listing.more(this.context.signal);
+      while (!listing.isComplete && (!this.isAsListed || listing.entries.length < this.listing.entries.length)) await listing.more(this.context.signal);
     } catch (error) {
       // Files can be dropped here all the same: the first one makes the bucket.
       if (error instanceof ApiError && error.status === 404) listing.isMissing = true;
@@ -160,7 +182,7 @@ class Folder {
   /** Load again when uploads into this folder have paused for a moment. */
   reloadSoon() {
     clearTimeout(this.timer);
-    this.timer = setTimeout(() => this.load(), 300);
+    this.timer = setTimeout(this.scope.onchanged, 300);
   }
 
   async loadMore() {
@@ -180,7 +202,8 @@ class Folder {
 
   draw() {
     const { isComplete } = this.listing;
-    const entries = this.listing.entries.filter((one) => this.mode.at || !isBeingDeleted(this.bucket, one.path));
+    const entries = [...this.search.beyond(this.listing), ...this.listing.entries].filter((one) => this.mode.at || !isBeingDeleted(this.bucket, one.path));
+    for (const one of entries) if (one.isFolder) one.size_bytes = this.sizes.get(one.path)?.bytes ?? 0;
     this.grid.show(isComplete || !this.isAsListed ? sorted(entries, this.order.by, this.order.isDescending) : entries);
     const isEmpty = isComplete && !entries.length;
     this.empty.hidden = !isEmpty;
@@ -194,7 +217,7 @@ class Folder {
     if (!this.mayList) return this.mayWrite ? nothingSeen() : nothingAllowed();
     if (this.listing.isMissing) return noSuchBucket(this.bucket, this.scope.may("s3:CreateBucket"));
     if (this.listing.refusal || (this.mode.at && !this.filter.value)) return nothingThen(this.listing.refusal);
-    return this.filter.value ? nothingFound(this.filter.value) : nothingHere(this.bucket, this.prefix, this.mayWrite);
+    return this.filter.value ? nothingFound(this.search) : nothingHere(this.bucket, this.prefix, this.mayWrite);
   }
 
   /** @param {string} by */
@@ -230,7 +253,7 @@ class Folder {
     if (this.mayList && chosen.length && !this.hasSelection) void this.loadVersioning();
     this.hasSelection = chosen.length > 0;
     this.drawStatus(chosen);
-    this.history.draw(this.listing, chosen);
+    this.history.draw(this.listing, chosen, this.search.beyond(this.listing));
     this.panel.show(chosen.length === 1 && !chosen[0].isFolder ? chosen[0] : null);
   }
 
@@ -238,16 +261,20 @@ class Folder {
   drawStatus(chosen) {
     const { entries, isComplete } = this.listing;
     const bytes = chosen.reduce((sum, one) => sum + one.size_bytes, 0);
+    const isPartial = chosen.some((one) => one.isFolder && !this.sizes.get(one.path)?.isComplete);
     const shown = this.grid.items.length;
-    const all = isComplete ? counted(shown, "entry", "entries") : `${count(shown)} entries so far`;
+    const all = `${counted(shown, "entry", "entries")}${isComplete && this.search.isComplete ? "" : " so far"}`;
     if (this.listing.isMissing || !this.mayList) fill(this.status, shown > 0 && "Only the folders of your key are shown");
-    else fill(this.status, chosen.length ? `${counted(chosen.length, "selected", "selected")}${bytes ? ` · ${size(bytes)}` : ""}` : all);
+    else fill(this.status, chosen.length ? `${counted(chosen.length, "selected", "selected")}${bytes ? ` · ${isPartial ? "≥ " : ""}${size(bytes)}` : ""}` : all);
     const remove = this.mayDelete && h("button", { class: "plain", onclick: () => this.remove(chosen) }, icon("remove"), "Delete");
     const rename = this.mayMove && chosen.length === 1 && h("button", { class: "plain", onclick: () => this.rename(chosen) }, icon("edit"), "Rename");
     const isAll = isComplete && !this.filter.value && chosen.length === entries.length;
     const download = this.mayList && this.scope.may(this.mode.at ? "s3:GetObjectVersion" : "s3:GetObject") && downloadLink(this.bucket, this.prefix, present(chosen), isAll, this.mode);
     const access = this.mayGrant && chosen.length === 1 && chosen[0].isFolder && h("button", { class: "plain wide", onclick: () => this.editAccess() }, icon("keys"), "Access");
-    redraw(this.actions, chosen.length ? present(chosen).length > 0 && [access, download, rename, remove] : this.settings());
+    const copy = this.mayCopy && h("button", { class: "plain", onclick: () => this.copy(chosen) }, icon("copy"), "Copy");
+    const isFolder = !chosen.length || (chosen.length === 1 && chosen[0].isFolder);
+    const measure = isFolder && this.mayList && !this.listing.isMissing && h("button", { class: "plain wide", onclick: () => this.measure(this.chosenFolder) }, icon("files"), "Folder size");
+    redraw(this.actions, measure, chosen.length ? present(chosen).length > 0 && [access, download, copy, rename, remove] : this.settings());
   }
 
   /** The folder's access and the bucket's settings, as far as the key may use them. */
@@ -259,10 +286,22 @@ class Folder {
     ];
   }
 
-  /** Of the selected folder, or else of this one. */
-  async editAccess() {
+  /** The path of the selected folder, or else of this one. */
+  get chosenFolder() {
     const chosen = this.grid.selection();
-    await showAccess(this.bucket, chosen.length === 1 && chosen[0].isFolder ? chosen[0].path : this.prefix).catch(noteFailure);
+    return chosen.length === 1 && chosen[0].isFolder ? chosen[0].path : this.prefix;
+  }
+
+  /** @param {string} folder */
+  async measure(folder) {
+    const total = await measureFolder(this.bucket, folder, this.mode.at);
+    if (total) this.sizes.set(folder, total);
+    this.draw();
+    this.grid.element.focus();
+  }
+
+  async editAccess() {
+    await showAccess(this.bucket, this.chosenFolder).catch(noteFailure);
     await this.badge.update();
   }
 
@@ -290,14 +329,19 @@ class Folder {
   }
 
   /** @param {Entry[]} chosen */
+  copy(chosen) {
+    if (present(chosen).length) void copyEntries(this.bucket, this.prefix, present(chosen)).catch(noteFailure).then(this.scope.onchanged);
+  }
+
+  /** @param {Entry[]} chosen */
   rename([one]) {
-    if (one && !one.is_delete_marker) void renameEntry(this.bucket, one, () => this.load(), this.history.isOffered);
+    if (one && !one.is_delete_marker) void renameEntry(this.bucket, one, this.scope.onchanged, this.history.isOffered);
   }
 
   /** @param {Entry[]} chosen */
   remove(chosen) {
     if (!present(chosen).length) return;
-    removeEntries(this.bucket, present(chosen), () => this.load(), this.scope.versioning);
+    removeEntries(this.bucket, present(chosen), this.scope.onchanged, this.scope.versioning);
     // Here the rows stay, as deleted ones, and Undelete takes the place of Undo.
     if (this.mode.deleted && this.scope.versioning.status === "enabled") void finishDeletions();
     this.draw();
@@ -316,6 +360,8 @@ class Folder {
     else if (event.key === "u" && this.mayWrite) pickFiles((files) => this.upload(files));
     else if (event.key === "f" && this.mayWrite) pickFolder((files) => this.upload(files));
     else if (event.key === "n" && this.mayWrite) newFolder(this.bucket, this.prefix);
+    else if (event.key === "s" && this.mayList) void this.measure(this.chosenFolder);
+    else if (event.key === "c" && this.mayCopy) this.copy(this.grid.selection());
     else if (event.key === "F2" && this.mayMove) this.rename(this.grid.selection());
     else if (event.key === "Delete" && this.mayDelete) this.remove(this.grid.selection());
     else return;

@@ -20,10 +20,10 @@ const ADDRESS_LENGTH_MAX = 8000;
 /** What stands for the name of a folder in "a//b.txt". */
 const NO_NAME = "(no name)";
 
-/** @param {Entry} entry @returns {HTMLElement[]} */
-export function cells(entry) {
+/** @param {Entry} entry @param {import("../element.js").Child} folderSize @returns {HTMLElement[]} */
+export function cells(entry, folderSize) {
   const name = h("span", { class: entry.is_delete_marker ? "name deleted" : "name", role: "gridcell" }, entry.isFolder ? icon("files") : typeIcon(entry.content_type), h("span", {}, entry.name || NO_NAME), encryptionMark(entry));
-  if (entry.isFolder) return [name];
+  if (entry.isFolder) return [name, h("span", { class: "size number", role: "gridcell" }, folderSize)];
   return [
     name,
     h("span", { class: "size number", role: "gridcell" }, entry.is_delete_marker ? h("span", { class: "tag deleted" }, "Deleted") : size(entry.size_bytes)),
@@ -66,9 +66,10 @@ export function downloadLink(bucket, prefix, chosen, isAll, mode) {
   return h("button", { class: "plain", onclick: explain }, content);
 }
 
-/** @param {string} letters */
-export function nothingFound(letters) {
-  return h("div", { class: "empty" }, icon("search"), h("h2", {}, `Nothing begins with “${letters}”`));
+/** @param {import("./search.js").FolderSearch} search */
+export function nothingFound({ text, isComplete, isRunning }) {
+  const title = isComplete ? `No name contains “${text}”` : isRunning ? "Searching…" : `No match for “${text}” so far`;
+  return h("div", { class: "empty" }, icon("search"), h("h2", {}, title), h("p", {}, "The search does not look inside subfolders."));
 }
 
 /** @param {string} bucket @param {string} prefix @param {boolean} mayWrite */

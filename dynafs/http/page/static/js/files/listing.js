@@ -20,6 +20,8 @@ import { call } from "../api.js";
 
 /** A folder of up to this many entries is loaded at once, and can be sorted without waiting. */
 export const WHOLE_MAX = 5000;
+/** Entries that a search or a count reads before it asks whether to go on. */
+export const STEP_MAX = 20 * WHOLE_MAX;
 
 /** Entries of one folder, loaded as far as they are needed. */
 export class FolderListing {

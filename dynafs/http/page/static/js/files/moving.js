@@ -1,11 +1,10 @@
 /** Renaming, and moving to another folder, also by dragging entries onto one. No contents move. */
 
-import { ApiError, call } from "../api.js";
+import { ApiError } from "../api.js";
 import { counted } from "../format.js";
 import { askText, note, noteFailure } from "../notes.js";
-import { newRequestKey, withRetries } from "../retries.js";
 import { atOnce, pathsBelow } from "./changes.js";
-import { placesFor } from "./places.js";
+import { copyToPlace, placesFor } from "./places.js";
 
 /** @typedef {import("./listing.js").Entry} Entry */
 
@@ -66,15 +65,7 @@ async function moveFiles(bucket, prefix, targets) {
 /** @param {string} bucket @param {string} from @param {string} to @param {boolean} mayReplace @returns {Promise<void>} */
 async function moveFile(bucket, from, to, mayReplace) {
   const json = { from_bucket: bucket, from_path: from, to_bucket: bucket, to_path: to, is_move: true };
-  const headers = { "Idempotency-Key": newRequestKey(), ...(mayReplace ? {} : { "If-None-Match": "*" }) };
-  try {
-    await withRetries(() => call("POST", "/v1/copies", { json, headers }));
-  } catch (error) {
-    if (mayReplace || !(error instanceof ApiError)) throw error;
-    // An available bucket has no conditional writes.
-    if (error.status === 501) return moveFile(bucket, from, to, true);
-    throw error.status === 412 ? new ApiError(`${to} was stored meanwhile, so ${from} stays where it is.`, 412, error.code) : error;
-  }
+  if (!(await copyToPlace(json, mayReplace))) throw new ApiError(`${to} was stored meanwhile, so ${from} stays where it is.`, 412, "precondition_failed");
 }
 
 /**

@@ -1,10 +1,11 @@
 /** Where files go when their place is taken: one question for all of them. */
 
-import { ApiError, call } from "../api.js";
+import { ApiError, call, hasStatus } from "../api.js";
 import { counted } from "../format.js";
 import { h } from "../element.js";
 import { choice } from "../fields.js";
 import { ask } from "../notes.js";
+import { newRequestKey, withRetries } from "../retries.js";
 import { finishDeletions, pathsBelow } from "./changes.js";
 import { UNVERSIONED, readVersioning } from "./history/requests.js";
 import { fate } from "./history/wording.js";
@@ -35,14 +36,40 @@ export async function placesFor(bucket, prefix, paths, submit) {
   // A new name must not be that of another one of these files, either.
   const used = new Set([...taken, ...paths]);
   for (const path of inTheWay) {
-    if (answer === "skip") places.delete(path);
-    if (answer === "both") {
+    // The marker of a folder has no name to put a number after.
+    if (answer === "skip" || (answer === "both" && path.endsWith("/"))) places.delete(path);
+    else if (answer === "both") {
       const free = freePath(path, used);
       used.add(free);
       places.set(path, free);
     }
   }
   return { places, replaced: new Set(answer === "replace" ? inTheWay : []) };
+}
+
+/**
+ * Copy or move an object on the nodes.
+ *
+ * @param {{from_bucket: string, from_path: string, to_bucket: string, to_path: string, is_move?: boolean}} json
+ * @param {boolean} mayReplace @param {AbortSignal} [signal] ends the retries @returns {Promise<boolean>} false if the place is taken
+ */
+export async function copyToPlace(json, mayReplace, signal) {
+  const headers = { "Idempotency-Key": newRequestKey(), ...(mayReplace ? {} : { "If-None-Match": "*" }) };
+  try {
+    await withRetries(() => call("POST", "/v1/copies", { json, headers }), signal);
+    return true;
+  } catch (error) {
+    if (mayReplace || !hasStatus(error, 412, 501)) throw error;
+    if (hasStatus(error, 412)) return false;
+  }
+  // An available bucket has no conditional writes; a last look is the closest to one.
+  return !(await withRetries(() => isTaken(json.to_bucket, json.to_path), signal)) && copyToPlace(json, true, signal);
+}
+
+/** The first name that begins with a path is the path itself, if it exists. @param {string} bucket @param {string} path */
+export async function isTaken(bucket, path) {
+  const { files } = await call("GET", `/v1/files/${encodeURIComponent(bucket)}`, { query: { prefix: path, limit: 1 } });
+  return files[0]?.path === path;
 }
 
 /** @param {string} bucket @param {string} prefix @param {string[]} paths @returns {Promise<Set<string>>} those that exist, and the names that `freePath` may not give them */
@@ -52,8 +79,8 @@ async function takenPaths(bucket, prefix, paths) {
   const folders = new Set(paths.filter(isNested).map((path) => path.slice(0, path.indexOf("/", prefix.length) + 1)));
   const looks = [...folders].map((folder) => pathsBelow(bucket, folder));
   if (direct.length > SINGLE_MAX) looks.push(pathsBelow(bucket, prefix, "/"));
-  // The first name that begins with a path is the path itself, if it exists. Earlier ones may have numbers.
-  else looks.push(...direct.map((path) => call("GET", `/v1/files/${encodeURIComponent(bucket)}`, { query: { prefix: path, limit: 1 } }).then(({ files }) => files.map((/** @type {{path: string}} */ file) => file.path))), ...direct.map((path) => pathsBelow(bucket, `${path.slice(0, stemEnd(path))} (`, "/")));
+  // Earlier ones may have numbers.
+  else looks.push(...direct.map(async (path) => ((await isTaken(bucket, path)) ? [path] : [])), ...direct.map((path) => pathsBelow(bucket, `${path.slice(0, stemEnd(path))} (`, "/")));
   try {
     return new Set((await Promise.all(looks)).flat());
   } catch (error) {

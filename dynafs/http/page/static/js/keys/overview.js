@@ -10,16 +10,8 @@ import { copyField, linkTo, s3Fields, s3Footer } from "../endpoints.js";
 import { ago, moment } from "../format.js";
 import { icon } from "../icons.js";
 import { ask, command, confirmByTyping, note, noteFailure } from "../notes.js";
+import { expiryButtons, expiryFields, expiryInWords, lockoutWarning } from "./expiry.js";
 import { rightsFields } from "./rights_fields.js";
-
-const DAY_MS = 24 * 3600 * 1000;
-const LIFETIMES = [
-  ["0", "never"],
-  ["1", "after a day"],
-  ["7", "after a week"],
-  ["30", "after 30 days"],
-  ["365", "after a year"],
-];
 
 /** @typedef {import("../access/grants.js").Key} Key */
 
@@ -71,8 +63,6 @@ function holders({ provider, match, like = {} }) {
 
 /** @param {Key} key @param {Key[]} keys @param {Uses} uses @param {() => Promise<void>} draw @param {HTMLElement} [first] one more button */
 export function keyRow(key, keys, uses, draw, first) {
-  const isOver = isExpired(key);
-  const end = key.expires_unix_ms ? `${isOver ? "Expired" : "Expires"} ${moment(key.expires_unix_ms)}` : "Never expires";
   const grants = Object.entries(grantsOf(key)).map(([bucket, rights]) => grantChip(key, bucket, rights, draw));
   const cluster = key.rights.length > 0 && grantChip(key, "", key.rights, draw);
   const onclick = () => editKeyPolicy(key).then(draw);
@@ -83,9 +73,9 @@ export function keyRow(key, keys, uses, draw, first) {
   return h(
     "li",
     { class: "key", "data-key": key.id },
-    h("div", { class: "what" }, h("strong", {}, key.name || key.id), h("code", { class: "soft" }, key.id), h("span", { class: "facts soft" }, h("span", { title: moment(key.created_unix_ms) }, `Made ${ago(key.created_unix_ms)}`), h("span", { class: isOver ? "bad" : "" }, end), key.trust ? holders(key.trust) : lastUse(key, uses)), unreadable, key.warnings?.map((text) => h("span", { class: "attention" }, sentence(text)))),
-    h("ul", { class: "grants" }, cluster, grants, h("li", { class: "grants", "data-key": "actions" }, first, add, policy, check)),
-    h("button", { class: "plain square", onclick: () => revoke(key, draw), title: "Revoke", "aria-label": `Revoke ${key.name || key.id}` }, icon("remove")),
+    h("div", { class: "what" }, h("strong", {}, key.name || key.id), h("code", { class: "soft" }, key.id), h("span", { class: "facts soft" }, h("span", { title: moment(key.created_unix_ms) }, `Made ${ago(key.created_unix_ms)}`), h("span", { class: isExpired(key) ? "bad" : "" }, expiryInWords(key)), key.trust ? holders(key.trust) : lastUse(key, uses)), unreadable, key.warnings?.map((text) => h("span", { class: "attention" }, sentence(text)))),
+    h("ul", { class: "grants" }, cluster, grants, h("li", { class: "grants", "data-key": "actions" }, first, add, policy, check, key.id !== ANONYMOUS && expiryButtons(key, draw))),
+    h("button", { class: "plain square", onclick: () => revoke(key, draw).catch(noteFailure), title: "Revoke", "aria-label": `Revoke ${key.name || key.id}` }, icon("remove")),
   );
 }
 
@@ -108,15 +98,14 @@ async function allow(key, draw) {
 /** @param {() => Promise<void>} draw */
 async function makeKey(draw) {
   const name = h("input", { required: true, maxlength: 100, placeholder: "backup", autocomplete: "off", autofocus: true });
-  const ends = h("select", {}, LIFETIMES.map(([days, text]) => h("option", { value: days }, text)));
+  const expiry = expiryFields(0);
   const fields = rightsFields();
   const made = await ask({
     title: "New key", submit: "Make key",
-    content: [h("label", { class: "field" }, h("span", {}, "Name"), name), ...fields.content, h("label", { class: "field" }, h("span", {}, "Expires"), ends)],
+    content: [h("label", { class: "field" }, h("span", {}, "Name"), name), ...fields.content, ...expiry.content],
     read: () => {
       const { scope, rights, cluster } = fields.read();
-      const days = Number(ends.value);
-      const json = { name: name.value, grants: scope ? { [scope]: rights } : {}, rights: cluster, expires_unix_ms: days ? Date.now() + days * DAY_MS : 0 };
+      const json = { name: name.value, grants: scope ? { [scope]: rights } : {}, rights: cluster, expires_unix_ms: expiry.read() };
       return call("POST", "/v1/keys", { json });
     },
   });
@@ -141,7 +130,8 @@ function showSecret({ key, secret }) {
 async function revoke(key, draw) {
   const name = key.name || key.id;
   const act = () => call("DELETE", keyUrl(key.id));
-  const text = key.trust ? "Every session that has this role ends within 5 seconds." : "Everything that uses this key is refused within 5 seconds, and so are the links it signed.";
+  const effect = key.trust ? "Every session that has this role ends within 5 seconds." : "Everything that uses this key is refused within 5 seconds, and so are the links it signed.";
+  const text = `${await lockoutWarning(key)} ${effect}`.trim();
   if (!(await confirmByTyping({ title: `Revoke a ${key.trust ? "role" : "key"}`, text, name, submit: "Revoke", act }))) return;
   note(`${name} is revoked`);
   await draw();

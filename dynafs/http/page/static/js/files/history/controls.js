@@ -38,11 +38,11 @@ export class HistoryControls {
     return this.scope.versioning.status !== "off" && this.scope.may("s3:ListBucketVersions");
   }
 
-  /** @param {FolderListing} listing @param {Entry[]} chosen */
-  draw(listing, chosen) {
+  /** @param {FolderListing} listing @param {Entry[]} chosen @param {Entry[]} found by a search, beyond the listing */
+  draw(listing, chosen, found) {
     this.buttons.hidden = !this.isOffered;
     if (this.mode.at) redraw(this.bar, this.pastBar(listing));
-    else if (this.mode.deleted) redraw(this.bar, this.deletedBar(listing, chosen));
+    else if (this.mode.deleted) redraw(this.bar, this.deletedBar(listing, chosen, found));
   }
 
   /** @param {FolderListing} listing */
@@ -61,11 +61,12 @@ export class HistoryControls {
     ];
   }
 
-  /** @param {FolderListing} listing @param {Entry[]} chosen */
-  deletedBar({ begins }, chosen) {
+  /** @param {FolderListing} listing @param {Entry[]} chosen @param {Entry[]} found */
+  deletedBar({ begins }, chosen, found) {
     const { scope } = this;
     // "All" must not reach what the filter hides.
-    const targets = chosen.length ? chosen.filter((one) => one.isFolder || one.is_delete_marker) : [{ path: scope.prefix + begins, isFolder: true }];
+    const all = [{ path: scope.prefix + begins, isFolder: true, is_delete_marker: false }, ...found];
+    const targets = (chosen.length ? chosen : all).filter((one) => one.isFolder || one.is_delete_marker);
     /** @param {string} label @param {typeof undelete} act */
     const button = (label, act) => h("button", { disabled: !targets.length, onclick: () => act(scope, targets).catch(noteFailure).then(scope.onchanged) }, label);
     const actions = [

@@ -1,18 +1,18 @@
 /** Undeleting files, and removing deleted files for good. */
 
-import { ApiError } from "../../api.js";
 import { h } from "../../element.js";
 import { count, counted } from "../../format.js";
 import { ask, confirmByTyping, note } from "../../notes.js";
 import { withProgress } from "../../progress.js";
-import { atOnce, finishDeletions } from "../changes.js";
+import { forAll, reasonOf, showOutcomes } from "../bulk.js";
+import { finishDeletions } from "../changes.js";
 import { WRITTEN_MEANWHILE, purgeFiles } from "./purging.js";
 import { listVersions, makeCurrent, routeUrl } from "./requests.js";
 import { Tally } from "./tally.js";
 
 /** @typedef {import("./requests.js").Scope} Scope */
 /** @typedef {Pick<import("../listing.js").Entry, "path" | "isFolder" | "is_delete_marker">} Target */
-/** @typedef {(bucket: string, path: string, signal: AbortSignal) => Promise<string>} FileAction resolves to why the file is left alone, or "" */
+/** @typedef {import("../bulk.js").FileAction} FileAction */
 
 /** Deleted files that are counted before they are removed. */
 const COUNTED_MAX = 10_000;
@@ -66,37 +66,6 @@ function deletedPaths(bucket, targets, limit = Infinity) {
     if (!paths.length) note("No deleted files were found");
     return paths;
   });
-}
-
-/** @param {string} bucket @param {string[]} paths @param {FileAction} act @param {string} title @param {string} done */
-async function forAll(bucket, paths, act, title, done) {
-  const tally = new Tally();
-  await withProgress(title, ({ report, signal }) =>
-    atOnce(paths, async (path) => {
-      try {
-        signal.throwIfAborted();
-        const reason = await act(bucket, path, signal);
-        tally.add(reason ? "skipped" : "done", path, reason);
-      } catch (error) {
-        tally.add("failed", path, reasonOf(error, signal));
-      }
-      report(`${count(tally.total)} of ${counted(paths.length, "file")}`, tally.total / paths.length);
-    }),
-  );
-  await showOutcomes(tally, done);
-}
-
-/** Throws an error that is neither a refusal nor due to a stop. @param {unknown} error @param {AbortSignal} signal */
-function reasonOf(error, signal) {
-  if (error instanceof ApiError) return error.message;
-  if (signal.aborted) return "Stopped.";
-  throw error;
-}
-
-/** @param {Tally} tally @param {string} done */
-async function showOutcomes(tally, done) {
-  if (tally.count("done") === tally.total) note(`${counted(tally.total, "file")} ${done}`);
-  else await ask({ title: `Not all files were ${done}`, content: [tally.show({ done, skipped: "left alone", failed: "not finished" })], submit: "Close", isResult: true, read: () => true });
 }
 
 /** A copy needs no right to purge, and leaves the deletion in the history. @type {FileAction} */

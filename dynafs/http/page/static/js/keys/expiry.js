@@ -1,0 +1,113 @@
+/** When a key ends: changing its expiry, and disabling and enabling it. */
+
+import { isExpired, keyUrl } from "../access/grants.js";
+import { ApiError, call } from "../api.js";
+import { h } from "../element.js";
+import { field, timeField } from "../fields.js";
+import { moment } from "../format.js";
+import { icon } from "../icons.js";
+import { ask, confirmByTyping, note, noteFailure } from "../notes.js";
+
+/** @typedef {import("../access/grants.js").Key} Key */
+
+const DAY_MS = 24 * 3600 * 1000;
+/** A disabled key is one that expired in 1970, as after an import from MinIO. Nodes of every release refuse it. */
+const DISABLED_UNIX_MS = DAY_MS;
+const LIFETIMES = [
+  ["0", "never"],
+  ["1", "after a day"],
+  ["7", "after a week"],
+  ["30", "after 30 days"],
+  ["365", "after a year"],
+  ["time", "at a time…"],
+];
+
+/** @param {Key} key */
+const isDisabled = (key) => key.expires_unix_ms > 0 && key.expires_unix_ms <= DISABLED_UNIX_MS;
+
+/** @param {Key} key */
+const nameOf = (key) => key.name || key.id;
+
+/** @param {Key} key @param {number} expires_unix_ms @returns {Promise<Key>} */
+const setExpiry = (key, expires_unix_ms) => call("POST", `${keyUrl(key.id)}/expire`, { json: { expires_unix_ms } });
+
+/** @param {Key} key */
+export function expiryInWords(key) {
+  if (isDisabled(key)) return "Disabled";
+  return key.expires_unix_ms ? `${isExpired(key) ? "Expired" : "Expires"} ${moment(key.expires_unix_ms)}` : "Never expires";
+}
+
+/** @param {number | null} current 0 for never; null makes the user choose */
+export function expiryFields(current) {
+  const time = timeField(current || Date.now() + DAY_MS);
+  const exact = field(`Time (${time.zone})`, time.input);
+  const onchange = () => {
+    exact.hidden = time.input.disabled = lifetime.value !== "time";
+  };
+  const options = [...(current === null ? [["", "Choose…"]] : []), ...LIFETIMES];
+  const lifetime = h("select", { required: true, onchange }, options.map(([value, text]) => h("option", { value }, text)));
+  if (current) lifetime.value = "time";
+  onchange();
+  const read = () => {
+    if (lifetime.value === "0") return 0;
+    if (lifetime.value !== "time") return Date.now() + Number(lifetime.value) * DAY_MS;
+    if (time.read() <= Date.now()) throw new ApiError("Choose a time in the future.", 0, "request_invalid");
+    return time.read();
+  };
+  return { content: [field("Expires", lifetime), exact], read };
+}
+
+/** Asks the node, since another tab may have logged in anew. @param {Key} key @returns {Promise<string>} empty if this login outlives the key */
+export async function lockoutWarning(key) {
+  const { id } = await call("GET", "/v1/session");
+  const after = "Only another key with the permission operate, or the dynafs command on a node's machine, can let you in again.";
+  if (id === key.id) return `You are logged in with this key, and are logged out when it ends. ${after}`;
+  // A session does not name its roles.
+  return key.trust && id.startsWith("sso:") ? `If your own login has this role, you are logged out when it ends. ${after}` : "";
+}
+
+/** @param {Key} key @param {() => Promise<void>} draw @returns {HTMLElement[]} */
+export function expiryButtons(key, draw) {
+  /** @param {string} text @param {string} label @param {string} picture @param {(key: Key) => Promise<void>} act */
+  const button = (text, label, picture, act) =>
+    h("button", { class: "plain", "aria-label": `${label} ${nameOf(key)}`, onclick: () => act(key).then(draw, noteFailure) }, icon(picture), text);
+  if (isDisabled(key)) return [button("Enable", "Enable", "play", editExpiry)];
+  const expiry = button("Expiry", "Expiry of", "clock", editExpiry);
+  return isExpired(key) ? [expiry] : [button("Disable", "Disable", "pause", disable), expiry];
+}
+
+/** @param {Key} key */
+async function editExpiry(key) {
+  const warning = await lockoutWarning(key);
+  // A key that was meant to end must not come back for ever by default.
+  const fields = expiryFields(isExpired(key) ? null : key.expires_unix_ms);
+  /** @type {HTMLElement[]} */
+  const content = [...fields.content];
+  if (isExpired(key)) content.push(h("p", { class: "soft" }, "It works again as before, and so do its links and sessions that have not run out."));
+  else if (warning) content.push(h("p", { class: "attention" }, warning));
+  const read = async () => {
+    const wanted = fields.read();
+    // Saving would enable a key that someone has disabled since the list was read.
+    const { expires_unix_ms } = await call("GET", keyUrl(key.id));
+    if (![key.expires_unix_ms, wanted].includes(expires_unix_ms)) throw new ApiError("Not saved: someone else has changed this key. Cancel to see how.", 0, "precondition_failed");
+    return setExpiry(key, wanted);
+  };
+  const [title, submit] = isDisabled(key) ? ["Enable", "Enable"] : ["Expiry of", "Save"];
+  const changed = await ask({ title: `${title} ${nameOf(key)}`, content, submit, read });
+  if (changed) note(`${nameOf(key)}: ${expiryInWords(changed)}`);
+}
+
+/** @param {Key} key */
+async function disable(key) {
+  const name = nameOf(key);
+  const warning = await lockoutWarning(key);
+  const text = [
+    warning,
+    `Everything that uses this ${key.trust ? "role" : "key"} is refused within 5 seconds, until it is enabled again. It keeps its ${key.trust ? "" : "secret and "}permissions.`,
+    key.expires_unix_ms > 0 && `Its expiry, ${moment(key.expires_unix_ms)}, is not kept: enabling asks for a new one.`,
+  ].filter(Boolean).join(" ");
+  const dialog = { title: `Disable ${name}`, submit: "Disable" };
+  const act = () => setExpiry(key, DISABLED_UNIX_MS);
+  const done = warning ? await confirmByTyping({ ...dialog, text, name, act }) : await ask({ ...dialog, content: [h("p", {}, text)], isDanger: true, read: act });
+  if (done) note(`${name} is disabled`);
+}

@@ -1,0 +1,79 @@
+"""What takes reading a whole folder: searching it, and its size."""
+
+import asyncio
+from urllib.parse import quote
+
+import pytest
+
+from tests.support.console import ODD, ODD_SHOWN, api, load_less, make_versioned, press
+
+pytestmark = pytest.mark.asyncio(loop_scope="session")
+
+
+async def test_search_finds_parts_of_names_in_any_case(open_page, expect, store):
+    page = await open_page("/healthz")
+    await make_versioned(page, "sought")
+    for name in ("Invoice-March.txt", "invoice.txt", "old-invoice.txt", "Gru\u0308ße", f"{ODD}INVOICES/a"):
+        await store(page, f"sought/{quote(name)}", "a")
+    await page.goto("/ui/files/sought/")
+    box, names = page.get_by_role("searchbox"), page.locator(".grid-row .name")
+    await box.fill("<b>.*")
+    await expect(page.get_by_role("heading", name="No name contains “<b>.*”")).to_be_visible()
+    await box.fill("GRÜSS")
+    await expect(names).to_have_text(["Gru\u0308ße"])
+    await box.fill("invoice")
+    await expect(names).to_have_text([f"{ODD_SHOWN}INVOICES", "Invoice-March.txt", "invoice.txt", "old-invoice.txt"])
+    for name in ("invoice.txt", "old-invoice.txt", "Gru\u0308ße"):
+        await api(page, "DELETE", f"files/sought/{quote(name)}")
+    await expect(names).to_have_count(2)
+
+    await press(page, "Show deleted")
+    await expect(names).to_have_count(5)
+    await box.fill("invoice")
+    await expect(names).to_have_count(4)
+    await press(page, "Undelete all…", "Undelete")
+    await expect(page.get_by_text("2 objects undeleted")).to_be_visible()
+
+
+async def test_a_large_folder_is_searched_and_counted_in_steps(open_page, expect, store):
+    page = await open_page("/healthz", is_orderly=False)
+    for name in (f"0{ODD}", *(f"a{number:02}" for number in range(19)), "b-Pin", "c-pin", "pin", "sub/", "sub/x"):
+        await store(page, f"stepped/hay/{quote(name)}", b"" if name.endswith("/") else b"12")
+    await load_less(page, "stepped", 1)
+    await page.goto("/ui/files/stepped/")
+    dialog, held = page.get_by_role("dialog"), asyncio.Queue()
+
+    async def stop_at_a_held_page(button):
+        await page.route("**/v1/files/stepped?*cursor=*", held.put, times=1)
+        await press(page, button)
+        await held.get()
+        async with page.expect_event("requestfailed"):
+            await press(page, "Stop")
+
+    await stop_at_a_held_page("Calculate")
+    await expect(dialog).to_contain_text("At least 2 B in 1 objectCount further")
+    await press(page, "Close", "≥ 2 B")
+    await expect(dialog).to_contain_text("At least 40 B in 20 objectsCount further")
+    await press(page, "Count further")
+    await expect(dialog.get_by_role("status")).to_have_text("48 B in 24 objects")
+    await press(page, "Close")
+    await expect(page.get_by_role("row")).to_have_text("hay48 B")
+
+    await page.keyboard.press("Enter")
+    await expect(page.locator(".folder footer")).to_contain_text("24 entries")
+    await page.get_by_role("searchbox").fill("z")
+    await expect(page.get_by_role("heading", name="No match for “z” so far")).to_be_visible()
+    await page.get_by_role("searchbox").fill("pin")
+    bar, names = page.get_by_role("region", name="Search"), page.locator(".grid-row .name")
+    await expect(bar).to_contain_text(f"the first 1 entry, up to “0{ODD_SHOWN}”")
+    await expect(names).to_have_text(["pin"])
+    await stop_at_a_held_page("Search further")
+    for reach in ("the first 21 entries", "the first 22 entries", "the first 23 entries", "all 24 entries"):
+        await press(page, "Search further")
+        await expect(bar).to_contain_text(reach)
+    await expect(names).to_have_text(["b-Pin", "c-pin", "pin"])
+    await names.first.click()
+    await press(page, "Rename")
+    await dialog.get_by_role("textbox").fill("elsewhere")
+    await press(page, "Move")
+    await expect(names).to_have_text(["c-pin", "pin"])
