@@ -68,7 +68,7 @@ async def test_confined_key_works_in_its_folder(open_page, expect, store, tmp_pa
     await page.get_by_role("row", name="large.bin").click()
     await press(page, "Delete", "Show deleted")
     await expect(page.get_by_role("row", name="large.bin")).to_contain_text("Deleted")
-    await page.get_by_role("link", name="Files").first.click()
+    await page.get_by_role("link", name="Objects").first.click()
     await page.get_by_role("link", name=f"{name} Limited access").click()
     await page.get_by_role("row", name="home").dblclick()
     await expect(page.get_by_role("row")).to_have_text([name])
@@ -104,14 +104,14 @@ async def test_folder_is_shared_and_badges_follow_grant_and_policy(open_page, ex
     await page.get_by_role("combobox").select_option("author")
     await press(page, "Allow", "Change…")
     assert (await api(page, "GET", "keys/author"))["grants"] == {"kiosk/open/": ["read"]}
-    await page.get_by_label("knows a file's address").check()
+    await page.get_by_label("knows an object's address").check()
     await press(page, "Save", "Copy the command", "Done")
     await expect(page.locator("main > .public")).to_have_text("Public: everyone can download")
     for path, status in {"kiosk/open/a.txt": 200, "kiosk/opened.txt": 401, "kiosk?prefix=open/": 401}.items():
         assert (await stranger.request.get(f"/v1/files/{path}")).status == status
     text = policy(statement("GetObject", "kiosk/open/*", Principal="*", Sid="Website"))
     await api(page, "PUT", "buckets/kiosk/policy", {"policy": text})
-    await page.get_by_role("link", name="Files").first.click()
+    await page.get_by_role("link", name="Objects").first.click()
     await expect(page.locator(".bucket", has_text="kiosk").locator(".tag")).to_have_text(
         ["Public folders", "Public by policy"]
     )

@@ -34,7 +34,7 @@ async def test_views_have_no_serious_findings(open_page: OpenPage, expect: Any, 
         found[view] = await serious_findings(page)
     await api(page, "PUT", "tags/seen/notes.md", {"tags": {"by": "axe"}})
     await page.goto("/ui/buckets/seen")
-    for button, sign in (("Edit Quota", "Files"), ("Edit Tags", "Add a tag")):
+    for button, sign in (("Edit Quota", "Objects"), ("Edit Tags", "Add a tag")):
         await press(page, button)
         await expect(page.get_by_role("dialog")).to_contain_text(sign)
         found[button] = await serious_findings(page)

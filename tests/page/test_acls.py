@@ -11,7 +11,7 @@ async def test_file_is_made_public_once_its_bucket_follows_acls(open_page, expec
     page = await open_page("/healthz")
     await store(page, "mixed-acls/a.txt", "a")
     await page.goto("/ui/buckets/mixed-acls")
-    await press(page, "Edit File ACLs")
+    await press(page, "Edit Object ACLs")
     await page.get_by_role("radio", name="Follow ACLs").check()
     await press(page, "Save")
     await page.get_by_role("link", name="mixed-acls").click()

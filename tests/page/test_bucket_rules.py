@@ -33,7 +33,7 @@ async def test_lifecycle_edits_keep_what_the_form_cannot_show(open_page, expect)
     await expect(days).to_have_accessible_description(re.compile("does nothing"))
     await expect(days).to_be_focused()
     await days.fill("30")
-    await expect(second).to_contain_text("Deletes all files 30 days after")
+    await expect(second).to_contain_text("Deletes all objects 30 days after")
     rules = await saved(page, expect, "aging/lifecycle")
     assert rules == [{**old, "abort_uploads_days": 3}, {"id": "rule-1", "expire_days": 30}]
 
@@ -92,7 +92,7 @@ async def test_lifecycle_filters_by_tag_and_size(open_page, expect):
     await page.get_by_role("button", name="Save rules").click()
     await expect(tags).to_be_focused()
     await tags.fill("a=b=c\nempty=\n")
-    await expect(page.get_by_role("dialog")).to_contain_text("Deletes files that are tagged “a=b=c” and")
+    await expect(page.get_by_role("dialog")).to_contain_text("Deletes objects that are tagged “a=b=c” and")
     changed = {"tags": {"a": "b=c", "empty": ""}, "size_bytes_under": 2048}
     assert await saved(page, expect, "sifted/lifecycle") == [rule | changed]
     odd = {"a=b": "c", " spaced": "out "}

@@ -17,9 +17,9 @@ BUCKET = {
     "policy": json.dumps({"Version": "2012-10-17", "Statement": DENY}),
 }  # fmt: skip
 SUMMARIES = {
-    "Access": "Public: everyone can read files by their names", "Policy": "1 Deny statement",
-    "File ACLs": "Follow private only", "Versioning": "locked in governance mode for 30 days",
-    "Lifecycle": "logs: Deletes files that begin with “logs/” 7 days after their last write. Aborts uploads after 1",
+    "Access": "Public: everyone can read objects by their names", "Policy": "1 Deny statement",
+    "Object ACLs": "Follow private only", "Versioning": "locked in governance mode for 30 days",
+    "Lifecycle": "logs: Deletes objects that begin with “logs/” 7 days after their last write. Aborts uploads after 1",
     "CORS": "GET from https://3.testand 3 more", "Events": "No rules", "Quota": "At most 1.0 GiB", "Tags": "team=web",
     "Consistency": "Strong consistency", "Website": "Off", "Encryption": "Off",
 }  # fmt: skip

@@ -89,7 +89,7 @@ async def test_deletions_come_before_what_follows_them(open_page: OpenPage, expe
     await page.get_by_role("link", name="Bucket settings").click()
     await page.get_by_role("button", name="Delete bucket…").click()
     await dialog.get_by_role("button", name="Delete bucket").click()
-    await expect(page.get_by_role("heading", name="Files", level=1)).to_be_visible()
+    await expect(page.get_by_role("heading", name="Objects", level=1)).to_be_visible()
 
 
 async def test_deletion_goes_on_after_a_failure(open_page: OpenPage, expect: Any, store: Store) -> None:

@@ -50,7 +50,7 @@ async def test_every_page_shows_the_verdict_while_something_is_wrong(open_page, 
     finally:
         await nodes.start("n3")
     await expect(page.locator(".health")).to_contain_text(CALM)
-    await page.get_by_role("link", name="Files").click()
+    await page.get_by_role("link", name="Objects").click()
     await expect(page.locator(".health")).to_have_count(0)
     await expect(banner).to_be_hidden()
 
@@ -201,8 +201,8 @@ async def test_address_that_leads_nowhere_leads_on(open_page: OpenPage, expect: 
     """It names the address, and has a link to the files."""
     page = await open_page("/photos", expected=("status of 404",))
     await expect(page.get_by_role("heading", name="There is nothing at /photos")).to_be_visible()
-    await page.get_by_role("link", name="Go to files").click()
-    await expect(page.get_by_role("heading", name="Files", exact=True)).to_be_visible()
+    await page.get_by_role("link", name="Go to objects").click()
+    await expect(page.get_by_role("heading", name="Objects", exact=True)).to_be_visible()
 
 
 async def test_repair_shows_its_progress(

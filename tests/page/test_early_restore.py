@@ -24,5 +24,5 @@ async def test_restore_refuses_a_time_before_the_bucket_and_warns_when_all_files
     await expect(dialog.get_by_role("button", name="Restore")).to_have_count(0)
     await page.goto(f"/ui/files/young/?at={quote(then)}")
     await press(page, "Restore folder…")
-    await expect(dialog).to_contain_text("The folder had no files then")
-    await expect(dialog.get_by_role("button", name="Delete 2 files")).to_be_visible()
+    await expect(dialog).to_contain_text("The folder had no objects then")
+    await expect(dialog.get_by_role("button", name="Delete 2 objects")).to_be_visible()

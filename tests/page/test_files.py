@@ -200,11 +200,11 @@ async def test_bucket_is_made_and_deleted(open_page: OpenPage, expect: Any, stor
     await page.get_by_role("button", name="Delete bucket…").click()
     dialog = page.get_by_role("dialog")
     await dialog.get_by_role("button", name="Delete bucket", exact=True).click()
-    await expect(dialog.get_by_role("alert")).to_contain_text("still has files, such as “a.txt”")
+    await expect(dialog.get_by_role("alert")).to_contain_text("still has objects, such as “a.txt”")
     headers = {"X-Dynafs-Console": "1"}
     assert (await page.request.delete("/v1/files/short-lived/a.txt", headers=headers)).status == 204
     await dialog.get_by_role("button", name="Delete bucket", exact=True).click()
-    await expect(page.get_by_role("heading", name="Files", exact=True)).to_be_visible()
+    await expect(page.get_by_role("heading", name="Objects", exact=True)).to_be_visible()
     await expect(page.get_by_role("link", name="short-lived")).to_have_count(0)
 
 
@@ -220,7 +220,7 @@ async def test_buckets_show_what_they_hold_and_may_hold(open_page: OpenPage, exp
     assert (await page.request.post("/v1/keys/anonymous/allow", data=grant, headers=headers)).status == 200
     await page.reload()
     link = page.get_by_role("link", name="limited")
-    await expect(link).to_contain_text("1 of 5,000 files · 2.0 KiB of 3.0 GiB")
+    await expect(link).to_contain_text("1 of 5,000 objects · 2.0 KiB of 3.0 GiB")
     await expect(link.locator(".tag")).to_have_text("Public: everyone can read")
 
 

@@ -71,8 +71,8 @@ async def test_writer_undeletes_and_only_purge_removes(open_page, expect, store)
     await expect(writer.get_by_role("button", name=re.compile(r"Purge|Remove|Rename|Versioning"))).to_have_count(0)
     await writer.get_by_role("row", name="gone").click(modifiers=["Control"])
     await press(writer, "Undelete")
-    await press(writer.get_by_role("dialog", name="Undelete 2 files?"), "Undelete")
-    await expect(writer.get_by_text("2 files undeleted")).to_be_visible()
+    await press(writer.get_by_role("dialog", name="Undelete 2 objects?"), "Undelete")
+    await expect(writer.get_by_text("2 objects undeleted")).to_be_visible()
     assert await contents(page, "bin") == {"a.txt": "a.txt", "gone/b.txt": "gone/b.txt"}
 
     await page.goto("/ui/keys")
@@ -88,7 +88,7 @@ async def test_writer_undeletes_and_only_purge_removes(open_page, expect, store)
     await press(writer, "Purge deleted…")
     async with writer.expect_request("**/v1/deletes/bin"):
         await confirm(writer, "bin")
-    await expect(writer.get_by_text("1 file removed for good")).to_be_visible()
+    await expect(writer.get_by_text("1 object removed for good")).to_be_visible()
     left = {one["path"] for one in (await api(page, "GET", "versions/bin"))["versions"]}
     assert left == {"a.txt", "gone/b.txt", "other.txt"}
 
@@ -120,7 +120,7 @@ async def test_folder_is_restored_to_a_point_in_time_and_back(open_page, expect,
         assert [archive.read(name) for name in archive.namelist()] == [b"good", b"good"]
 
     await press(page, "Restore folder…")
-    await expect(page.get_by_role("dialog")).to_contain_text(re.compile(r"2 files will be restored.*deletedin/new"))
+    await expect(page.get_by_role("dialog")).to_contain_text(re.compile(r"2 objects will be restored.*deletedin/new"))
     assert await contents(page, "past") == damaged
     held = asyncio.Queue()
 
@@ -133,7 +133,7 @@ async def test_folder_is_restored_to_a_point_in_time_and_back(open_page, expect,
     await expect(page.get_by_role("dialog", include_hidden=True)).to_have_count(0)
     first, is_stopped = await held.get(), True
     await first.fallback()
-    await expect(page.get_by_role("dialog", name="Partly restored")).to_contain_text("1 file restored")
+    await expect(page.get_by_role("dialog", name="Partly restored")).to_contain_text("1 object restored")
     await press(page, "Done", "Restore folder…", "Restore")
     await page.get_by_role("link", name="as it was before").click()
     await loaded(page)

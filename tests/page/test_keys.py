@@ -26,7 +26,7 @@ async def test_login_takes_a_right_secret(open_page: OpenPage, expect: Any, toke
     await expect(page.get_by_role("navigation")).to_have_count(0)
     await page.get_by_label("Secret").fill(token)
     await page.keyboard.press("Enter")
-    await expect(page.get_by_role("heading", name="Files", level=1)).to_be_visible()
+    await expect(page.get_by_role("heading", name="Objects", level=1)).to_be_visible()
     assert await page.evaluate("document.cookie") == ""
     await page.get_by_role("button", name="Log out").click()
     await expect(page.get_by_label("Secret")).to_be_visible()
@@ -106,7 +106,7 @@ async def test_a_letterbox_takes_files_unseen(open_page: OpenPage, expect: Any, 
     files = [{"name": name, "mimeType": "text/plain", "buffer": b"sent"} for name in ("old.txt", "new.txt")]
     for answer, state, found in (("Cancel", "Cancelled", "old"), ("Replace", "Stored", "sent")):
         await writer.goto("/ui/files/post/")
-        await expect(writer.get_by_text("may store files here, but not see them")).to_be_visible()
+        await expect(writer.get_by_text("may store objects here, but not see them")).to_be_visible()
         async with writer.expect_file_chooser() as chooser:
             await writer.get_by_role("button", name="Upload", exact=True).click()
         await (await chooser.value).set_files(files)

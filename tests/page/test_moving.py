@@ -37,7 +37,7 @@ async def test_taken_names_are_asked_for_once(open_page: OpenPage, expect: Any, 
         await store(page, f"taken/{name}", "old")
     await page.goto("/ui/files/taken/")
     await _upload(page, *files)
-    dialog = page.get_by_role("dialog", name="2 files of 3 exist already")
+    dialog = page.get_by_role("dialog", name="2 objects of 3 exist already")
     await dialog.get_by_label("Keep both").check()
     await dialog.get_by_role("button", name="Upload").click()
     await expect(page.get_by_role("row")).to_have_count(5)

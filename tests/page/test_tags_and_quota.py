@@ -84,11 +84,11 @@ async def test_bucket_gets_tags_and_a_quota_and_is_found(open_page, expect):
     assert await quota_after("Save", Size="1.5 gib") == {"files_max": None, "size_bytes_max": 3 << 29}
     assert await quota_after("Save", Size="1234567") == {"files_max": None, "size_bytes_max": 1234567}
     # The size is shown rounded, and stays exact while it is not edited.
-    assert await quota_after("Save", Files="12,000") == {"files_max": 12000, "size_bytes_max": 1234567}
+    assert await quota_after("Save", Objects="12,000") == {"files_max": 12000, "size_bytes_max": 1234567}
     assert await quota_after("Remove quota") == {"files_max": None, "size_bytes_max": None}
     assert await page.evaluate("document.querySelector('.view-body').scrollWidth") <= 390
 
-    await page.get_by_role("link", name="Files").first.click()
+    await page.get_by_role("link", name="Objects").first.click()
     await expect(page.get_by_role("link", name="capped-films")).to_be_visible()
     await page.keyboard.press("/")
     await page.keyboard.type("PED-pho")

@@ -55,8 +55,8 @@ function render() {
 /** @param {Context} context */
 function showUnknown({ view }) {
   setTitle("Not found");
-  const home = h("a", { href: "/ui/files/", class: "button primary" }, "Go to files");
-  const text = "Perhaps the address is cut off or has a typing error. Stored files have addresses like this one:";
+  const home = h("a", { href: "/ui/files/", class: "button primary" }, "Go to objects");
+  const text = "Perhaps the address is cut off or has a typing error. Stored objects have addresses like this one:";
   const example = h("code", {}, "/v1/files/BUCKET/PATH");
   fill(view, h("div", { class: "empty" }, icon("search"), h("h2", {}, "There is nothing at ", h("code", {}, location.pathname)), h("p", {}, text), example, home));
 }

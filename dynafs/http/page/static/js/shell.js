@@ -7,7 +7,7 @@ import { icon } from "./icons.js";
 import { shelf } from "./notes.js";
 
 const PLACES = [
-  ["files", "Files", "/ui/files/"],
+  ["files", "Objects", "/ui/files/"],
   ["transfers", "Transfers", "/ui/transfers"],
   ["cluster", "Cluster", "/ui/cluster"],
   ["activity", "Activity", "/ui/activity"],

@@ -7,12 +7,12 @@ import { routeUrl } from "../files/history/requests.js";
 import { ask, note, noteFailure } from "../notes.js";
 
 const MODES = [
-  ["off", "Ignore ACLs", "Every file is as public as the bucket, even one that was stored as private."],
-  ["private-only", "Follow private only", "Private files need a key. No ACL makes a file public."],
-  ["on", "Follow ACLs", "Private files need a key, and everyone can download public-read files."],
+  ["off", "Ignore ACLs", "Every object is as public as the bucket, even one that was stored as private."],
+  ["private-only", "Follow private only", "Private objects need a key. No ACL makes an object public."],
+  ["on", "Follow ACLs", "Private objects need a key, and everyone can download public-read objects."],
 ];
 const ACLS = [
-  ["", "None", "The file is as public as its bucket."],
+  ["", "None", "The object is as public as its bucket."],
   ["private", "private", "Downloads need a key, even in a public bucket."],
   ["public-read", "public-read", "Everyone who knows its address can download it, unless the bucket blocks that."],
 ];
@@ -29,13 +29,13 @@ export function aclModeInWords({ mode, suspended_by: block }) {
 /** @param {string} bucket */
 export async function editAclMode(bucket) {
   const seen = await call("GET", modeUrl(bucket));
-  const legend = seen.suspended_by ? `public-read is suspended by ${seen.suspended_by}.` : "Files without an ACL are as public as the bucket.";
-  await choose(`ACLs of files in “${bucket}”`, legend, MODES, seen.mode, (mode) => call("PUT", modeUrl(bucket), { json: { mode } }));
+  const legend = seen.suspended_by ? `public-read is suspended by ${seen.suspended_by}.` : "Objects without an ACL are as public as the bucket.";
+  await choose(`ACLs of objects in “${bucket}”`, legend, MODES, seen.mode, (mode) => call("PUT", modeUrl(bucket), { json: { mode } }));
 }
 
 /** For dialogs that can make a bucket public. */
 export function ignoredAclsWarning() {
-  return h("p", { class: "soft" }, "Public access includes files stored with the ACL private, unless “File ACLs” are turned on for the bucket.");
+  return h("p", { class: "soft" }, "Public access includes objects stored with the ACL private, unless “Object ACLs” are turned on for the bucket.");
 }
 
 /**
@@ -62,7 +62,7 @@ export function aclSection({ bucket, may, signal }, entry, versionId) {
     show(await call("PUT", address, { json: { acl } }));
     section.dispatchEvent(new Event("aclchange", { bubbles: true }));
   };
-  const edit = () => choose(`ACL of ${entry.name}`, "Uploading the file again replaces its ACL.", ACLS, current, save);
+  const edit = () => choose(`ACL of ${entry.name}`, "Uploading the object again replaces its ACL.", ACLS, current, save);
   const section = h("section", { class: "acl", "aria-label": "ACL", hidden: true });
   call("GET", address, { signal }).then(show, (error) => hasStatus(error, 403, 404) || noteFailure(error));
   return section;

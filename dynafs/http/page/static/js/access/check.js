@@ -38,7 +38,7 @@ export function checkAccess(keys, id, path = "") {
     if (asked === edits) fill(result, shown(answer));
     result.firstElementChild?.scrollIntoView({ block: "nearest" });
   };
-  const question = h("div", { class: "stack", oninput }, h("div", { class: "side-by-side" }, field("Key", key), field("Right or S3 action", action)), field("Bucket and path", target), conditions.element);
+  const question = h("div", { class: "stack", oninput }, h("div", { class: "side-by-side" }, field("Key", key), field("Permission or S3 action", action)), field("Bucket and path", target), conditions.element);
   const suggestions = h("datalist", { id: "suggested-actions" }, SUGGESTED.map((value) => h("option", { value })));
   return ask({ title: "Check access", content: [question, suggestions, result], submit: "Check", staysOpen: true, read });
 }

@@ -15,8 +15,8 @@ import { everyoneCan, publicActions } from "./public.js";
 
 const PUBLIC_LEVELS = [
   ["", "Private", "Requests need a key."],
-  ["get", "Public files", "Everyone who knows a file's address can download it."],
-  ["read", "Public files and listing", "Everyone can list and download the files, old versions included."],
+  ["get", "Public objects", "Everyone who knows an object's address can download it."],
+  ["read", "Public objects and listing", "Everyone can list and download the objects, old versions included."],
 ];
 
 /** @param {string} bucket @param {string} folder "" for the whole bucket */
@@ -43,8 +43,8 @@ async function publicSection(keys, bucket, folder, onchanged) {
   const answers = await Promise.all((actions.length ? actions : ["get"]).map((one) => check(ANONYMOUS, one, scope)));
   const decisions = answers.flatMap((one) => one.decisions).filter((one) => (actions.length ? one.is_allowed : one.statement && !one.is_allowed));
   const described = await call("GET", `/v1/buckets/${encodeURIComponent(bucket)}`).catch(() => null);
-  const partly = !actions.length && described?.has_public_policy ? ["the bucket's policy is public for some paths or requests, which may include files here"] : [];
-  if (!actions.length && described?.has_public_files) partly.push("files with the ACL public-read are public");
+  const partly = !actions.length && described?.has_public_policy ? ["the bucket's policy is public for some paths or requests, which may include objects here"] : [];
+  if (!actions.length && described?.has_public_files) partly.push("objects with the ACL public-read are public");
   const reasons = [...decisions.map((one) => one.reason), ...partly, ...answers.flatMap((one) => one.notes)];
   const change = h("button", { type: "button", onclick: () => choosePublic(scope, held).then(onchanged) }, "Change…");
   return h(
@@ -52,14 +52,14 @@ async function publicSection(keys, bucket, folder, onchanged) {
     {},
     h("header", {}, h("h2", { class: actions.length ? "attention" : "" }, actions.length ? `Public: ${everyoneCan(actions)}` : "Not public"), change),
     [...new Set(reasons)].map((reason) => h("p", { class: "soft" }, sentence(reason))),
-    actions.includes("s3:GetObject") && command(linkTo(`${fileUrl(bucket, folder)}FILE`)),
+    actions.includes("s3:GetObject") && command(linkTo(`${fileUrl(bucket, folder)}OBJECT`)),
   );
 }
 
 /** @param {string} scope @param {string[]} held what everyone is granted there now */
 function choosePublic(scope, held) {
   const current = held.join(",");
-  const other = PUBLIC_LEVELS.some(([value]) => value === current) ? [] : [[current, "Unchanged", `Everyone has the rights ${held.join(", ")}.`]];
+  const other = PUBLIC_LEVELS.some(([value]) => value === current) ? [] : [[current, "Unchanged", `Everyone has the permissions ${held.join(", ")}.`]];
   const options = [...PUBLIC_LEVELS, ...other].map(([value, title, text]) => choice(h("input", { type: "radio", name: "level", value, checked: value === current, autofocus: value === current }), title, text));
   const levels = h("fieldset", { class: "choices" }, h("legend", {}, "This includes subfolders. The bucket's policy stays as it is."), options);
   const read = async () => {
@@ -101,7 +101,7 @@ function allowKey(keys, bucket, folder) {
   rights.limitTo(folder);
   const read = () => {
     if (!key.value) throw new ApiError("Choose a key. New ones are made under Keys.", 0, "request_invalid");
-    if (!rights.read().length) throw new ApiError("Choose at least one right.", 0, "request_invalid");
+    if (!rights.read().length) throw new ApiError("Choose at least one permission.", 0, "request_invalid");
     return changeGrant(key.value, "allow", scope, rights.read());
   };
   return ask({ title: `Allow a key in “${scope}”`, content: [field("Key", key), ...rights.content], submit: "Allow", read });

@@ -55,7 +55,7 @@ export function rightBoxes() {
   const hint = "Read is get and list. Write includes deleting, but only purge and admin remove versions for good. "
     + "Admin also overrides governance locks, so give a backup program only read and write.";
   return {
-    content: [h("fieldset", { class: "boxes", "aria-label": "Rights" }, labels), h("p", { class: "soft" }, hint)],
+    content: [h("fieldset", { class: "boxes", "aria-label": "Permissions" }, labels), h("p", { class: "soft" }, hint)],
     read: () => RIGHTS.filter((_, i) => boxes[i].checked && !labels[i].hidden),
     /** @param {string} folder */
     limitTo(folder) {

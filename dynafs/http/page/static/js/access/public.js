@@ -35,8 +35,8 @@ export function publicBadge(bucket, path, signal) {
 export function publicInWords({ public: rights, has_public_folders, has_public_policy, has_public_files, has_deny }) {
   if (!rights) return ["Public access unknown"];
   const has = (/** @type {string} */ right) => rights.includes(right);
-  const read = has("read") ? "read" : has("get") ? "read files by their names" : has("list") ? "list the files" : "";
+  const read = has("read") ? "read" : has("get") ? "read objects by their names" : has("list") ? "list the objects" : "";
   const verbs = [read, has("write") ? "write" : ""].filter(Boolean).join(" and ");
   const granted = verbs && `Public: everyone can ${verbs}${has_deny ? ", unless the policy denies it" : ""}`;
-  return [granted, has_public_folders ? "Public folders" : "", has_public_policy ? "Public by policy" : "", has_public_files ? "Public by file ACLs" : ""].filter(Boolean);
+  return [granted, has_public_folders ? "Public folders" : "", has_public_policy ? "Public by policy" : "", has_public_files ? "Public by object ACLs" : ""].filter(Boolean);
 }

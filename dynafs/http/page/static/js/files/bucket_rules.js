@@ -19,8 +19,8 @@ const VERBATIM = { autocomplete: "off", autocapitalize: "off", spellcheck: "fals
 /** @param {string} bucket @param {import("./history/requests.js").Versioning} versioning */
 export function editLifecycle(bucket, versioning) {
   const effect = versioning.status === "off"
-    ? "Rules delete files for good, including those that are already stored. Clauses for old versions have no effect without versioning."
-    : `Rules also apply to what is already stored. An expired file ${fate(versioning)}. Locked versions are never removed.`;
+    ? "Rules delete objects for good, including those that are already stored. Clauses for old versions have no effect without versioning."
+    : `Rules also apply to what is already stored. An expired object ${fate(versioning)}. Locked versions are never removed.`;
   return editRules(bucket, {
     setting: "lifecycle",
     title: "Lifecycle rules",
@@ -28,14 +28,14 @@ export function editLifecycle(bucket, versioning) {
     create: (others) => ({ id: freeId(others) }),
     fields: (rule) => [
       input(rule, "id", "Name", { required: true, maxlength: 255 }),
-      input(rule, "prefix", "Path prefix", { placeholder: "All files", maxlength: 1024 }),
+      input(rule, "prefix", "Path prefix", { placeholder: "All objects", maxlength: 1024 }),
       input(rule, "size_bytes_over", "Larger than, in bytes", { ...BYTES, min: 0 }),
       input(rule, "size_bytes_under", "Smaller than, in bytes", { ...BYTES, min: 1 }),
       requiredTags(rule),
       input(rule, "expire_days", "Expire after days", DAYS),
       input(rule, "expire_on", "Or expire on a date", { type: "date", max: "9999-12-31" }),
       input(rule, "noncurrent_days", "Remove old versions after days", DAYS),
-      input(rule, "keep_noncurrent", "Old versions to keep per file", { type: "number", min: 1, max: 100, placeholder: "Optional" }),
+      input(rule, "keep_noncurrent", "Old versions to keep per object", { type: "number", min: 1, max: 100, placeholder: "Optional" }),
       input(rule, "abort_uploads_days", "Abort uploads after days", DAYS),
       h("div", { class: "wide", "data-field": "expire_markers" }, checkbox("Remove expired delete markers", rule.expire_markers ?? false, (isOn) => (rule.expire_markers = isOn || undefined))),
       h("div", { class: "wide inline" }, checkbox("Enabled", rule.is_enabled ?? true, (isOn) => (rule.is_enabled = isOn))),
@@ -84,7 +84,7 @@ function requiredTags(rule) {
   };
   const pairs = tagPairs(rule);
   const control = h("textarea", { ...VERBATIM, rows: Math.max(pairs.length, 2), placeholder: "One per line, such as deleted=true", value: pairs.join("\n"), oninput });
-  return field("tags", "Only files with all these tags", control, "wide");
+  return field("tags", "Only objects with all these tags", control, "wide");
 }
 
 /** @param {Rule} rule */
@@ -107,7 +107,7 @@ function filterInWords(rule) {
 function deletionInWords(rule) {
   const { is_enabled: isEnabled = true, expire_days: days, expire_on: date } = rule;
   if (!isEnabled || !(days || date)) return "";
-  const files = filterInWords(rule) ? `files${filterInWords(rule)}` : "all files";
+  const files = filterInWords(rule) ? `objects${filterInWords(rule)}` : "all objects";
   return `Deletes ${files} ${days ? `${counted(days, "day")} after their last write` : `from ${date} on, even new ones`}.`;
 }
 
@@ -116,7 +116,7 @@ function removalInWords(rule) {
   const { is_enabled: isEnabled = true, noncurrent_days: days, keep_noncurrent: kept } = rule;
   if (!isEnabled || !(days || kept)) return "";
   const when = days ? ` ${counted(days, "day")} after they were replaced or deleted` : "";
-  return `Removes old versions${filterInWords(rule)} for good${when}${kept ? `, except for the newest ${kept} of each file` : ""}.`;
+  return `Removes old versions${filterInWords(rule)} for good${when}${kept ? `, except for the newest ${kept} of each object` : ""}.`;
 }
 
 /** @param {string} bucket */
@@ -124,7 +124,7 @@ export function editCors(bucket) {
   return editRules(bucket, {
     setting: "cors",
     title: "CORS rules",
-    text: "Which web pages may use this bucket on the S3 port. The first matching rule decides. Rules grant no rights.",
+    text: "Which web pages may use this bucket on the S3 port. The first matching rule decides. Rules grant no permissions.",
     isOrdered: true,
     create: () => ({ origins: [], methods: ["GET"] }),
     fields: (rule) => [
@@ -150,7 +150,7 @@ export async function editNotifications(bucket, isOperator) {
     fields: (rule) => [
       input(rule, "id", "Name", { placeholder: "Optional", maxlength: 255 }),
       input(rule, "target", "Target", { required: true }),
-      input(rule, "prefix", "Path prefix", { placeholder: "All files" }),
+      input(rule, "prefix", "Path prefix", { placeholder: "All objects" }),
       input(rule, "suffix", "Path suffix", { placeholder: "Optional, such as .jpg" }),
       choices(rule, "events", "Events", [...new Set([...Object.keys(EVENTS), ...rule.events])], EVENTS),
     ],

@@ -44,7 +44,7 @@ const ruleLines = (inWords) => ({ rules }) => (rules.length ? rules.map(inWords)
 const SETTINGS = [
   { title: "Access", route: "", get: "s3:ListBucket", put: OPERATE, lines: accessInLines, edit: (bucket) => showAccess(bucket, "") },
   { title: "Policy", route: "/policy", get: "s3:GetBucketPolicy", put: "s3:PutBucketPolicy", lines: ({ policy }) => [statementsInWords(policy)], edit: editBucketPolicy },
-  { title: "File ACLs", route: "/file-acls", get: "s3:GetBucketAcl", put: "s3:PutBucketAcl", lines: (found) => [aclModeInWords(found)], edit: editAclMode },
+  { title: "Object ACLs", route: "/file-acls", get: "s3:GetBucketAcl", put: "s3:PutBucketAcl", lines: (found) => [aclModeInWords(found)], edit: editAclMode },
   { title: "Encryption", route: "/encryption", get: "s3:GetEncryptionConfiguration", put: "s3:PutEncryptionConfiguration", lines: encryptionInLines, edit: editEncryption },
   { title: "Versioning", route: "/versioning", get: "s3:GetBucketVersioning", put: "s3:PutBucketVersioning", lines: versioningInLines, edit: editVersioning },
   {
@@ -70,7 +70,7 @@ export async function showBucketSettings({ view, route, session, signal }) {
   const [bucket] = route.parts;
   const isOperator = session.rights.includes(OPERATE);
   setTitle(`Settings of ${bucket}`);
-  const steps = [h("a", { href: "/ui/files/" }, "Files"), icon("right"), h("a", { href: folderAddress(bucket) }, bucket), icon("right"), h("a", { "aria-current": "page", href: settingsAddress(bucket) }, "Settings")];
+  const steps = [h("a", { href: "/ui/files/" }, "Objects"), icon("right"), h("a", { href: folderAddress(bucket) }, bucket), icon("right"), h("a", { "aria-current": "page", href: settingsAddress(bucket) }, "Settings")];
   const body = h("div", { class: "view-body" });
   fill(view, h("header", { class: "view-head" }, h("nav", { class: "breadcrumb grow", "aria-label": "Views above" }, steps)), body);
   let latest = 0;
@@ -137,7 +137,7 @@ function statementsInWords(policy) {
 /** @param {import("./buckets.js").Bucket} bucket */
 function quotaInLines(bucket) {
   const { files_max: files, size_bytes_max: bytes } = bucket.quota;
-  const limits = [bytes !== null && size(bytes), files !== null && counted(files, "file")].filter(Boolean);
+  const limits = [bytes !== null && size(bytes), files !== null && counted(files, "object")].filter(Boolean);
   const held = bucket.files === null ? [] : [`It holds ${contentsInWords({ ...bucket, quota: { files_max: null, size_bytes_max: null } })}`];
   return [limits.length ? `At most ${limits.join(" and ")}` : "No limit", ...held];
 }

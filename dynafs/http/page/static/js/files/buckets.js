@@ -25,12 +25,12 @@ const S3_NAMES = /** @type {HTMLMetaElement} */ (document.querySelector("meta[na
 
 /** @param {import("../main.js").Context} context */
 export async function showBuckets({ view, session, signal }) {
-  setTitle("Files");
+  setTitle("Objects");
   const mayMake = mayMakeBuckets(session);
   const add = mayMake && h("button", { class: "primary", onclick: () => makeBucket() }, icon("add"), "New bucket");
   const body = h("div", { class: "view-body" });
   const filter = h("input", { type: "search", placeholder: "Filter buckets", "aria-label": "Filter buckets", spellcheck: "false", hidden: true });
-  fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Files"), filter, add), body, s3Footer());
+  fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Objects"), filter, add), body, s3Footer());
   try {
     const buckets = await allBuckets(signal);
     fill(body, buckets.length ? bucketList(buckets, filter, signal) : noBuckets(mayMake));
@@ -87,7 +87,7 @@ function bucketCard(one, signal) {
 export function contentsInWords({ files, size_bytes: bytes, quota, versioning = "off" }) {
   if (files === null || bytes === null) return "Size unknown";
   const most = { files: quota.files_max, bytes: quota.size_bytes_max };
-  const unit = versioning === "off" ? "file" : "version";
+  const unit = versioning === "off" ? "object" : "version";
   const number = most.files === null ? counted(files, unit) : `${count(files)} of ${counted(most.files, unit)}`;
   return `${number} · ${size(bytes)}${most.bytes === null ? "" : ` of ${size(most.bytes)}`}`;
 }
@@ -112,8 +112,8 @@ function noBuckets(mayMake) {
     "div",
     { class: "empty" },
     icon("bucket"),
-    h("h2", {}, "No files yet"),
-    h("p", {}, "Files live in buckets. Make one here, or store a first file and its bucket is made with it:"),
+    h("h2", {}, "No objects yet"),
+    h("p", {}, "Objects live in buckets. Make one here, or store a first object and its bucket is made with it:"),
     uploadExample("/v1/files/demo/photo.jpg"),
   );
 }
@@ -127,7 +127,7 @@ export async function makeBucket(wanted = "") {
     "fieldset",
     { class: "choices" },
     h("legend", {}, "When nodes are down"),
-    option("strong", "Strong consistency", "Every read returns the latest file. Most nodes that store a file must be up.", true),
+    option("strong", "Strong consistency", "Every read returns the latest object. Most nodes that store an object must be up.", true),
     option("available", "Always writable", "Works with the nodes that are up. Of two changes at the same time, the later wins."),
     option("keep-both", "Always writable, keeps both versions", "As above, but both changes stay until you choose one."),
   );
@@ -159,8 +159,8 @@ function nameWarning(name) {
 
 /** Delete a bucket after a question. Nodes refuse that for one with files. @param {string} name @param {boolean} isVersioned */
 export async function deleteBucket(name, isVersioned) {
-  const [contents, remedy] = isVersioned ? ["files or versions", "Delete all files, then purge them under “Show deleted”."] : ["files", "Delete them first."];
-  const text = `Only an empty bucket can be deleted${isVersioned ? ": old versions and delete markers count too" : ""}. Access keys keep their rights for a new bucket of this name; it is not public.`;
+  const [contents, remedy] = isVersioned ? ["objects or versions", "Delete all objects, then purge them under “Show deleted”."] : ["objects", "Delete them first."];
+  const text = `Only an empty bucket can be deleted${isVersioned ? ": old versions and delete markers count too" : ""}. Access keys keep their permissions for a new bucket of this name; it is not public.`;
   const remove = async () => {
     await finishDeletions();
     try {

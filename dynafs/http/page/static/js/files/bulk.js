@@ -21,7 +21,7 @@ export async function forAll(bucket, paths, act, title, done) {
       } catch (error) {
         tally.add("failed", path, reasonOf(error, signal));
       }
-      report(`${count(tally.total)} of ${counted(paths.length, "file")}`, tally.total / paths.length);
+      report(`${count(tally.total)} of ${counted(paths.length, "object")}`, tally.total / paths.length);
     }),
   );
   await showOutcomes(tally, done);
@@ -36,6 +36,6 @@ export function reasonOf(error, signal) {
 
 /** @param {Tally} tally @param {string} done */
 export async function showOutcomes(tally, done) {
-  if (tally.count("done") === tally.total) note(`${counted(tally.total, "file")} ${done}`);
-  else await ask({ title: `Not all files were ${done}`, content: [tally.show({ done, skipped: "left alone", failed: "not finished" })], submit: "Close", isResult: true, read: () => true });
+  if (tally.count("done") === tally.total) note(`${counted(tally.total, "object")} ${done}`);
+  else await ask({ title: `Not all objects were ${done}`, content: [tally.show({ done, skipped: "left alone", failed: "not finished" })], submit: "Close", isResult: true, read: () => true });
 }

@@ -30,7 +30,7 @@ export function details(scope, entry, mayInspect) {
   const address = fileUrl(bucket, entry.path);
   const versions = h("div");
   if (mayRead && entry.siblings) versionsSection(bucket, entry, mayWrite, onchanged, signal).then((section) => fill(versions, section), noteFailure);
-  const copies = h("section", { class: "copies" }, h("h3", {}, "Copies"), h("p", { class: "soft" }, "…"));
+  const copies = h("section", { class: "copies" }, h("h3", {}, "Replicas"), h("p", { class: "soft" }, "…"));
   if (mayRead) void showCopies(copies, bucket, entry, mayInspect, signal);
   const isReadable = mayRead && !needsKey(entry);
   return [
@@ -88,7 +88,7 @@ async function showCopies(section, bucket, entry, mayInspect, signal) {
     const steps = mayInspect ? await nextSteps(bucket, entry, signal) : [];
     fill(
       section,
-      h("h3", {}, "Copies"),
+      h("h3", {}, "Replicas"),
       found.is_inline ? recordCopies(found.record) : chunkCopies(found),
       steps.map((step) => h("p", { class: "soft" }, step)),
     );
@@ -106,7 +106,7 @@ async function showCopies(section, bucket, entry, mayInspect, signal) {
 async function nextSteps(bucket, entry, signal) {
   const found = await call("GET", `/v1/explain/${encodeURIComponent(bucket)}/${encodePath(entry.path)}`, { signal });
   const steps = found.next_steps.map((/** @type {string} */ step) => step.replace("nothing: all", "All"));
-  return found.survives ? [`The file ${survivalInWords(found.survives)}.`, ...steps] : steps;
+  return found.survives ? [`The object ${survivalInWords(found.survives)}.`, ...steps] : steps;
 }
 
 /** @param {Record<string, string>} record {node: state} */

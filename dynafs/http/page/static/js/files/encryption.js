@@ -5,7 +5,7 @@ import { icon } from "../icons.js";
 
 /** @typedef {{headers?: Record<string, string>}} Described */
 
-export const NEEDS_KEY = "Only an S3 client with the customer key can read this file.";
+export const NEEDS_KEY = "Only an S3 client with the customer key can read this object.";
 
 /** @param {Described} file */
 const kindOf = (file) => file.headers?.["X-Dynafs-Encryption"];

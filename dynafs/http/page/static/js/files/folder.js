@@ -91,7 +91,7 @@ class Folder {
     });
     /** @type {Grid<Entry>} */
     this.grid = new Grid({
-      label: `Files in ${bucket}/${prefix}`,
+      label: `Objects in ${bucket}/${prefix}`,
       id: (entry) => entry.path,
       cells: (entry) => cells(entry, entry.isFolder && this.mayList && sizeButton(this.sizes.get(entry.path), () => this.measure(entry.path))),
       folder: (entry) => (entry.isFolder ? entry.path : undefined),

@@ -36,7 +36,7 @@ export function breadcrumb(bucket, prefix, mode) {
   const folders = prefix.split("/").slice(0, -1);
   const paths = ["", ...folders.map((_, i) => `${folders.slice(0, i + 1).join("/")}/`)];
   const steps = [
-    h("a", { href: "/ui/files/" }, "Files"),
+    h("a", { href: "/ui/files/" }, "Objects"),
     ...paths.map((path, i) => h("a", { href: folderAddress(bucket, path, mode), "data-folder": path }, i ? folders[i - 1] || NO_NAME : bucket)),
   ];
   steps.at(-1)?.setAttribute("aria-current", "page");
@@ -74,21 +74,21 @@ export function nothingFound({ text, isComplete, isRunning }) {
 
 /** @param {string} bucket @param {string} prefix @param {boolean} mayWrite */
 export function nothingHere(bucket, prefix, mayWrite) {
-  if (!mayWrite) return h("div", { class: "empty" }, icon("files"), h("h2", {}, "There are no files here"));
+  if (!mayWrite) return h("div", { class: "empty" }, icon("files"), h("h2", {}, "There are no objects here"));
   return h("div", { class: "empty" }, icon("upload"), h("h2", {}, "Drop files or folders here"), h("p", {}, "or store one from a terminal:"), uploadExample(fileUrl(bucket, `${prefix}photo.jpg`)));
 }
 
 /** @param {string} refusal of the node, or empty */
 export function nothingThen(refusal) {
-  return h("div", { class: "empty" }, icon("clock"), h("h2", {}, refusal ? "This time cannot be shown" : "No files from that time are here"), h("p", {}, refusal));
+  return h("div", { class: "empty" }, icon("clock"), h("h2", {}, refusal ? "This time cannot be shown" : "No objects from that time are here"), h("p", {}, refusal));
 }
 
 export function nothingAllowed() {
-  return h("div", { class: "empty" }, icon("lock"), h("h2", {}, "Your key may not list this folder"), h("a", { class: "button", href: "/ui/files/" }, "Go to files"));
+  return h("div", { class: "empty" }, icon("lock"), h("h2", {}, "Your key may not list this folder"), h("a", { class: "button", href: "/ui/files/" }, "Go to objects"));
 }
 
 export function nothingSeen() {
-  const text = h("p", {}, "Your key may store files here, but not see them. ", h("a", { href: "/ui/transfers" }, "Transfers"), " shows what you send.");
+  const text = h("p", {}, "Your key may store objects here, but not see them. ", h("a", { href: "/ui/transfers" }, "Transfers"), " shows what you send.");
   return h("div", { class: "empty" }, icon("upload"), h("h2", {}, "Drop files or folders here"), text);
 }
 

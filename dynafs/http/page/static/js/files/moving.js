@@ -115,5 +115,5 @@ async function moveEntries(bucket, entries, folder) {
   }
   if (!targets.size) return;
   const count = await moveFiles(bucket, folder, targets);
-  if (count) note(`${counted(count, "file")} moved to ${folder || bucket}`);
+  if (count) note(`${counted(count, "object")} moved to ${folder || bucket}`);
 }

@@ -103,7 +103,7 @@ function askWhat(paths, all, submit, replaced) {
     ),
   );
   const some = paths.length < all ? ` of ${all}` : "";
-  const title = all === 1 ? "A file with this name exists" : `${counted(paths.length, "file")}${some} ${paths.length === 1 ? "exists" : "exist"} already`;
+  const title = all === 1 ? "An object with this name exists" : `${counted(paths.length, "object")}${some} ${paths.length === 1 ? "exists" : "exist"} already`;
   return ask({ title, content: [choices], submit, read: () => /** @type {HTMLInputElement} */ (choices.querySelector("input:checked")).value });
 }
 

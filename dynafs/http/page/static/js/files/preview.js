@@ -36,7 +36,7 @@ export function preview(address, entry, signal) {
 /** @param {HTMLElement} frame @param {string} address @param {Entry} entry @param {AbortSignal} signal */
 async function showText(frame, address, entry, signal) {
   if (!entry.size_bytes) {
-    fill(frame, h("p", { class: "soft" }, "The file is empty."));
+    fill(frame, h("p", { class: "soft" }, "The object is empty."));
     return;
   }
   const isCut = entry.size_bytes > TEXT_SIZE_BYTES_MAX;

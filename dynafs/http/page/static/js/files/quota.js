@@ -30,10 +30,10 @@ export async function editQuota(bucket) {
     bytes.form?.requestSubmit();
   };
   const content = [
-    h("p", { class: "soft" }, `${found.files === null ? "" : `It holds ${contentsInWords(found)}. `}Writes beyond the quota are refused; no file is deleted.`),
+    h("p", { class: "soft" }, `${found.files === null ? "" : `It holds ${contentsInWords(found)}. `}Writes beyond the quota are refused; no object is deleted.`),
     field("Size, such as 500 GiB", bytes),
     choice(uploads, "Count incomplete uploads", "Their parts count towards the size as they arrive."),
-    field(found.versioning === "off" ? "Files" : "Files, with all their versions", files),
+    field(found.versioning === "off" ? "Objects" : "Objects, with all their versions", files),
     ...(filesMax === null && bytesMax === null ? [] : [h("div", {}, h("button", { type: "button", onclick: clear }, "Remove quota"))]),
   ];
   const outcome = await ask({ title: `Quota of “${bucket}”`, content, submit: "Save", read });
@@ -44,6 +44,6 @@ export async function editQuota(bucket) {
 function countIn(text) {
   const digits = text.trim();
   if (!digits) return null;
-  if (!/^(\d{1,15}|\d{1,3}(,\d{3}){1,4})$/.test(digits)) throw new ApiError("Files: write a whole number, such as 10000.", 0, "request_invalid");
+  if (!/^(\d{1,15}|\d{1,3}(,\d{3}){1,4})$/.test(digits)) throw new ApiError("Objects: write a whole number, such as 10000.", 0, "request_invalid");
   return Number(digits.replaceAll(",", ""));
 }

@@ -22,6 +22,6 @@ export async function shareFile(bucket, entry, version_id) {
     read: () => call("POST", "/v1/signed-urls", { json: { bucket, path: entry.path, version_id, lasts_s: Number(lasts.value) } }),
   });
   if (!signed) return;
-  const text = "Anyone with this link can get the file, until then or until your key is revoked.";
+  const text = "Anyone with this link can get the object, until then or until your key is revoked.";
   await ask({ title: `Share ${entry.name}`, submit: "Done", isResult: true, content: [command(linkTo(signed.url)), h("p", { class: "soft" }, text)], read: () => true });
 }

@@ -40,7 +40,7 @@ async function editFileTags(address, name) {
   const seen = await call("GET", address);
   await askTags(`Tags of ${name}`, seen.tags, async (tags) => {
     // The tags were typed for the file as it was when the dialog opened.
-    if (JSON.stringify(await call("GET", address)) !== JSON.stringify(seen)) throw changedMeanwhile("this file or its tags");
+    if (JSON.stringify(await call("GET", address)) !== JSON.stringify(seen)) throw changedMeanwhile("this object or its tags");
     await call("PUT", address, { json: { tags } });
   });
 }

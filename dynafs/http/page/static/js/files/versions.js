@@ -39,7 +39,7 @@ export async function versionsSection(bucket, entry, mayWrite, onchanged, signal
       mayWrite && h("button", { onclick: () => keep(one) }, "Keep this one"),
     ),
   );
-  const text = "The file was changed in several places at once. All versions stay until you keep one.";
+  const text = "The object was changed in several places at once. All versions stay until you keep one.";
   return h("section", {}, h("h3", {}, "Versions"), h("p", { class: "soft" }, text), h("ul", { class: "versions" }, rows));
 }
 

@@ -86,7 +86,7 @@ async function allow(key, draw) {
     title: `Allow ${key.name || key.id}`, content: [...fields.content, ...(key.id === ANONYMOUS ? [ignoredAclsWarning()] : [])], submit: "Allow",
     read: async () => {
       const { scope, rights, cluster } = fields.read();
-      if (!scope && !cluster.length) throw new ApiError("Name a bucket, or choose a right in the cluster.", 0, "request_invalid");
+      if (!scope && !cluster.length) throw new ApiError("Name a bucket, or choose a permission in the cluster.", 0, "request_invalid");
       if (scope) await changeGrant(key.id, "allow", scope, rights);
       await changeGrant(key.id, "allow", "", cluster);
       return true;

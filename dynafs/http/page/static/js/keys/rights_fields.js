@@ -26,11 +26,11 @@ export function rightsFields() {
     h("div", { class: "side-by-side" }, field("Bucket", bucket), field("Folder (optional)", folder)),
     literal,
     ...rights.content,
-    h("fieldset", { class: "boxes" }, h("legend", {}, "Rights in the cluster"), cluster),
+    h("fieldset", { class: "boxes" }, h("legend", {}, "Permissions in the cluster"), cluster),
   ];
   const read = () => {
     if (folder.value && !bucket.value) throw new ApiError("Name the folder's bucket.", 0, "request_invalid");
-    if (bucket.value && !rights.read().length) throw new ApiError("Choose at least one right.", 0, "request_invalid");
+    if (bucket.value && !rights.read().length) throw new ApiError("Choose at least one permission.", 0, "request_invalid");
     return { scope: scopeOf(bucket.value, folder.value.replace(/^\/(?=.)/, "")), rights: rights.read(), cluster: ofCluster() };
   };
   return { content, read };

@@ -15,8 +15,8 @@ export function askForTaken(transfers) {
     const names = taken.slice(0, NAMES_SHOWN).map((one) => one.file.name);
     const rest = taken.length - names.length;
     const list = `${names.join(", ")}${rest ? ` and ${counted(rest, "other")}` : ""}`;
-    const text = `${list}: there may be files with these names that your key cannot see. What you replace is gone, unless the bucket keeps versions.`;
-    const title = `Replace ${counted(taken.length, "file")}?`;
+    const text = `${list}: there may be objects with these names that your key cannot see. What you replace is gone, unless the bucket keeps versions.`;
+    const title = `Replace ${counted(taken.length, "object")}?`;
     const isWanted = await ask({ title, content: [h("p", {}, text)], submit: "Replace", isDanger: true, read: () => true });
     for (const one of taken) {
       one.isNew = !isWanted;

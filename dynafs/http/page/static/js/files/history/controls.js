@@ -73,7 +73,7 @@ export class HistoryControls {
       mayRestore(scope) && button(chosen.length ? "Undelete" : "Undelete all…", undelete),
       mayPurge(scope) && button("Purge deleted…", purgeDeleted),
     ];
-    return [h("p", { class: "grow" }, "Deleted files and their folders are shown too."), h("div", { class: "actions" }, actions)];
+    return [h("p", { class: "grow" }, "Deleted objects and their folders are shown too."), h("div", { class: "actions" }, actions)];
   }
 
   async toggleDeleted() {

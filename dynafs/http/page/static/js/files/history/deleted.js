@@ -23,7 +23,7 @@ export async function undelete({ bucket }, targets) {
   if (!paths.length) return;
   if (targets.some((one) => one.isFolder)) {
     const content = [h("p", {}, "Each comes back as its last version, however long ago it was deleted. This includes subfolders.")];
-    if (!(await ask({ title: `Undelete ${counted(paths.length, "file")}?`, content, submit: "Undelete", read: () => true }))) return;
+    if (!(await ask({ title: `Undelete ${counted(paths.length, "object")}?`, content, submit: "Undelete", read: () => true }))) return;
   }
   await forAll(bucket, paths, undeleteFile, "Undeleting", "undeleted");
 }
@@ -33,19 +33,19 @@ export async function purgeDeleted({ bucket }, targets) {
   const paths = await deletedPaths(bucket, targets, COUNTED_MAX);
   if (!paths.length) return;
   const chosen = paths.length < COUNTED_MAX ? new Set(paths) : null;
-  const what = paths.length === 1 ? `“${paths[0]}”` : `${chosen ? "" : "at least "}${counted(paths.length, "deleted file")}`;
-  const text = `All versions of ${what} are removed, except for files that have a locked version. This cannot be undone.`;
+  const what = paths.length === 1 ? `“${paths[0]}”` : `${chosen ? "" : "at least "}${counted(paths.length, "deleted object")}`;
+  const text = `All versions of ${what} are removed, except for objects that have a locked version. This cannot be undone.`;
   if (!(await confirmByTyping({ title: "Remove for good?", text, name: bucket, submit: "Remove for good", act: async () => {} }))) return;
   const tally = new Tally();
   await withProgress("Removing", async ({ report, signal }) => {
     try {
       for await (const [outcome, path, reason] of purgeFiles(bucket, targets, chosen, signal)) {
         tally.add(outcome, path, reason);
-        if (chosen) report(`${count(tally.total)} of ${counted(chosen.size, "file")}`, tally.total / chosen.size);
-        else report(counted(tally.total, "file"));
+        if (chosen) report(`${count(tally.total)} of ${counted(chosen.size, "object")}`, tally.total / chosen.size);
+        else report(counted(tally.total, "object"));
       }
     } catch (error) {
-      tally.add("failed", "All further files", reasonOf(error, signal));
+      tally.add("failed", "All further objects", reasonOf(error, signal));
     }
   });
   await showOutcomes(tally, "removed for good");
@@ -53,7 +53,7 @@ export async function purgeDeleted({ bucket }, targets) {
 
 /** @param {string} bucket @param {Target[]} targets @param {number} [limit] @returns {Promise<string[]>} */
 function deletedPaths(bucket, targets, limit = Infinity) {
-  return withProgress("Looking for deleted files", async ({ report, signal }) => {
+  return withProgress("Looking for deleted objects", async ({ report, signal }) => {
     await finishDeletions();
     const paths = targets.filter((one) => one.is_delete_marker).map((one) => one.path);
     for (const { path: prefix } of targets.filter((one) => one.isFolder)) {
@@ -63,7 +63,7 @@ function deletedPaths(bucket, targets, limit = Infinity) {
       }
     }
     signal.throwIfAborted();
-    if (!paths.length) note("No deleted files were found");
+    if (!paths.length) note("No deleted objects were found");
     return paths;
   });
 }

@@ -48,8 +48,8 @@ class Pass {
     let cursor = "";
     while (!this.isComplete) {
       signal.throwIfAborted();
-      if (total) report(`${count(this.examined)} of ${counted(Math.max(total, this.examined), "file")}`, this.examined / total);
-      else report(`${counted(this.examined, "file")} compared`);
+      if (total) report(`${count(this.examined)} of ${counted(Math.max(total, this.examined), "object")}`, this.examined / total);
+      else report(`${counted(this.examined, "object")} compared`);
       // A request in flight is not aborted, so that what it changes is counted.
       const page = await withRetries(() => call("POST", this.address, { json: { ...this.request, cursor } }), signal);
       for (const { action, path, error } of page.changes) this.tally.add(action, path, error ? sentence(error.message) : "");
@@ -70,7 +70,7 @@ class Pass {
   /** @param {Record<string, string>} words */
   summary(words) {
     const outcomes = this.tally.show(words);
-    if (this.unchanged) outcomes.append(h("p", { class: "soft" }, `${counted(this.unchanged, "file")} unchanged`));
+    if (this.unchanged) outcomes.append(h("p", { class: "soft" }, `${counted(this.unchanged, "object")} unchanged`));
     return [outcomes, ...[...this.warnings].map((text) => h("p", { class: "attention" }, sentence(text)))];
   }
 }
@@ -96,8 +96,8 @@ export async function restoreFolder(scope, at) {
   const deleted = plan.tally.count("deleted");
   const deletesAll = deleted + plan.absent === plan.examined;
   const content = [text, ...plan.summary(PLANNED)];
-  if (deletesAll) content.unshift(h("p", { class: "bad" }, `The folder had no files then, so this deletes all of them. ${COPIES}`));
-  const submit = deletesAll ? `Delete ${counted(deleted, "file")}` : "Restore";
+  if (deletesAll) content.unshift(h("p", { class: "bad" }, `The folder had no objects then, so this deletes all of them. ${COPIES}`));
+  const submit = deletesAll ? `Delete ${counted(deleted, "object")}` : "Restore";
   const startedMs = await ask({ title: `Restore “${scope.bucket}/${scope.prefix}”?`, content, submit, isDanger: deletesAll, read: () => firstStarts.get(scope) ?? plan.now() });
   if (!startedMs) return;
   firstStarts.set(scope, startedMs);

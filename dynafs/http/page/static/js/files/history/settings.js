@@ -34,7 +34,7 @@ export async function editVersioning(bucket) {
 /** @param {Versioning} versioning @returns {string[]} */
 export function versioningInLines(versioning) {
   const { status, keep_days: days, object_lock: isLocked, other_rules: others } = versioning;
-  if (status === "off") return ["Off: replaced and deleted files are gone"];
+  if (status === "off") return ["Off: replaced and deleted objects are gone"];
   const kept = `old versions are kept ${days ? `for ${counted(days, "day")}` : "forever"}${others.length ? ", unless a lifecycle rule removes them" : ""}`;
   const retention = retentionInWords(versioning);
   const lock = isLocked ? `Object Lock is on${retention ? `: new versions are locked ${retention}` : ", without a default retention"}` : "No Object Lock";
@@ -64,7 +64,7 @@ function versioningForm(saved) {
   const element = h(
     "div",
     { class: "stack", oninput: update },
-    choice(enabled, "Keep versions", "Replaced and deleted files can be restored, and count towards the quota. Once on, versioning can be suspended but not turned off."),
+    choice(enabled, "Keep versions", "Replaced and deleted objects can be restored, and count towards the quota. Once on, versioning can be suspended but not turned off."),
     suspended,
     field("Days to keep old versions", days),
     saved.other_rules.length > 0 && h("p", { class: "attention" }, `Other lifecycle rules may remove versions sooner: ${saved.other_rules.join(", ")}.`),

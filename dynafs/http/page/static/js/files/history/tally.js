@@ -33,7 +33,7 @@ export class Tally {
       const { count: all, named } = this.outcomes[outcome];
       const rows = named.map(([path, reason]) => h("li", {}, h("bdi", {}, path), reason && `: ${reason}`));
       const rest = all > NAMED_MAX && h("li", {}, `and ${count(all - NAMED_MAX)} more`);
-      return h("details", { open: all <= UNFOLDED_MAX }, h("summary", {}, h("strong", {}, counted(all, "file")), ` ${text}`), h("ul", { class: "soft" }, rows, rest));
+      return h("details", { open: all <= UNFOLDED_MAX }, h("summary", {}, h("strong", {}, counted(all, "object")), ` ${text}`), h("ul", { class: "soft" }, rows, rest));
     });
     return h("div", { class: "tally" }, groups);
   }
