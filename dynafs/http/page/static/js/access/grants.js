@@ -1,9 +1,9 @@
 /** A key's grants: showing, adding and removing them. Each request changes one grant and nothing else of the key. */
 
-import { call } from "../api.js";
+import { call, sentence } from "../api.js";
 import { h } from "../element.js";
 import { icon } from "../icons.js";
-import { noteFailure } from "../notes.js";
+import { note, noteFailure } from "../notes.js";
 
 /**
  * @typedef {object} Key
@@ -12,6 +12,7 @@ import { noteFailure } from "../notes.js";
  * @property {Record<string, string[]>} [full_grants] if `grants` omits rights that older clients do not know
  * @property {{provider: string, match: Record<string, string[]>, like?: Record<string, string[]>}} [trust] who gets it, if it is a role
  * @property {string[]} [warnings] if a role admits other users than it seems to
+ * @property {string[]} [notes] likely mistakes, such as a grant for a missing bucket
  */
 
 export const ANONYMOUS = "anonymous";
@@ -37,7 +38,9 @@ export const scopeOf = (bucket, folder) => (folder ? `${bucket}/${folder}` : buc
 
 /** @param {string} id @param {"allow" | "deny"} change @param {string} scope "" for the cluster @param {string[]} rights */
 export async function changeGrant(id, change, scope, rights) {
-  if (rights.length) await call("POST", `${keyUrl(id)}/${change}`, { json: { bucket: scope, rights } });
+  if (!rights.length) return;
+  const { notes = [] } = await call("POST", `${keyUrl(id)}/${change}`, { json: { bucket: scope, rights } });
+  for (const text of notes) note(sentence(text), { lasts_ms: 12000 });
 }
 
 /** @param {Key} key @param {string} scope @param {string[]} rights @param {(() => Promise<void>) | null} onremoved null if it cannot be removed here */

@@ -1,6 +1,6 @@
 /** Copying objects and folders, within a bucket or to another one. No contents pass through the browser. */
 
-import { ApiError, call, hasStatus } from "../api.js";
+import { ApiError, hasStatus } from "../api.js";
 import { h } from "../element.js";
 import { editable, field, textInput } from "../fields.js";
 import { counted } from "../format.js";

@@ -106,7 +106,7 @@ async function showCopies(section, bucket, entry, mayInspect, signal) {
 async function nextSteps(bucket, entry, signal) {
   const found = await call("GET", `/v1/explain/${encodeURIComponent(bucket)}/${encodePath(entry.path)}`, { signal });
   const steps = found.next_steps.map((/** @type {string} */ step) => step.replace("nothing: all", "All"));
-  return found.survives ? [`The object ${survivalInWords(found.survives)}.`, ...steps] : steps;
+  return found.survives ? [`The object ${survivalInWords(found.survives, found.hardware)}.`, ...steps] : steps;
 }
 
 /** @param {Record<string, string>} record {node: state} */

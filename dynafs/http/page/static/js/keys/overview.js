@@ -118,6 +118,7 @@ async function makeKey(draw) {
 function showSecret({ key, secret }) {
   const content = [
     h("p", {}, "This is the only time that the secret is shown. Keep it in a safe place."),
+    ...(key.notes ?? []).map((text) => h("p", { class: "attention" }, sentence(text))),
     copyField("Access key id", key.id),
     copyField("Secret access key", secret),
     ...s3Fields(),
