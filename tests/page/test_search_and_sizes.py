@@ -25,12 +25,13 @@ async def test_search_finds_parts_of_names_in_any_case(open_page, expect, store)
     await expect(names).to_have_text([f"{ODD_SHOWN}INVOICES", "Invoice-March.txt", "invoice.txt", "old-invoice.txt"])
     for name in ("invoice.txt", "old-invoice.txt", "Gru\u0308ße"):
         await api(page, "DELETE", f"files/sought/{quote(name)}")
-    await expect(names).to_have_count(2)
+    await store(page, "sought/new-Invoice", "a")
+    await expect(names).to_have_text([f"{ODD_SHOWN}INVOICES", "Invoice-March.txt", "new-Invoice"])
 
     await press(page, "Show deleted")
-    await expect(names).to_have_count(5)
+    await expect(names).to_have_count(6)
     await box.fill("invoice")
-    await expect(names).to_have_count(4)
+    await expect(names).to_have_count(5)
     await press(page, "Undelete all…", "Undelete")
     await expect(page.get_by_text("2 objects undeleted")).to_be_visible()
 

@@ -53,8 +53,12 @@ async def load_less(page, bucket, count):
         assert "WHOLE_MAX = 5000" in text
         await route.fulfill(response=response, body=text.replace("WHOLE_MAX = 5000", f"WHOLE_MAX = {count}"))
 
+    async def shorten(route):
+        url = route.request.url
+        await route.continue_(url=url if "&limit=" in url else f"{url}&limit={count}")
+
     await page.route("**/files/listing.js", change)
-    await page.route(f"**/v1/files/{bucket}?*", lambda route: route.continue_(url=f"{route.request.url}&limit={count}"))
+    await page.route(f"**/v1/files/{bucket}?*", shorten)
 
 
 async def download(page):
