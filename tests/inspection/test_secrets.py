@@ -9,6 +9,8 @@ from dynafs.config.redaction import Redactor
 from dynafs.config.sections import MemberSettings, Settings, fields_of
 from dynafs.inspection.settings import shown_settings
 from dynafs.observe.recent_log import EVENT_LENGTH_MAX, LEVEL_EVENTS_MAX, RecentLog
+from tests.support.local_cluster import SECRET
+from tests.support.lost_nodes import run
 
 #: Settings with free text that is no secret. A new one goes here, or into SECRET_FIELDS.
 PUBLIC = {
@@ -17,7 +19,7 @@ PUBLIC = {
     "http": "listen shared_listen advertise tls_certificate tls_key tls_names token_file allowed_hosts trusted_proxies",
     "s3": "listen domains allowed_origins shared_listen public_url",
     "storage": "index_dir",
-    "audit": "path",
+    "audit": "path read_buckets",
     "outbound": "proxy no_proxy proxy_secret_file",
     "encryption": "master_key_file master_key_previous_file",
     "website": "listen domains public_url",
@@ -71,3 +73,12 @@ def test_chatter_pushes_out_no_warning_and_long_values_keep_their_ends():
     [warning] = log.of_level("warning")
     text = "".join(warning.fields.values())
     assert (len(text) <= EVENT_LENGTH_MAX, text.replace("x", "")) == (True, "first [...] lastwalk")
+
+
+async def test_the_command_prints_neither_secrets_nor_control_characters(cluster, monkeypatch):
+    log, text = RecentLog(), f"\x1b[2J\u202e{SECRET}"
+    monkeypatch.setattr("dynafs.inspection.logs.RECENT_LOG", log)
+    event = {"event": "job.failed", "level": "error", "timestamp": "2026-01-01T00:00:00Z"}
+    log.keep(None, "", event | {"key": text, "path": "a\nb", "exception": text})
+    shown = r'n2 error job.failed key=\x1b[2J\u202e... path="a\nb" \x1b[2J\u202e...'
+    assert shown in await run(cluster, "logs --node n2")
