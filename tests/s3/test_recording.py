@@ -210,3 +210,13 @@ async def test_a_key_that_is_revoked_during_a_fast_write_is_counted(start, monke
     writer.close()
     assert (metrics.REGISTRY.get_sample_value(name), metrics.http.fast_path_count) == (refused + 1, fast + 1)
     assert "revoked" in node.traced[-1].denied_by
+
+
+async def test_a_secret_in_the_wrong_field_of_a_login_is_not_recorded(start):
+    node = await start()
+    for key_id, secret in ((SECRET, "tester"), (f"tester.{SECRET}", ""), ("tester", "wrong"), ("tester", SECRET)):
+        body = json.dumps({"id": key_id, "secret": secret}).encode()
+        await node.send(Raw.of("POST", f"{PAGE}/v1/session", [("X-Dynafs-Console", "1")], body))
+    await node.cluster.stop()
+    logins = [(line["status"], line["details"]) for line in node.lines()[-4:]]
+    assert logins == [(401, {"id": ""}), *((status, {"id": "tester"}) for status in (401, 401, 201))]

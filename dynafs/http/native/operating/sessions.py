@@ -17,6 +17,7 @@ from dynafs.errors import RequestInvalid, Unauthorized
 from dynafs.files import FileName
 from dynafs.files.history.ids import check_version_id
 from dynafs.files.name import check_bucket
+from dynafs.http.access.audit import DETAILS
 from dynafs.http.access.callers import Caller, Callers
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.session import end_of_session
@@ -58,9 +59,17 @@ class SessionRoutes:
 
     async def log_in(self, call: Call[None, NoQuery, Login]) -> web.StreamResponse:
         """Begin a session with a key."""
-        caller = await self._callers.log_in(Credential(call.body.id, call.body.secret))
-        fields = self._callers.session_fields(caller, is_secure=_is_secure(call.request))
-        return json_response(self._shown(caller, call.request), 201, fields)
+        # An id that names no key may be a secret in the wrong field.
+        request, login = call.request, call.body
+        del request[DETAILS]
+        try:
+            caller = await self._callers.log_in(Credential(login.id, login.secret))
+        except Unauthorized as error:
+            request[DETAILS] = {"id": error.claimed_key}
+            raise
+        request[DETAILS] = login
+        fields = self._callers.session_fields(caller, is_secure=_is_secure(request))
+        return json_response(self._shown(caller, request), 201, fields)
 
     async def log_out(self, call: PlainCall) -> web.StreamResponse:
         """End the session of this browser."""
