@@ -31,7 +31,7 @@ class _TraceCollector:
         if self._only_counts:
             self._tally.count(request)
         else:
-            self._backlog.add(msgspec.msgpack.encode(request))
+            self._backlog.add(msgspec.msgpack.encode(self._filter.narrowed(request)))
 
     def next_page(self, room_bytes: int) -> TracePage:
         requests = self._backlog.take(room_bytes)

@@ -3,12 +3,15 @@
 from ipaddress import ip_address, ip_network
 from urllib.parse import parse_qs
 
+from msgspec.structs import replace
+
 from dynafs.api.operating.trace import TracedRequest
 from dynafs.api.operating.trace_updates import TraceQuery
 from dynafs.errors import RequestInvalid
 from dynafs.ring.names import excerpt
 
 TEXT_LENGTH_MAX = 1024
+SHOWN_OBJECTS_MAX = 10
 _ROUTINE_PATHS = frozenset({"/healthz", "/readyz", "/metrics", "/v1/trace", "/v1/events"})
 
 
@@ -41,14 +44,23 @@ class RequestFilter:
             and self._has_client(one.address)
         )
 
+    def narrowed(self, one: TracedRequest) -> TracedRequest:
+        """Return a request with only the first of its objects that match."""
+        if not one.objects:
+            return one
+        paths = [path for path in one.objects if path.startswith(self._query.prefix)]
+        return replace(one, objects=paths[:SHOWN_OBJECTS_MAX], object_count=len(paths))
+
     def _has_place(self, one: TracedRequest) -> bool:
+        if one.objects:
+            return any(self._covers(one.bucket, path) for path in one.objects)
         source_bucket, _, source_path = one.source.partition("/")
         return self._covers(one.bucket, self._path_of(one)) or self._covers(source_bucket, source_path)
 
     def _path_of(self, one: TracedRequest) -> str:
         if one.object or not self._query.prefix:
             return one.object
-        if one.operation == "DeleteObjects":  # its names are not recorded, and any of them may match
+        if one.operation == "DeleteObjects":  # it failed before its names were read, and any may match
             return self._query.prefix
         return parse_qs(one.target.partition("?")[2]).get("prefix", [""])[0]
 

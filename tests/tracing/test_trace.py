@@ -11,6 +11,7 @@ from dynafs.api.operating.trace_updates import TraceQuery
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from tests.cli.in_process import dynafs
+from tests.contract.sessions import boto
 from tests.contract.test_listening import client_of, status_of
 from tests.s3.conftest import TOKEN
 from tests.support.ports import free_port
@@ -148,3 +149,15 @@ async def test_the_command_escapes_names(deployment, options):
         assert json.loads(output)["bucket"] == odd
     else:
         assert output.count(r"[red]\x1b[2J\n\x9b\u202e") == (2 if "--top" in options else 4)
+
+
+async def test_a_prefix_selects_among_the_objects_of_bulk_deletes(deployment):
+    bucket, admin = await deployment.bucket(), deployment.admin
+    s3 = boto("s3", deployment.s3_url, admin.key_id, admin.secret)
+    command = await start_trace(deployment, f"{bucket}/a/", "--count", "2")
+    await until(lambda: tap_of(deployment, "n1").sinks)
+    for paths in (["b/1"], ["b/1", *(f"a/{number}" for number in range(12))]):
+        await asyncio.to_thread(s3.delete_objects, Bucket=bucket, Delete={"Objects": [{"Key": one} for one in paths]})
+        body = json.dumps({"files": [{"path": one} for one in paths]}).encode()
+        await admin.client.json("POST", f"/v1/deletes/{bucket}", dict, data=body)
+    assert [line.rpartition("  ")[2] for line in (await command)[1].splitlines()] == [f"{bucket}/a/0 and 11 more"] * 2

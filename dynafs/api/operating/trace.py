@@ -20,7 +20,8 @@ class TracedRequest(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     existing key that such a request named. session: id of the temporary key, whose parent is `key`. version: id of the
     one that was read. source: BUCKET/PATH of what is copied or moved. error: its code, as the client's API names it;
     a download that broke off has one in spite of its status. denied_by: the rule that refused it, or one of its
-    objects. is_stream: it followed events, so its duration says nothing about speed.
+    objects. is_stream: it followed events, so its duration says nothing about speed. objects: of a bulk delete or a
+    form; a trace gets the first few that have its prefix. object_count: how many have it.
     """
 
     time: datetime
@@ -41,6 +42,8 @@ class TracedRequest(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     session: str = ""
     bucket: str = ""
     object: str = ""
+    objects: list[str] = []
+    object_count: Count = 0
     version: str = ""
     source: str = ""
     range: str = ""

@@ -91,7 +91,10 @@ def _caller(one: TracedRequest) -> str:
 
 
 def _subject(one: TracedRequest) -> str:
-    name = f"{one.bucket}/{one.object}" if one.object else one.bucket
+    path = one.objects[0] if one.objects else one.object
+    name = f"{one.bucket}/{path}" if path else one.bucket
+    if one.object_count > 1:
+        return f"{name} and {one.object_count - 1:,} more"
     return f"{one.source} -> {name}" if one.source else name
 
 

@@ -46,7 +46,7 @@ class DeleteRoutes:
         request, bucket, query = call.request, call.target, call.query
         # The audit log gets the outcomes instead of the body, which has the same names.
         del request[DETAILS]
-        subject_of(request).bucket = bucket
+        subject_of(request).paths = [one.path for one in call.body.files]
         for field in (request_keys.FIELD, CONTEXT):
             if field in request.headers:
                 raise RequestInvalid(field, "it belongs to one object; send it with a DELETE of that object")

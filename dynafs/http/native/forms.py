@@ -92,6 +92,7 @@ class FormRoutes:
             while (part := await form.next_file()) is not None:
                 name = FileName.parse(bucket, prefix + _path_of(part.filename))
                 subject_of(request).set_file(name)
+                subject_of(request).paths.append(name.path)
                 access = call.access.for_one_file().given(precondition_facts(part.headers))
                 access = access.given(metadata_facts(metadata_of(part.headers)))
                 await access.require(Action.PUT_FILE, bucket, name.path)

@@ -27,7 +27,7 @@ class Subject(msgspec.Struct):
     are known, so that failed requests have it too.
 
     is_inquiry: the request changes nothing, in spite of its method. Unless it is refused, only the file gets its line.
-    version: that is read or copied.
+    version: that is read or copied. paths: all that a bulk delete or a native form names, for traces.
     """
 
     operation: str = ""
@@ -37,6 +37,7 @@ class Subject(msgspec.Struct):
     deleted: list[str] = []
     is_inquiry: bool = False
     version: Version | None = None
+    paths: list[str] = []
 
     def set_file(self, name: FileName) -> None:
         """Note the file that is written."""

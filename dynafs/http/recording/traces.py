@@ -40,6 +40,8 @@ def traced(record: RequestRecord, seconds: float, settings: Settings) -> TracedR
         session=key.session.id if isinstance(key, SessionKey) else "",
         bucket=bucket[:FIELD_SIZE_MAX],
         object=file,
+        objects=[bounded(path, NAME_SIZE_MAX) for path in subject.paths],
+        object_count=len(subject.paths),
         version="" if subject.version is None else subject.version.version_id,
         source=source,
         range=bounded(headers.get("Range", ""), FIELD_SIZE_MAX),

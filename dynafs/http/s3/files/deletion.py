@@ -111,6 +111,7 @@ class DeletionOperations:
         entries, is_quiet = [_Entry(self._services, call, one) for one in wanted.all("Object")], wanted.flag("Quiet")
         if not 0 < len(entries) <= DELETED_MAX:
             raise S3Error("MalformedXML", f"name 1 to {DELETED_MAX} objects")
+        subject_of(call.request).paths = [entry.path for entry in entries]
         await self._services.deletion.delete_many(call.bucket, entries)
         kinds = ("Error",) if is_quiet else ("Deleted", "Error")
         return xml_response(

@@ -11,6 +11,7 @@ const ROWS_MAX = 200;
  * @property {string} operation @property {string} method @property {string} target @property {number} status
  * @property {number} received_bytes @property {number} sent_bytes @property {number} duration_ms
  * @property {string} [key] @property {string} [key_name] @property {string} [claimed_key] @property {string} [bucket] @property {string} [object]
+ * @property {string[]} [objects] @property {number} [object_count]
  * @property {string} [source] @property {string} [error] @property {string} [denied_by] @property {string} [user_agent]
  */
 
@@ -60,8 +61,9 @@ function row(one) {
 }
 
 /** @param {Traced} one */
-function subject({ source, bucket, object, method, target, request, user_agent }) {
-  const name = [bucket, object].filter(Boolean).join("/") || "–";
+function subject({ source, bucket, object, objects, object_count = 0, method, target, request, user_agent }) {
+  const first = [bucket, objects?.[0] ?? object].filter(Boolean).join("/") || "–";
+  const name = object_count > 1 ? `${first} and ${object_count - 1} more` : first;
   const details = [`${method} ${target}`, `Request ${request}`, user_agent].map((text) => h("div", { class: "soft" }, text));
   return h("details", {}, h("summary", {}, source && `${source} → `, name), details);
 }
