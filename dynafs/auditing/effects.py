@@ -67,7 +67,9 @@ def effects_of(entry: AuditEntry, operation: str) -> list[AuditEffect]:
     name, details = _name_of(entry), entry.details
     if operation.startswith(f"POST {RESTORES}") and not _field(details, "dry_run", bool):
         folder = f"{name.partition('/')[0]}/{_field(details, 'path', str)}"
-        return [AuditEffect(WRITE, folder, error, is_folder=True), *_deletes(entry, name)]
+        # One that broke off may have deleted objects that it does not name.
+        possible = (WRITE,) if 0 < entry.status < 500 else (WRITE, DELETE)
+        return [*(AuditEffect(one, folder, error, is_folder=True) for one in possible), *_deletes(entry, name)]
     kind = LIST if entry.method == "HEAD" else _KINDS.get(operation, LIST if entry.method == "GET" else OTHER)
     version = entry.version or _field(details, "version_id", str)
     own = AuditEffect(kind, name, error, [version] if version else [])

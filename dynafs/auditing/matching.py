@@ -18,7 +18,7 @@ _WORDS_MAX = 6
 _ENCODED_WORD = re.compile(rb"%(?:3[0-9]|[46][1-9A-Fa-f]|[57][0-9Aa])")
 _SECOND = re.compile(rb'\{"time":"(.{19})')
 #: The line of every delete has one of these, in its method, operation, path or fields.
-_DELETE_WORDS = (b"DELETE", b"elete", b"is_move")
+_DELETE_WORDS = (b"DELETE", b"elete", b"is_move", RESTORES.encode())
 _LAST_MS = 253_402_300_799_000
 
 

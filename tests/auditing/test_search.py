@@ -1,14 +1,16 @@
 """One search finds who did what at any node, and says what it could not search."""
 
+import asyncio
 import json
-from datetime import date
+from contextlib import suppress
+from datetime import UTC, date, datetime
 
 import pytest
 from aiohttp import FormData
 
 from dynafs.api.uploads import NewUpload
 from dynafs.client import DynafsClient
-from dynafs.errors import ServerRefused
+from dynafs.errors import DynafsError, ServerRefused
 from dynafs.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.node import Node
 from tests.cli.in_process import dynafs
@@ -139,3 +141,28 @@ async def test_the_stores_own_deletes_name_their_rule(make_cluster, monkeypatch)
         await until_equal(sorted([*expected, ("ExpireUpload", "part", "uploads-last-7-days")]), expired)
     assert "rule logs" in (await dynafs("explain", "docs/logs/a", url=cluster.url()))[1]
     assert "Expire" not in (cluster.path / "n1/audit.log").read_text()
+
+
+@pytest.mark.parametrize("error", [DynafsError("the reply was lost"), ConnectionError()])
+async def test_a_restore_that_fails_after_a_delete_is_found(make_cluster, monkeypatch, error):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    gateway = cluster.nodes["n1"].services.gateway
+    delete = gateway.delete
+
+    async def delete_and_fail(write):
+        await delete(write)
+        raise error
+
+    monkeypatch.setattr(gateway, "delete", delete_and_fail)
+    async with DynafsClient(cluster.url()) as client:
+        await client.put("docs", "dir/old", b"x")
+        await client.set_versioning("docs", "enabled")
+        body = json.dumps({"path": "dir/", "at": datetime.now(UTC).isoformat()}).encode()
+        await asyncio.sleep(0.002)
+        await client.put("docs", "dir/new", b"x")
+        with suppress(DynafsError):
+            await client.json("POST", "/v1/restores/docs", dict, data=body)
+        [match] = (await client.audit("docs", "dir/new", operation="delete")).matches
+        assert match.effects[0].error
+        assert effects(await client.audit("docs", "other", operation="delete")) == []

@@ -17,12 +17,13 @@ from dynafs.api.versions import RestoreAction, RestoreChange, RestoreProgress, R
 from dynafs.errors import RequestInvalid
 from dynafs.files import FileName
 from dynafs.gateway.history import Restore, Restored
-from dynafs.http.access.audit import subject_of
+from dynafs.http.access.audit import DETAILS, subject_of
 from dynafs.http.access.conditions import (
     VERSION_ID,
 )
 from dynafs.http.access.permissions import Access
 from dynafs.http.acls import acl_of_restored
+from dynafs.http.deletes import note_failed
 from dynafs.http.native.cursors import cursor_of, resumed
 from dynafs.http.native.permissions import as_listed
 from dynafs.http.native.queries import FilesQuery, VersionQuery
@@ -96,7 +97,7 @@ class RestoreRoutes:
         changes = [_change(one) for one in page.files if one.outcome != "unchanged"]
         absent = sum(one.outcome == "unchanged" and not one.version_id for one in page.files)
         if not body.dry_run:
-            subject_of(call.request).deleted += [f"{bucket}/{one.path}" for one in changes if one.action == "deleted"]
+            _note_deletes(call, page.files)
         return json_response(
             RestoreProgress(
                 bucket,
@@ -111,6 +112,16 @@ class RestoreRoutes:
                 created_ms,
             )
         )
+
+
+def _note_deletes(call: Call[str, NoQuery, RestoreRequest], files: list[Restored]) -> None:
+    """Tell the audit log which files a restore has deleted, or has tried to."""
+    call.request[DETAILS] = msgspec.to_builtins(call.body)
+    for one in files:
+        if one.outcome == "deleted":
+            subject_of(call.request).deleted.append(f"{call.target}/{one.path}")
+        elif one.error is not None and not one.version_id:
+            note_failed(call.request, one.path, one.error.code)
 
 
 def _change(file: Restored) -> RestoreChange:
