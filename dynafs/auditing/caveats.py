@@ -38,6 +38,11 @@ class Caveats:
                 for node in ring.leavers.difference(members):
                     self._warnings[f"not searched: left the cluster at {_time(ring.ended_ms)}"].add(node)
 
+    def add_outsiders(self, nodes: Iterable[str]) -> None:
+        """Note the nodes that may serve clients without being members."""
+        for node in nodes:
+            self._warnings["not searched: not in the ring; if clients use it, search through its URL"].add(node)
+
     def add_silent(self, node: str, code: str) -> None:
         """Note a node that was not searched."""
         self._warnings[f"not searched: {_SILENCES.get(code, f'no answer ({code})')}"].add(node)

@@ -35,13 +35,20 @@ _Source = tuple[str, str]
 class AuditSearch:
     """Merges what the nodes find."""
 
-    def __init__(self, cluster: Cluster, keys: AccessKeys, rings: Callable[[], Sequence[Past]]) -> None:
-        self._cluster, self._keys, self._rings = cluster, keys, rings
+    def __init__(
+        self,
+        cluster: Cluster,
+        keys: AccessKeys,
+        rings: Callable[[], Sequence[Past]],
+        outsiders: Callable[[], list[str]],
+    ) -> None:
+        self._cluster, self._keys, self._rings, self._outsiders = cluster, keys, rings, outsiders
 
     async def begin(self, wanted: AuditFilter, limit: int) -> AuditPage:
         """Return the first page. wanted: has at most one key."""
         caveats = Caveats(wanted)
         caveats.add_former_members(self._rings(), self._nodes)
+        caveats.add_outsiders(self._outsiders())
         doubts = [
             f"no match has the operation {one!r}; check its spelling, or use {', '.join(KINDS)}"
             for one in wanted.operations

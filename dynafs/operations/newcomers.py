@@ -46,6 +46,10 @@ class Newcomers:
             if node not in view.nodes and not view.state.keys.is_expelled(node)
         }
 
+    def running(self) -> list[str]:
+        """Return the nodes outside the ring that gossip still lists. They serve clients, but no member calls them."""
+        return [node for node in self.waiting if self.kin(node)]
+
     @property
     def joinable(self) -> set[str]:
         """The names to stage, of machines or single nodes. Only gossip counts, so that all nodes give the same."""

@@ -101,7 +101,10 @@ class OperationServices(HealingServices):
         )
         self.provisioner = Provisioner(self._catalog, self.authorize, switches)
         self.listeners = Listeners(self.cluster, self.clock)
-        self.traces = Traces(self.cluster, self.clock)
+        self.audit_search = AuditSearch(
+            self.cluster, self.access_keys, lambda: self.register.history, self.newcomers.running
+        )
+        self.traces = Traces(self.cluster, self.clock, self.newcomers.running)
         self.herald = Herald(settings, self.cluster, self._store, self.clock, self.targets, self.courier, self.verdict)
         self.target_control = TargetControl(self.notifications, self.event_queues, self.herald.ledger.backlog)
         self.target_sealing = TargetSealing(self.targets)
@@ -168,7 +171,6 @@ class OperationServices(HealingServices):
         self.request_tap = RequestTap()
         self.activity = ActivitySurvey(self.cluster, ActivityLog(metrics.http, clock.wall_ms))
         self.audit, self.key_usage = AuditSurvey(self.cluster, RecentEntries()), KeyUsage(self.cluster, clock)
-        self.audit_search = AuditSearch(self.cluster, self.access_keys, lambda: self.register.history)
         self._serve(LogScanner(self.cluster.me, self.audit_logs, clock))
         self.restart_checks = RestartChecks(self.cluster, self.status)
         self.health_metrics = HealthMetrics(self.cluster, self._store, self.disk, jobs, clock)

@@ -1,12 +1,12 @@
 """The traces of one node's clients, and the polls that feed them."""
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 
 import msgspec
 
-from dynafs.api.operating.trace_updates import DOWN, TOO_OLD, TraceQuery
+from dynafs.api.operating.trace_updates import DOWN, OUTSIDE, TOO_OLD, TraceQuery
 from dynafs.errors import Overloaded, RequestInvalid
 from dynafs.listening.leases import LEASE_S
 from dynafs.listening.rounds import POLL_S, PollRounds
@@ -30,8 +30,8 @@ _ID_SIZE_BYTES = 12
 class Traces:
     """Serves the traces that are connected to this node."""
 
-    def __init__(self, cluster: Cluster, clock: Clock) -> None:
-        self._cluster, self._clock = cluster, clock
+    def __init__(self, cluster: Cluster, clock: Clock, outsiders: Callable[[], list[str]]) -> None:
+        self._cluster, self._clock, self._outsiders = cluster, clock, outsiders
         self._traces: dict[str, RequestTrace] = {}
         self._rounds = PollRounds(cluster, PollTraces, self._poll, self._deliver)
         self._is_closed = self._is_last_round = False
@@ -89,4 +89,5 @@ class Traces:
 
     def _obstacles(self) -> dict[str, str | None]:
         answering, old = set(self._rounds.sources()) - set(self._rounds.silent()), self._rounds.too_old()
-        return {node: None if node in answering else TOO_OLD if node in old else DOWN for node in self._members}
+        members = {node: None if node in answering else TOO_OLD if node in old else DOWN for node in self._members}
+        return {**dict.fromkeys(self._outsiders(), OUTSIDE), **members}

@@ -10,12 +10,14 @@ from aiohttp import FormData
 
 from dynafs.api.uploads import NewUpload
 from dynafs.client import DynafsClient
+from dynafs.config.time_limits import TimeLimits
 from dynafs.errors import DynafsError, ServerRefused
 from dynafs.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.node import Node
 from tests.cli.in_process import dynafs
+from tests.membership.test_introduction import newcomer
 from tests.support.clocks import let_time_pass
-from tests.support.waiting import until_equal
+from tests.support.waiting import until, until_equal
 
 TOKEN = "a-token-of-good-length"
 ODD = 'a "b" \x1b[2J\n\u202eü%41'
@@ -166,3 +168,19 @@ async def test_a_restore_that_fails_after_a_delete_is_found(make_cluster, monkey
         [match] = (await client.audit("docs", "dir/new", operation="delete")).matches
         assert match.effects[0].error
         assert effects(await client.audit("docs", "other", operation="delete")) == []
+
+
+async def test_searches_and_traces_name_nodes_that_are_out_or_not_in_the_ring(cluster, monkeypatch):
+    monkeypatch.setattr(TimeLimits, "delivered_s", 0.0)
+    await newcomer(cluster, "n4", seed="n1").start()
+    await until(lambda: cluster.nodes["n1"].services.newcomers.joinable)
+    async with DynafsClient(cluster.url()) as client, DynafsClient(cluster.url("n4"), is_ring_aware=False) as outside:
+        await client.put("docs", "a", b"x")
+        await outside.delete("docs", "a")
+        assert [one.node for one in (await outside.audit("docs", "a")).matches][:-1] == ["n4"]
+        await cluster.stop("n3")
+        await client.put_node_out("n3")
+        code, _, err = await dynafs("audit", "docs/a", "--operation", "delete", url=cluster.url())
+        assert (code, "n3: not searched: out of" in err, "n4: not searched: not in the ring" in err) == (1, True, True)
+        async with client.trace() as updates:
+            assert (await anext(updates)).nodes == {"n1": "followed", "n2": "followed", "n3": "down", "n4": "outside"}

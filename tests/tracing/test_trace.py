@@ -11,7 +11,7 @@ from dynafs.api.operating.trace_updates import TraceQuery
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from tests.cli.in_process import dynafs
-from tests.contract.sessions import boto
+from tests.contract.sessions import Temporary, assume, boto
 from tests.contract.test_listening import client_of, status_of
 from tests.s3.conftest import TOKEN
 from tests.support.ports import free_port
@@ -161,3 +161,23 @@ async def test_a_prefix_selects_among_the_objects_of_bulk_deletes(deployment):
         body = json.dumps({"files": [{"path": one} for one in paths]}).encode()
         await admin.client.json("POST", f"/v1/deletes/{bucket}", dict, data=body)
     assert [line.rpartition("  ")[2] for line in (await command)[1].splitlines()] == [f"{bucket}/a/0 and 11 more"] * 2
+
+
+async def test_a_session_is_found_by_its_names_and_its_policy_keeps_it_from_looking(deployment):
+    bucket, admin = await deployment.bucket(), deployment.admin.client
+    made = await admin.make_key("night job", grants={bucket: ["write"]}, rights=["operate"])
+    only_s3 = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "s3:*", "Resource": "*"}]}
+    parent = Temporary(made.key.id, made.secret, None)
+    session = await assume(deployment, parent, json.dumps(only_s3), RoleSessionName="monday")
+    async with (
+        DynafsClient(deployment.url, session.token, is_ring_aware=False) as client,
+        admin.trace(TraceQuery(key=session.key_id, bucket=bucket)) as updates,
+    ):
+        await admin.put(bucket, "other", b"")
+        await client.put(bucket, "own", b"")
+        assert [one.object for one in (await first(updates, lambda update: update.requests)).requests] == ["own"]
+        assert await status_of(client.trace()) == await status_of(client.request("GET", "/v1/audit/search")) == 403
+    for key in ("night job", "monday", session.key_id):
+        _, out, _ = await dynafs("audit", bucket, "--key", key, "--token", TOKEN, url=deployment.url)
+        [row] = out.splitlines()[1:]
+        assert f"{made.key.id} (night job, session monday)" in row

@@ -10,6 +10,8 @@ from dynafs.api.scalars import Count
 
 #: The states of a node in a trace. `RESUMED`: followed again after a restart or a gap of unknown size.
 FOLLOWED, RESUMED, DOWN, TOO_OLD, LEFT = "followed", "resumed", "down", "too_old", "left"
+#: A node that runs, but is not in the ring.
+OUTSIDE = "outside"
 TOP_ROWS_MAX = 100
 _DAY_S = 86_400
 

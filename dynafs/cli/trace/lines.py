@@ -5,7 +5,7 @@ import json
 import msgspec
 
 from dynafs.api.operating.trace import TracedRequest
-from dynafs.api.operating.trace_updates import DOWN, FOLLOWED, LEFT, RESUMED, TOO_OLD, TraceUpdate
+from dynafs.api.operating.trace_updates import DOWN, FOLLOWED, LEFT, OUTSIDE, RESUMED, TOO_OLD, TraceUpdate
 from dynafs.cli.output import counted, human_size
 from dynafs.cli.terminal import err, print_text, shown
 
@@ -14,6 +14,7 @@ _GAPS = {
     TOO_OLD: "is too old to be traced; its requests are missing until it is upgraded",
     RESUMED: "is followed again after a restart or an interruption; its requests in between are missing",
     LEFT: "has left the cluster",
+    OUTSIDE: "is not in the ring; if clients use it, trace through its URL",
 }
 #: Columns grow to fit, up to this width.
 _WIDTH_MAX = 40
