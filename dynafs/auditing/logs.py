@@ -1,5 +1,6 @@
 """The audit logs of one node, for those who write them."""
 
+import shutil
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -8,7 +9,7 @@ import msgspec
 
 from dynafs.api.operating.audit import CHANGES, EXPIRY, READS, AuditEntry, AuditGap
 from dynafs.auditing.coverage import Coverage
-from dynafs.config import Settings
+from dynafs.config import AuditSettings, Settings
 from dynafs.errors import StoreError
 from dynafs.jobs.tasks import note_failure
 from dynafs.observe.audit_file import AuditFile
@@ -20,6 +21,8 @@ COVERAGE_FACT = "audit coverage"
 SUFFIXES = {CHANGES: "", READS: ".reads", EXPIRY: ".expiry"}
 #: Dropped lines that are closer together belong to one gap.
 GAP_PAUSE_MS = 60_000
+#: Of the disk, for reads and for expiries each. Both go on when the node is full, and must fit below its reserve mark.
+DISK_SHARE = 0.01
 
 _encode = msgspec.json.Encoder().encode
 
@@ -83,9 +86,19 @@ class AuditLogs:
         coverage.begin_run(now_ms, max(map(_written_ms, self.paths.values())), buckets, is_on=is_on)
         if not is_on:
             return None
-        limits = self._settings
-        self.files[name] = AuditFile(self.paths[name], limits.size_bytes_max, limits.files_max, self._witness)
+        size_bytes_max = self._file_size_bytes(name)
+        self.files[name] = AuditFile(self.paths[name], size_bytes_max, self._settings.files_max, self._witness)
         return Log(self.files[name], coverage, self.save_coverage)
+
+    def _file_size_bytes(self, name: str) -> int:
+        """Return the size at which a log rotates. A small disk lowers it, unless the operator has chosen otherwise."""
+        audit, usual = self._settings, AuditSettings()
+        is_chosen = audit.path or (audit.size_bytes_max, audit.files_max) != (usual.size_bytes_max, usual.files_max)
+        if name != CHANGES and not is_chosen:
+            with suppress(OSError):
+                if disk_bytes := shutil.disk_usage(self.paths[name].parent).total:
+                    return min(audit.size_bytes_max, int(DISK_SHARE * disk_bytes) // audit.files_max)
+        return audit.size_bytes_max
 
     def save_coverage(self) -> None:
         """Store it in the background. A node does so when it starts, so that its next run can tell a crash."""
