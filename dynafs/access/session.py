@@ -63,7 +63,8 @@ class SessionKey(AccessKey, frozen=True, kw_only=True):
 
     id: that of the parent, or `sso:SUBJECT`; it owns buckets and has rate limits. limit: the session policy.
     principals: the granting parents' names in bucket policies. denied_as: those of all parents, for a Deny.
-    readable: starts of BUCKET/PATH that `limit` always lets it get.
+    readable: starts of BUCKET/PATH that `limit` always lets it get. owner_name: that of the parent, or the user of a
+    web identity; unlike `name`, a key's holder cannot choose it.
     """
 
     session: Session
@@ -73,6 +74,7 @@ class SessionKey(AccessKey, frozen=True, kw_only=True):
     principals: tuple[str, ...]
     denied_as: tuple[str, ...]
     readable: tuple[str, ...]
+    owner_name: str = ""
 
     @property
     def parsed_policy(self) -> Policy | None:
@@ -111,6 +113,7 @@ def session_key(session: Session, token: str, parents: Sequence[AccessKey]) -> S
     return SessionKey(
         id=f"sso:{quote(terms.subject, safe=':@')}" if terms.subject else first.id,
         name=terms.name or first.name,
+        owner_name=terms.name if terms.subject else first.name,
         username="" if terms.subject else first.username,
         created_unix_ms=session.issued_unix_ms,
         expires_unix_ms=min([terms.expires_unix_ms, *(one.expires_unix_ms for one in parents if one.expires_unix_ms)]),

@@ -175,7 +175,8 @@ async def test_a_session_is_found_by_its_names_and_its_policy_keeps_it_from_look
     ):
         await admin.put(bucket, "other", b"")
         await client.put(bucket, "own", b"")
-        assert [one.object for one in (await first(updates, lambda update: update.requests)).requests] == ["own"]
+        [one] = (await first(updates, lambda update: update.requests)).requests
+        assert (one.object, one.key_name) == ("own", "night job")
         assert await status_of(client.trace()) == await status_of(client.request("GET", "/v1/audit/search")) == 403
     for key in ("night job", "monday", session.key_id):
         _, out, _ = await dynafs("audit", bucket, "--key", key, "--token", TOKEN, url=deployment.url)

@@ -127,7 +127,7 @@ def _entry_of(record: RequestRecord, address: str) -> AuditEntry:
         entry.denied_by, entry.claimed_key = record.denied_by, record.claimed_key
     if isinstance(key, SessionKey):
         session = key.session
-        entry.session, entry.session_name = session.id, session.terms.name
+        entry.key_name, entry.session, entry.session_name = key.owner_name, session.id, session.terms.name
         entry.roles = list(session.granting) if session.terms.subject else []
     return entry
 

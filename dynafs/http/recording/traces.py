@@ -20,6 +20,7 @@ def traced(record: RequestRecord, seconds: float, settings: Settings) -> TracedR
     """Describe a request that has just ended."""
     subject, headers = record.subject, record.headers
     key = None if record.caller is None else record.caller.key
+    key_name = "" if key is None else key.owner_name if isinstance(key, SessionKey) else key.name
     bucket, file, source = record.names(NAME_SIZE_MAX)
     return TracedRequest(
         time=datetime.now(UTC),
@@ -35,7 +36,7 @@ def traced(record: RequestRecord, seconds: float, settings: Settings) -> TracedR
         sent_bytes=record.sent_bytes,
         duration_ms=round(1000 * seconds, 2),
         key=record.key_id,
-        key_name="" if key is None else bounded(key.name, FIELD_SIZE_MAX),
+        key_name=bounded(key_name, FIELD_SIZE_MAX),
         claimed_key=record.claimed_key,
         session=key.session.id if isinstance(key, SessionKey) else "",
         bucket=bucket[:FIELD_SIZE_MAX],
