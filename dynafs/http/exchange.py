@@ -152,7 +152,9 @@ class Exchange:
 def _free(error: BaseException, received_bytes: int, status: int = 0) -> None:
     """Free what a failed request held."""
     drop_tracebacks(error)
-    CYCLE_BACKSTOP.add_failure(received_bytes + (READ_SIZE_BYTES if status >= 500 else 0))
+    # S3 clients routinely ask for features that are not implemented, and nothing is read for those.
+    may_have_read = status >= 500 and status != 501
+    CYCLE_BACKSTOP.add_failure(received_bytes + (READ_SIZE_BYTES if may_have_read else 0))
 
 
 def _record_of(request: ClientRequest, began_s: float) -> RequestRecord:

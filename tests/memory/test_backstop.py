@@ -46,6 +46,9 @@ async def test_failures_of_clients_and_replicas_start_a_collection_and_successes
         monkeypatch.setattr(system, "COLLECTION_SHARE_MAX", 1)
         monkeypatch.setattr(system.CYCLE_BACKSTOP, "_failed_bytes", 0)
         assert not await frees(put._replace(target=f"{put.target}?w=3"), old_cycle())
+        cycle = old_cycle()
+        assert (await scene.send(Request("GET", "/demo?analytics")))[0] == 501
+        assert cycle() is not None
         await until(partial(frees, put.with_headers(WRONG_MD5), old_cycle()))
         await scene.restart("n1", storage=FULL)
         await until(partial(frees, put, old_cycle()))
