@@ -220,3 +220,4 @@ async def test_a_secret_in_the_wrong_field_of_a_login_is_not_recorded(start):
     await node.cluster.stop()
     logins = [(line["status"], line["details"]) for line in node.lines()[-4:]]
     assert logins == [(401, {"id": ""}), *((status, {"id": "tester"}) for status in (401, 401, 201))]
+    assert node.lines()[-1]["key"] == "tester"

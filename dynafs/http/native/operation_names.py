@@ -20,6 +20,7 @@ NOUNS = {
     f"{_BUCKET}/policy": "BucketPolicy",
     f"{_BUCKET}/tags": "BucketTagging",
     f"{_BUCKET}/versioning": "BucketVersioning",
+    f"{_BUCKET}/website": "BucketWebsite",
 }
 NAMES = {
     ("GET", "/v1/buckets"): "ListBuckets",

@@ -18,7 +18,7 @@ from dynafs.files import FileName
 from dynafs.files.history.ids import check_version_id
 from dynafs.files.name import check_bucket
 from dynafs.http.access.audit import DETAILS
-from dynafs.http.access.callers import Caller, Callers
+from dynafs.http.access.callers import CALLER, Caller, Callers
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.session import end_of_session
 from dynafs.http.endpoints import endpoints_for
@@ -67,7 +67,7 @@ class SessionRoutes:
         except Unauthorized as error:
             request[DETAILS] = {"id": error.claimed_key}
             raise
-        request[DETAILS] = login
+        request[CALLER], request[DETAILS] = caller, login
         fields = self._callers.session_fields(caller, is_secure=_is_secure(request))
         return json_response(self._shown(caller, request), 201, fields)
 
