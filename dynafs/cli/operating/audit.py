@@ -11,7 +11,7 @@ from dynafs.api.sizes import human_size
 from dynafs.api.times import local_time
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail
-from dynafs.cli.targets import path_argument
+from dynafs.cli.targets import bucket_alone, path_argument
 from dynafs.cli.terminal import err, out, print_text, shown, waiting_bar
 from dynafs.client import DynafsClient
 
@@ -28,7 +28,9 @@ def audit(
         str | None, path_argument("A bucket, an object, or a folder with a slash at its end.", "[BUCKET[/PATH]]")
     ] = None,
     *,
-    bucket: Annotated[str, typer.Option("--bucket", metavar="BUCKET", help="Instead of the argument.")] = "",
+    bucket: Annotated[
+        str, typer.Option("--bucket", metavar="BUCKET", help="Instead of the argument.", parser=bucket_alone)
+    ] = "",
     prefix: Annotated[str, typer.Option("--prefix", metavar="PREFIX", help="Objects whose paths begin so.")] = "",
     key: Annotated[str, typer.Option("--key", metavar="KEY", help="Id or name of a key or session.")] = "",
     operations: Annotated[list[str] | None, typer.Option("--operation", metavar="NAME", help=_OPERATION_HELP)] = None,

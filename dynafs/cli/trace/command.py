@@ -16,14 +16,15 @@ from dynafs.cli.connection import Connection, connected
 from dynafs.cli.following import follow
 from dynafs.cli.key_names import resolve_key
 from dynafs.cli.output import EXIT_USAGE, fail, usage_errors
+from dynafs.cli.targets import bucket_alone, path_argument
 from dynafs.cli.trace.lines import RequestLines, announce, warn_of_gaps
 from dynafs.cli.trace.top import Order, showing_top
 from dynafs.client import DynafsClient
 
 TOP_ROWS = 5
 
-FolderArgument = Annotated[str, typer.Argument(metavar="[BUCKET[/PREFIX]]", help="Short for --bucket and --prefix.")]
-BucketOption = Annotated[str, typer.Option("--bucket", metavar="BUCKET", help="Only this bucket.")]
+FolderArgument = Annotated[str, path_argument("Short for --bucket and --prefix.", "[BUCKET[/PREFIX]]")]
+BucketOption = Annotated[str, typer.Option("--bucket", metavar="BUCKET", help="Only this bucket.", parser=bucket_alone)]
 PrefixOption = Annotated[str, typer.Option("--prefix", metavar="TEXT", help="Only objects whose names begin with it.")]
 KeyOption = Annotated[str, typer.Option("--key", metavar="KEY", help="Only this access key, by id or name.")]
 ClientOption = Annotated[str, typer.Option("--client", metavar="ADDRESS", help="Only this IP address or network.")]
