@@ -221,3 +221,13 @@ async def test_a_secret_in_the_wrong_field_of_a_login_is_not_recorded(start):
     logins = [(line["status"], line["details"]) for line in node.lines()[-4:]]
     assert logins == [(401, {"id": ""}), *((status, {"id": "tester"}) for status in (401, 401, 201))]
     assert node.lines()[-1]["key"] == "tester"
+
+
+async def test_a_token_in_the_place_of_a_key_id_is_not_recorded(start):
+    node = await start()
+    token = f"tester.{SECRET}"
+    raw = request("DELETE", f"/v1/keys/{token}", [("Authorization", f"Bearer {token}")], scheme="")
+    traced = await trace(node, raw)
+    await node.cluster.stop()
+    assert traced.target == "/v1/keys/tester...."
+    assert SECRET not in f"{traced} {node.lines()}"

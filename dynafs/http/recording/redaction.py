@@ -30,12 +30,15 @@ _STRAY_FIELD = re.compile(
 #: A name means the same with percent-encoded letters, digits or dashes.
 _NEEDLESS_ESCAPE = re.compile("%(2D|5F|3[0-9]|[46][1-9A-F]|[57][0-9A])", re.IGNORECASE)
 _USER = re.compile(r"^([a-z]+://)[^/]*@", re.IGNORECASE)
+#: A token, ID.SECRET, is easily pasted for its id. Few ids go on for so long after a dot.
+_TOKEN_FOR_ID = re.compile(r"(/v1/keys/[^/.]+\.)[^/]{16,}")
 
 
 def redacted(target: str) -> str:
     """Return a request target without secrets."""
     path, mark, query = _NEEDLESS_ESCAPE.sub(lambda escape: unquote(escape[0]), target).partition("?")
-    return without_stray_query(_USER.sub(r"\1", path)) + mark + "&".join(map(_redacted_field, query.split("&")))
+    path = _TOKEN_FOR_ID.sub(rf"\1{HIDDEN}", _USER.sub(r"\1", path))
+    return without_stray_query(path) + mark + "&".join(map(_redacted_field, query.split("&")))
 
 
 def _redacted_field(field: str) -> str:
