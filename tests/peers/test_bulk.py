@@ -106,6 +106,8 @@ async def test_bulk_calls_fail_at_once_when_the_peer_goes_and_work_again_when_it
         await waiting
     assert caught.value.is_sent
     await pair.wait_up(up=False)
+    # The end of each connection arrives by itself, and until then a call on it counts as sent.
+    await until(lambda: not any(one.is_usable for one in pair.pool.connections_to("b")))
     with pytest.raises(PeerUnreachable) as caught:
         await read(pair)
     assert not caught.value.is_sent
