@@ -235,7 +235,7 @@ async def test_mb_answers_in_plain_words(run) -> None:
     assert (await run("mb new")).splitlines() == [
         "the bucket new is ready",
         "  strongly consistent: a read returns the latest write",
-        "  a write is confirmed by 1 node and a read asks 1; files are stored in chunks of 4.0 MiB",
+        "  a write is confirmed by 1 node and a read asks 1; objects are stored in chunks of 4.0 MiB",
     ]
 
 

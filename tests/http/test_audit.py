@@ -77,7 +77,7 @@ async def test_changes_and_refusals_have_lines_without_secrets(guarded, session:
         ("", "GET", "/v1/ring", 403),
         ("", "GET", "/v1/files/photos/x", 401),
         ("token", "DELETE", "/v1/files/photos/a%20b", 204),
-        ("anonymous", "POST", "/v1/session", 201),
+        ("backup", "POST", "/v1/session", 201),
         ("token", "POST", "/v1/files/photos/new/", 201),
     ]
     assert (found[1]["request"], found[1]["size_bytes"], found[1]["address"]) == (request_id, 100_000, "127.0.0.1")
