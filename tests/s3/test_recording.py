@@ -38,6 +38,7 @@ async def start(tmp_path):
 async def trace(node, raw, port=None):
     node.traced.clear()
     await (responses(port, head_of(raw)) if port else node.send(raw))
+    await until(lambda: node.traced)
     (traced,) = node.traced
     return traced
 
@@ -153,7 +154,9 @@ async def test_reads_have_a_log_of_their_own(start):
     assert node.lines()[-1].items() >= {"source": "bbb/k", "version": version}.items()
 
 
-async def test_a_download_that_breaks_off_counts_what_was_sent(start, rng):
+@pytest.mark.parametrize("patience_ms", [0, 5000], ids=["from the loop", "from a thread"])
+async def test_a_download_that_breaks_off_counts_what_was_sent(start, rng, monkeypatch, patience_ms):
+    monkeypatch.setattr("dynafs.threads.sockets.PATIENCE_MS", patience_ms)
     node, loop = await start(), asyncio.get_running_loop()
     for size_bytes, fast_count in ((MIB, 1), (8 * MIB, 0)):
         await node.send(request("PUT", "/aaa/k", body=rng.randbytes(size_bytes)))

@@ -167,6 +167,7 @@ class Outflow(Pace):
             self._offered_bytes += sent_bytes
         if rest:
             self._open_transport().write(rest)
+            self._open_transport()  # if the client left while the thread sent, the write has only closed it
             self._offered_bytes += len(rest)
         if rest or transport.get_write_buffer_size():
             await self._flush()
