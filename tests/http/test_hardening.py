@@ -134,7 +134,7 @@ async def test_every_documented_path_exists(cluster, session: ClientSession) -> 
         url = path.replace("{bucket}", "demo").replace("{path}", "f").replace("{id}", "00" * 32)
         for method in operations:
             async with session.request(method, cluster.url() + url) as response:
-                body = await response.read()
+                body = b"" if response.content_type == "text/event-stream" else await response.read()
                 assert response.status not in (405, 500), (method, path)
                 if response.status >= 400 and method != "head":
                     error = json.loads(body)["error"]
