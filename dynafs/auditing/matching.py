@@ -2,13 +2,12 @@
 
 import re
 from datetime import UTC, datetime
-from functools import lru_cache
-from ipaddress import IPv6Address, ip_address, ip_network
 
 from dynafs.api.operating.audit import CHANGES, EXPIRY, READS, AuditEntry
 from dynafs.api.operating.audit_search import DELETE, LIST, OTHER, READ, AuditEffect, AuditMatch
 from dynafs.auditing.effects import RESTORES, effects_of, operation_of
 from dynafs.auditing.own_deletes import EXPIRY_KEY, LIFECYCLE_KEY
+from dynafs.config.addresses import is_within
 from dynafs.observe.recent_entries import shortened
 from dynafs.wire.messages.audit import AuditFilter
 
@@ -82,7 +81,7 @@ class Matcher:
         names = (entry.key, entry.key_name, entry.claimed_key, entry.session, entry.session_name, *entry.roles)
         if self._keys and self._keys.isdisjoint(names):
             return False
-        return not self.wanted.client or _is_within(entry.address, self.wanted.client)
+        return not self.wanted.client or is_within(entry.address, self.wanted.client)
 
     def _has_name(self, effect: AuditEffect) -> bool:
         wanted = self.wanted
@@ -100,12 +99,3 @@ def _words(text: str) -> list[bytes]:
 
 def _second(unix_ms: int) -> bytes:
     return datetime.fromtimestamp(min(max(unix_ms, 0), _LAST_MS) // 1000, UTC).isoformat()[:19].encode()
-
-
-@lru_cache(maxsize=1024)
-def _is_within(address: str, network: str) -> bool:
-    try:
-        found, wanted = ip_address(address), ip_network(network, strict=False)
-    except ValueError:
-        return False
-    return found in wanted or (isinstance(found, IPv6Address) and (found.ipv4_mapped or found) in wanted)

@@ -1,10 +1,11 @@
 """HOST:PORT: splitting, joining, and checks whether other machines can reach it."""
 
 import ipaddress
+from functools import lru_cache
 
 from dynafs.ring.names import split_address
 
-__all__ = ["is_loopback", "is_unspecified", "joined", "network_of", "split_address"]
+__all__ = ["is_loopback", "is_unspecified", "is_within", "joined", "network_of", "split_address"]
 
 IPV6_HOST_PREFIX = 64
 
@@ -36,6 +37,16 @@ def network_of(host: str) -> str:
     if address.ipv4_mapped is not None:
         return str(address.ipv4_mapped)
     return str(ipaddress.ip_network((int(address), IPV6_HOST_PREFIX), strict=False))
+
+
+@lru_cache(maxsize=1024)
+def is_within(host: str, network: str) -> bool:
+    """Return whether an IP address is in a network, also as an IPv4-mapped one. False if either is malformed."""
+    try:
+        found, wanted = ipaddress.ip_address(host), ipaddress.ip_network(network, strict=False)
+    except ValueError:
+        return False
+    return found in wanted or (isinstance(found, ipaddress.IPv6Address) and (found.ipv4_mapped or found) in wanted)
 
 
 def is_unspecified(address: str) -> bool:

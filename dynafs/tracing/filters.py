@@ -1,12 +1,13 @@
 """Which requests a trace wants."""
 
-from ipaddress import ip_address, ip_network
+from ipaddress import ip_network
 from urllib.parse import parse_qs
 
 from msgspec.structs import replace
 
 from dynafs.api.operating.trace import TracedRequest
 from dynafs.api.operating.trace_updates import TraceQuery
+from dynafs.config.addresses import is_within
 from dynafs.errors import RequestInvalid
 from dynafs.ring.names import excerpt
 
@@ -26,7 +27,7 @@ class RequestFilter:
             raise RequestInvalid("bucket", "its name has no slash; give the rest as the prefix")
         self._query, self._operation = query, query.operation.lower()
         try:
-            self._network = ip_network(query.client, strict=False) if query.client else None
+            self._network = query.client and str(ip_network(query.client, strict=False))
         except ValueError:
             reason = f"{excerpt(query.client)}: use an IP address, or a network such as 10.0.0.0/8"
             raise RequestInvalid("client", reason) from None
@@ -41,7 +42,7 @@ class RequestFilter:
             and self._operation in one.operation.lower()
             and self._has_place(one)
             and (query.all or not _is_routine(one))
-            and self._has_client(one.address)
+            and (not self._network or is_within(one.address, self._network))
         )
 
     def narrowed(self, one: TracedRequest) -> TracedRequest:
@@ -66,12 +67,6 @@ class RequestFilter:
 
     def _covers(self, bucket: str, path: str) -> bool:
         return self._query.bucket in ("", bucket) and path.startswith(self._query.prefix)
-
-    def _has_client(self, address: str) -> bool:
-        try:
-            return self._network is None or ip_address(address) in self._network
-        except ValueError:
-            return False
 
 
 def _is_routine(one: TracedRequest) -> bool:
