@@ -101,6 +101,11 @@ class Cluster:
         return tuple(node for node in self._register.unmet if node in self.view.nodes)
 
     @property
+    def is_founding(self) -> bool:
+        """Whether the cluster may still be waiting for its founders, so that `unmet` says nothing yet."""
+        return self._register.is_founding
+
+    @property
     def may_commit(self) -> bool:
         """Whether this node may finish the commits that it began as an owner. Outside the ring it is not told when a
         bucket becomes versioned, and could overwrite a file's history."""

@@ -168,6 +168,11 @@ class RingRegister:
         return self.known_unmet or ()
 
     @property
+    def is_founding(self) -> bool:
+        """Whether this node is new, and knows of neither an earlier disk of its own nor a decision of the cluster."""
+        return self.known_unmet is None and not self.has_lost_disk
+
+    @property
     def is_admitted(self) -> bool:
         """Whether this node is neither shut out nor on one side of a split."""
         return self.refusal is None and not self.forks.rivals

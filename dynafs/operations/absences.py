@@ -75,7 +75,9 @@ class AbsenceKeeper:
     def note_missed(self, nodes: Iterable[str]) -> None:
         """Take the members that are not up now. Called about once a second."""
         self._outages.look()
-        missed = (*nodes, self._cluster.me) if self._disk.progress.failure else nodes
+        # Nobody is absent from a cluster that does not exist yet.
+        peers = () if self._cluster.is_founding else nodes
+        missed = (*peers, self._cluster.me) if self._disk.progress.failure else peers
         now_s, before = self._clock.monotonic_s(), self._missed_s
         self._missed_s = {node: before.get(node, now_s) for node in missed if node not in self._cluster.view.out}
         if self._missed_s.keys() - before.keys():
@@ -152,7 +154,11 @@ class AbsenceKeeper:
         # The time before a member was met does not count, or it would go out at the moment it arrives.
         self._missed_s |= {node: now_s for node in self._unmet if node in self._missed_s and node not in unmet}
         self._unmet = unmet
-        return {node: int(now_s - since_s) for node, since_s in self._missed_s.items()}
+        return {node: int(now_s - since_s) for node, since_s in self._missed_s.items() if not self._is_back(node)}
+
+    def _is_back(self, node: str) -> bool:
+        """Return whether a member has connected since `note_missed` last named it."""
+        return node != self._cluster.me and self._cluster.is_up(node)
 
     def _is_due(self, node: str, absent_s: float) -> bool:
         return absent_s >= self._patience_s(node)

@@ -2,6 +2,7 @@
 
 import random
 from dataclasses import dataclass, field, replace
+from typing import Literal
 
 from dynafs.sim.environment.caps import draw_caps
 from dynafs.sim.environment.disk import DiskConditions
@@ -18,7 +19,8 @@ class WorldOptions:
     rounds, as in a real node. Without that, far more writes race in one round. zones: a letter for each node, which
     names its machine and zone; only such a world can use an erasure code. links: {node: its link}. With any,
     nodes connect by the real `peers` package over a simulated TCP. chunk_kib: size of a chunk; budgets grow with it.
-    out_after_s, rebuild_after_s: the nodes' settings; by default no run lasts long enough for a member to go out."""
+    out_after_s, rebuild_after_s: the nodes' settings; by default no run lasts long enough for a member to go out.
+    founding_quorum: their setting, too."""
 
     seed: int = 0
     nodes: int = 3
@@ -41,6 +43,7 @@ class WorldOptions:
     chunk_kib: int = 1
     out_after_s: float = 86_400.0
     rebuild_after_s: float = 3600.0
+    founding_quorum: Literal["majority", "all"] = "majority"
 
     def with_nodes(self, nodes: int) -> "WorldOptions":
         """Return the same world with another number of nodes."""

@@ -237,6 +237,7 @@ class World:
             w=options.w,
             partitions=options.partitions,
             members=members,
+            founding_quorum=options.founding_quorum,
             inline_limit_bytes=min(scale * INLINE_LIMIT_BYTES, 64 * KIB),
         )
         limits = msgspec.structs.replace(LIMITS, listing_rows_max=options.caps.get("ROWS_MAX", LIMITS.listing_rows_max))

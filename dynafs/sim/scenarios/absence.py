@@ -112,6 +112,20 @@ async def minority_misses_a_member(stage: Stage) -> None:
     expect(stage.history.counts["members out"] == 1, "what a minority has seen puts a member out later")
 
 
+@scenario(THREE_OWNERS)
+async def member_is_back_just_before_the_vote(stage: Stage) -> None:
+    """Its time is up, but it connects before the others next look at their peers. It stays in."""
+    world = stage.world
+    stop_jobs(stage, "absences")
+    world.kill(ABSENT)
+    await asyncio.sleep(2 * OUT_AFTER_S)
+    world.start(ABSENT)
+    await until(lambda: world.nodes["n1"].peers.is_up(ABSENT))
+    resume_jobs(stage)
+    await asyncio.sleep(OUT_AFTER_S)
+    expect(world.ring_state.version == 1, "a member that is connected was put out")
+
+
 @scenario(ONE_SPARE, faults=("unmount",))
 async def disk_vanishes_under_a_running_node(stage: Stage) -> None:
     """The node still answers. It goes out and is vacated all the same, and returns with a new disk."""

@@ -7,6 +7,7 @@ from dynafs.errors import DynafsError
 from dynafs.ring.change import Change
 from dynafs.services import Services
 from dynafs.sim.environment.options import WorldOptions
+from dynafs.sim.scenarios.absence_stage import OUT_AFTER_S, gone_out
 from dynafs.sim.scenarios.lost_majority import replace_disks
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import Stage, expect, scenario
@@ -77,6 +78,29 @@ async def founder_proposes_from_its_start(stage: Stage) -> None:
         await asyncio.sleep(0.05)
     await settled(stage)
     _expect_unmet(stage, "n3")
+
+
+async def _arrives_late_and_stops(stage: Stage) -> None:
+    world = stage.world
+    world.start("n1", "n2")
+    await asyncio.sleep(2 * OUT_AFTER_S)
+    await _start(stage, "n3")
+    world.kill("n3")
+    await asyncio.sleep(OUT_AFTER_S / 2)
+    expect(not world.ring_state.away, "a founder was put out for the time before its arrival")
+    await gone_out(stage, "n3")
+
+
+@scenario(WorldOptions(out_after_s=OUT_AFTER_S, founding_quorum="all"), is_forked=True)
+async def last_founder_is_late(stage: Stage) -> None:
+    """The others wait long for it, and it stops right after the founding. Only the time since then counts."""
+    await _arrives_late_and_stops(stage)
+
+
+@scenario(WorldOptions(out_after_s=OUT_AFTER_S), is_forked=True)
+async def unmet_founder_is_late(stage: Stage) -> None:
+    """The same if the others have founded the cluster without it."""
+    await _arrives_late_and_stops(stage)
 
 
 @scenario(WorldOptions(nodes=5), is_forked=True)

@@ -116,6 +116,16 @@ async def _ask_nobody(self, node):
     return self._absent_s()
 
 
+def _never_back(self, node):
+    """Vote by the last look at the peers, though the member has connected since."""
+    return False
+
+
+def _never_founding(self):
+    """Count the wait for a founder as its absence."""
+    return False
+
+
 def _never_hold(self, *, is_on):
     """Hand off data while the node is out or vacated."""
 
@@ -225,6 +235,8 @@ ABSENCE_PLANTS = {
     "refill-skips-an-absent-owner": [(Cluster, "witnesses", property(_only_required))],
     "limits-checked-for-each-alone": [(absence, "why_needed", _needed_alone), (absences, "why_needed", _needed_alone)],
     "put-out-without-a-majority": [(AbsenceKeeper, "_ask", _ask_nobody)],
+    "connected-member-put-out": [(AbsenceKeeper, "_is_back", _never_back)],
+    "late-founder-put-out": [(Cluster, "is_founding", property(_never_founding))],
     "handed-off-while-vacated": [(Job, "hold", _never_hold)],
     "scan-waits-for-the-leaving-node": [(AbsenceKeeper, "_is_due", _leaving_is_waited_for)],
     "copy-needs-an-absent-holder": [(ReferenceNotifier, "unconfirmed", _excuse_no_holder)],
