@@ -1,4 +1,4 @@
-"""The services that operators use, and those that follow ring changes."""
+"""The services that operators use."""
 
 from contextlib import suppress
 from pathlib import Path
@@ -8,14 +8,12 @@ from dynafs.auditing.scan import LogScanner
 from dynafs.auditing.search import AuditSearch
 from dynafs.config import Settings
 from dynafs.errors import QuorumError
-from dynafs.healing.returning import Return
 from dynafs.inspection.bucket_metrics import BucketMetrics
 from dynafs.inspection.logs import LogSurvey
 from dynafs.inspection.settings import SettingsSurvey
 from dynafs.listening.listeners import Listeners
 from dynafs.listening.mailboxes import Mailboxes
 from dynafs.membership.peer_watch import PeerWatch
-from dynafs.membership.secret_change import SecretChange
 from dynafs.notices.herald import Herald
 from dynafs.observe import metrics
 from dynafs.observe.activity import ActivityLog
@@ -23,68 +21,46 @@ from dynafs.observe.failures import sendable
 from dynafs.observe.recent_entries import RecentEntries
 from dynafs.observe.request_tap import RequestTap
 from dynafs.operations.absence_problems import hidden_problems
-from dynafs.operations.absences import AbsenceKeeper
-from dynafs.operations.census import Census
 from dynafs.operations.changes import Changes
-from dynafs.operations.copies import CopyInspector
 from dynafs.operations.date_confirmation import DateConfirmer
 from dynafs.operations.disk_status import obstacle_problems
 from dynafs.operations.encryption import EncryptionControl
-from dynafs.operations.explain import Explainer
 from dynafs.operations.fork_problems import split_problem, unmet_problem
 from dynafs.operations.health_metrics import HealthMetrics
-from dynafs.operations.join_tokens import JoinTokens
-from dynafs.operations.local_nodes import LocalNodes
 from dynafs.operations.loss_watch import LossWatch
 from dynafs.operations.lost_objects import LossSearch
-from dynafs.operations.maintenance import Maintenance
 from dynafs.operations.master_keys import MasterKeys, master_key_status
-from dynafs.operations.newcomers import Newcomers
 from dynafs.operations.node_health import Directory, HealthSurvey, MoreNodes, OwnHealth, assertion_problems
 from dynafs.operations.node_reports import ActivitySurvey, AuditSurvey, KeyUsage, NodeJobs
-from dynafs.operations.node_status import StatusSurvey
-from dynafs.operations.node_trust import NodeTrust
 from dynafs.operations.past_losses import PastLosses
-from dynafs.operations.range_count import RangeCounter
-from dynafs.operations.rebuilds import Rebuilds
 from dynafs.operations.restart_check import RestartChecks
-from dynafs.operations.ring_changes import RingChanges
 from dynafs.operations.ring_problems import access_key_problems, detour_problems, refusal_problem, setting_problems
-from dynafs.operations.ring_recovery import RingRecovery
 from dynafs.operations.store_key_changes import StoreKeyChanges
 from dynafs.operations.target_control import TargetControl
 from dynafs.operations.target_sealing import TargetSealing
 from dynafs.operations.unreadable_files import UnreadableCount
 from dynafs.operations.verdict import Standards, has_quorum, verdict_of
-from dynafs.operations.weights.weighing import Weigher
 from dynafs.provisioning.cluster import ClusterSwitches
 from dynafs.provisioning.provisioner import Provisioner
-from dynafs.rebalance.partition_pull import PartitionPull
-from dynafs.rebalance.policy_survey import PolicySurvey
-from dynafs.rebalance.promise_settlement import PromiseSettlement
-from dynafs.rebalance.rebalancer import Rebalancer
 from dynafs.reclaim.confirmation import Confirmation
 from dynafs.reclaim.control import ReclaimControl
 from dynafs.reclaim.reclaimer import Reclaimer
 from dynafs.reclaim.watch import BacklogWatch
-from dynafs.ring.transition import RingState, Step
 from dynafs.services.ground import Ground
-from dynafs.services.healing import HealingServices
+from dynafs.services.placement import PlacementServices
 from dynafs.space.meter import SpaceMeter, Waiting
 from dynafs.space.survey import SpaceSurvey
 from dynafs.tracing.collectors import TraceCollectors
 from dynafs.tracing.traces import Traces
 from dynafs.wire import features
-from dynafs.wire.messages.ring import CodingStatus
 
 
-class OperationServices(HealingServices):
-    """Status, census, maintenance, provisioning, joins and rebalancing."""
+class OperationServices(PlacementServices):
+    """Status, space, encryption, provisioning, traces and audits."""
 
     def __init__(self, settings: Settings, ground: Ground) -> None:
         super().__init__(settings, ground)
-        self._compose_operations()
-        self._compose_ring_changes()
+        self._compose_reports()
         self._compose_reclaim()
         self._compose_health()
         self._compose_space()
@@ -109,65 +85,22 @@ class OperationServices(HealingServices):
         self.target_control = TargetControl(self.notifications, self.event_queues, self.herald.ledger.backlog)
         self.target_sealing = TargetSealing(self.targets)
         self._serve(
-            self.rebalancer,
-            self.surveyor,
-            self.maintenance,
             self.dates,
             self.activity,
             self.node_jobs,
             self.audit,
             self.key_usage,
             self.restart_checks,
-            self._range_counter,
             self.health,
             Mailboxes(self.event_feed),
             TraceCollectors(self.request_tap, self.clock),
             self.herald.ledger,
-            self.trust,
             key_changes,
         )
-        self.register.observe(self._on_ring_learned)
 
-    def _compose_operations(self) -> None:
-        """Create what operators use, and what follows ring changes."""
-        store, clock, jobs = self._store, self.clock, self.jobs
-        self.inspector = CopyInspector(self.cluster)
-        self.explainer = Explainer(self.cluster, self.buckets, self.files, self.inspector)
-        self._range_counter = RangeCounter(self.cluster, self.files, self.throttle)
-        self.census = Census(self.cluster, self._range_counter, clock, jobs)
-        policies = self.policies = PolicySurvey(self.lister, self.buckets)
-        puller = PartitionPull(jobs, self.cluster, store, self._merge, self._transfers, self._stream)
-        promises = PromiseSettlement(
-            self.cluster, store, self._promises, self._decider, self.records, self.buckets.quorum_of
-        )
-        self.rebalancer = Rebalancer(
-            self.cluster,
-            self.register,
-            self.consensus,
-            policies,
-            puller,
-            promises,
-            jobs,
-            self._ground.keys,
-            self.histories.request,
-        )
-        self.disk.observe(self.rebalancer.on_disk_lost)
-        self.surveyor = StatusSurvey(
-            self.cluster,
-            store,
-            clock,
-            self.status,
-            self.disk,
-            self.register,
-            lambda: self.compactor.dead_bytes,
-            jobs.transfers,
-            self._coding_status,
-            puller.waits_for_room,
-        )
-        self.maintenance = Maintenance(
-            self.cluster, self.status, self.surveyor, policies, self._hints, self.inspector, jobs
-        )
-        self._compose_absences()
+    def _compose_reports(self) -> None:
+        """Create what reports requests, jobs and clocks."""
+        clock, jobs = self.clock, self.jobs
         self.request_tap = RequestTap()
         self.activity = ActivitySurvey(self.cluster, ActivityLog(metrics.http, clock.wall_ms))
         self.audit, self.key_usage = AuditSurvey(self.cluster, RecentEntries()), KeyUsage(self.cluster, clock)
@@ -176,47 +109,6 @@ class OperationServices(HealingServices):
         self.health_metrics = HealthMetrics(self.cluster, self._store, self.disk, jobs, clock)
         self.node_jobs = NodeJobs(self.cluster, jobs)
         self.dates = DateConfirmer(self.cluster, clock, self.last_run)
-
-    def _compose_ring_changes(self) -> None:
-        """Create what admits, trusts and replaces members."""
-        store, clock, jobs, keys = self._store, self.clock, self.jobs, self._ground.keys
-        self.trust = NodeTrust(self.cluster, self.consensus, keys, store, clock, jobs, self.settings.timeouts)
-        self.secret_change = SecretChange(
-            lambda: [node for node in self.cluster.others if node not in keys.with_secret], self._use_new_secret
-        )
-        self.newcomers = Newcomers(self.cluster, self._ground.gossip, jobs)
-        self.join_tokens = JoinTokens(
-            self.settings,
-            self.cluster,
-            store,
-            clock,
-            self.newcomers,
-            self.trust,
-            lambda: self.addresses,
-            lambda: self.disk.generation,
-        )
-        self.ring_changes = RingChanges(
-            self.cluster,
-            self.consensus,
-            self.surveyor,
-            self.maintenance,
-            self.newcomers,
-            self.trust,
-            lambda: self.addresses,
-            Weigher(self.cluster, self.surveyor, self.newcomers, self._ground.connect),
-        )
-        self.local_nodes = LocalNodes(self.cluster, self.consensus, self.ring_changes, self.trust, self.status, store)
-        self.recovery = RingRecovery(
-            self.cluster,
-            self.register,
-            self.consensus,
-            self.disk,
-            self.surveyor,
-            self.policies,
-            self.newcomers,
-            self.trust,
-            self._ground.connect,
-        )
 
     def _compose_health(self) -> None:
         """Create what watches the nodes."""
@@ -282,19 +174,6 @@ class OperationServices(HealingServices):
         backlog = self.collector.backlog
         return Waiting(backlog.size_bytes, backlog.left_s, sorted(backlog.awaited), backlog.is_reclaiming)
 
-    def _compose_absences(self) -> None:
-        """Create what puts members out, rebuilds their data, and brings this node back."""
-        cluster, consensus, clock, healing = self.cluster, self.consensus, self.clock, self.settings.healing
-        self.rebuilds = Rebuilds(
-            cluster, consensus, self.surveyor, self.maintenance, clock, healing, self._ground.run_apart
-        )
-        self.absences = AbsenceKeeper(
-            cluster, consensus, self.disk, self.rebuilds, self.own_quorum, clock, self.jobs, healing
-        )
-        self._return = Return(self._review_services, self.committer.gate, self.jobs)
-        self._serve(self.absences)
-        self._follow_absences()
-
     def _compose_reclaim(self) -> None:
         """Create what frees deleted data without its grace."""
         cluster, store, collector, compactor = self.cluster, self._store, self.collector, self.compactor
@@ -305,10 +184,6 @@ class OperationServices(HealingServices):
             cluster, store, collector.backlog, compactor, self.reclaimer, self.settings.healing
         )
         self._serve(confirmation, self.reclaims)
-
-    def _follow_absences(self) -> None:
-        self._return.wake()
-        self.absences.wake()
 
     def own_problems(self) -> list[Problem]:
         """Return the problems that only this node may know of."""
@@ -383,30 +258,3 @@ class OperationServices(HealingServices):
         if self.status.is_starting and not self.local_nodes.directories:
             found[self.cluster.me] = Directory(own.path, is_starting=True)
         return found
-
-    def _coding_status(self) -> CodingStatus:
-        return CodingStatus(self.fragment_refill.is_refilling, self.conversion.left_bytes, self.conversion.obstacle)
-
-    def _on_ring_learned(self, before: RingState, state: RingState) -> None:
-        self.rebalancer.job.run_soon()
-        self.trust.drop_outdated_orders()
-        self.rebuilds.on_ring_learned(before, state)
-        self._follow_absences()
-        if before.away.keys() - state.away.keys():
-            self.handoff.on_peer_up()
-            self.anti_entropy.on_peer_up()
-        if before.away != state.away:
-            self.collector.job.run_soon(self.cluster.limits.collect_soon_s)
-        self.fragment_refill.wake()
-        self.conversion.wake()
-        is_other_ring = before.step is not Step.STABLE or before.ring.epoch != state.ring.epoch
-        if state.step is Step.STABLE and is_other_ring:
-            # Send data to its new owners.
-            for worker in (self.walker, self.collector, self.anti_entropy):
-                worker.job.run_soon()
-
-    async def _use_new_secret(self) -> None:
-        if self._ground.gossip is not None:
-            await self._ground.gossip.use_new_secret()
-        await self.access_keys.seal_again()
-        await self.targets.seal_again()
