@@ -152,11 +152,16 @@ class CallerConnection(FramedConnection):
             return False
         return self._transport is None or not self._transport.is_closing()
 
+    @property
+    def problem(self) -> str:
+        """Why no call can be made, if none can."""
+        return self._problem or "the connection is closed"
+
     def call(self, message: Question[Any], body: Body, timeout_s: float) -> "asyncio.Future[Answer[Any]]":
         """Send a request; the future fails with PeerError, and cancelling it frees the call's place."""
         future: asyncio.Future[Answer[Any]] = self._loop.create_future()
         if not self.is_usable:
-            future.set_exception(PeerUnreachable(self.node, self._problem or "the connection is closed"))
+            future.set_exception(PeerUnreachable(self.node, self.problem))
             return future
         if len(self._waiting) >= self._calls_max:
             future.set_exception(PeerOverloaded(f"{self._calls_max} calls to {self.node} are under way", self.node))

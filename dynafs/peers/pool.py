@@ -107,7 +107,10 @@ class PeerPool:
     def problem(self, node: str) -> str:
         """Return why a peer is not up."""
         control, bulk = self._lanes[node]
-        return (bulk.problem or "the connection is closed") if control.is_ready else control.problem
+        if control.connection is None:
+            return control.problem
+        # The lane learns of its connection's end a moment later.
+        return bulk.problem if control.is_ready and bulk.problem else control.connection.problem
 
     def check(self) -> None:
         """Close the connections to peers that must not be connected any more."""

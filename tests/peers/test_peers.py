@@ -211,3 +211,13 @@ async def test_bug_in_a_sweep_ends_the_connection_and_no_deadline_is_lost(
     await until(lambda: pair.control_connection not in (None, connection))
     with pytest.raises(PeerTimeout):
         await asyncio.wait_for(pair.pool.call("b", StoreChunk(bytes(32), bytes(16), b""), timeout_s=0.2), 30)
+
+
+async def test_lost_peer_is_logged_with_the_present_reason(pair: Pair, events: list[dict]) -> None:
+    """When a process dies, its control and bulk connections end in the same turn of the event loop."""
+    await pair.pool.call("b", ReadRecord(b"k"), timeout_s=WAIT_S_MAX, is_bulk=True)
+    for connection in list(pair.listener.connections):
+        connection.abort()
+    await until(lambda: not is_connected(pair, events))
+    (reason,) = [event["reason"] for event in events if event["event"] == "peer.disconnected"]
+    assert "closed" in reason or "reset" in reason
