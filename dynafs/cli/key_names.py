@@ -20,6 +20,11 @@ KeyArgument = Annotated[
 ]
 
 
+def key_words(key_id: str, name: str) -> str:
+    """Return a key's name and id, since names need not be unique."""
+    return f"{name} ({key_id})" if name and name != key_id else key_id
+
+
 def key_id_of(connection: Connection, text: str) -> str:
     """Return the id of the key that an argument names; exit if it names none, or several."""
     return connection.talk(lambda client: resolve_key(client, text))

@@ -3,9 +3,10 @@
 import ipaddress
 from functools import lru_cache
 
-from dynafs.ring.names import split_address
+from dynafs.errors import RequestInvalid
+from dynafs.ring.names import excerpt, split_address
 
-__all__ = ["is_loopback", "is_unspecified", "is_within", "joined", "network_of", "split_address"]
+__all__ = ["client_network", "is_loopback", "is_unspecified", "is_within", "joined", "network_of", "split_address"]
 
 IPV6_HOST_PREFIX = 64
 
@@ -40,6 +41,14 @@ def network_of(host: str) -> str:
 
 
 @lru_cache(maxsize=1024)
+def client_network(text: str) -> str:
+    """Return the network that a filter by client names, empty for no filter. Raises RequestInvalid."""
+    try:
+        return text and str(ipaddress.ip_network(text, strict=False))
+    except ValueError:
+        raise RequestInvalid("client", f"{excerpt(text)}: use an IP address, or a network such as 10.0.0.0/8") from None
+
+
 def is_within(host: str, network: str) -> bool:
     """Return whether an IP address is in a network, also as an IPv4-mapped one. False if either is malformed."""
     try:

@@ -1,15 +1,13 @@
 """Which requests a trace wants."""
 
-from ipaddress import ip_network
 from urllib.parse import parse_qs
 
 from msgspec.structs import replace
 
 from dynafs.api.operating.trace import TracedRequest
 from dynafs.api.operating.trace_updates import TraceQuery
-from dynafs.config.addresses import is_within
+from dynafs.config.addresses import client_network, is_within
 from dynafs.errors import RequestInvalid
-from dynafs.ring.names import excerpt
 
 TEXT_LENGTH_MAX = 1024
 SHOWN_OBJECTS_MAX = 10
@@ -26,11 +24,7 @@ class RequestFilter:
         if "/" in query.bucket:
             raise RequestInvalid("bucket", "its name has no slash; give the rest as the prefix")
         self._query, self._operation = query, query.operation.lower()
-        try:
-            self._network = query.client and str(ip_network(query.client, strict=False))
-        except ValueError:
-            reason = f"{excerpt(query.client)}: use an IP address, or a network such as 10.0.0.0/8"
-            raise RequestInvalid("client", reason) from None
+        self._network = client_network(query.client)
 
     def matches(self, one: TracedRequest) -> bool:
         """Return whether a request passes all filters."""

@@ -181,4 +181,4 @@ async def test_a_session_is_found_by_its_names_and_its_policy_keeps_it_from_look
     for key in ("night job", "monday", session.key_id):
         _, out, _ = await dynafs("audit", bucket, "--key", key, "--token", TOKEN, url=deployment.url)
         [row] = out.splitlines()[1:]
-        assert f"{made.key.id} (night job, session monday)" in row
+        assert f"night job ({made.key.id}), session monday" in row

@@ -10,6 +10,7 @@ from dynafs.api.operating.audit_search import AuditEffect, AuditMatch, AuditPage
 from dynafs.api.sizes import human_size
 from dynafs.api.times import local_time
 from dynafs.cli.connection import Connection, connected
+from dynafs.cli.key_names import key_words
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail
 from dynafs.cli.targets import bucket_alone, path_argument
 from dynafs.cli.terminal import err, out, print_text, shown, waiting_bar
@@ -115,9 +116,8 @@ def _row(match: AuditMatch, effect: AuditEffect) -> tuple[str, ...]:
 def _sender(entry: AuditEntry) -> str:
     if entry.claimed_key and not entry.key:
         return f"{entry.claimed_key} (unproven)"
-    names = [entry.key_name] if entry.key_name not in ("", entry.key) else []
-    names += [f"session {entry.session_name or entry.session}"] if entry.session else []
-    return f"{entry.key} ({', '.join(names)})" if names else entry.key
+    key = key_words(entry.key, entry.key_name)
+    return f"{key}, session {entry.session_name or entry.session}" if entry.session else key
 
 
 def _result(entry: AuditEntry, effect: AuditEffect) -> str:

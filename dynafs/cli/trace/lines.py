@@ -6,6 +6,7 @@ import msgspec
 
 from dynafs.api.operating.trace import TracedRequest
 from dynafs.api.operating.trace_updates import DOWN, FOLLOWED, LEFT, OUTSIDE, RESUMED, TOO_OLD, TraceUpdate
+from dynafs.cli.key_names import key_words
 from dynafs.cli.output import counted, human_size
 from dynafs.cli.terminal import err, print_text, shown
 
@@ -41,11 +42,6 @@ def warn_of_gaps(update: TraceUpdate) -> None:
 def json_line(body: msgspec.Struct) -> str:
     """Return JSON in one line of ASCII."""
     return json.dumps(msgspec.to_builtins(body)) + "\n"
-
-
-def key_words(key_id: str, name: str) -> str:
-    """Return a key's name and id, since names need not be unique."""
-    return f"{name} ({key_id})" if name and name != key_id else key_id
 
 
 class RequestLines:

@@ -8,9 +8,10 @@ from rich.console import Group
 from rich.live import Live
 
 from dynafs.api.operating.trace_updates import DOWN, TOO_OLD, Ranking, Top, TraceUpdate, Traffic
+from dynafs.cli.key_names import key_words
 from dynafs.cli.output import counted, human_size
 from dynafs.cli.terminal import err, out, print_text, shown
-from dynafs.cli.trace.lines import json_line, key_words
+from dynafs.cli.trace.lines import json_line
 
 _HEADS = ("requests", "per s", "errors", "in", "out")
 

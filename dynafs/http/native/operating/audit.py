@@ -1,7 +1,6 @@
 """Searching the audit logs."""
 
 from datetime import UTC
-from ipaddress import ip_network
 from typing import Annotated
 
 import msgspec
@@ -11,6 +10,7 @@ from msgspec import Meta
 from dynafs.api.operating.audit_search import PAGE_MATCHES_MAX
 from dynafs.api.scalars import BucketName, PastTime
 from dynafs.api.times import any_ms, past_ms
+from dynafs.config.addresses import client_network
 from dynafs.errors import RequestInvalid
 from dynafs.files.name import check_bucket
 from dynafs.http.native.queries import Cursor, Prefix
@@ -72,7 +72,7 @@ def _filter_of(query: AuditQuery, now_ms: int) -> AuditFilter:
         query.prefix,
         [query.key] if query.key else [],
         operations,
-        query.client and _network(query.client),
+        client_network(query.client),
         since_ms,
         until_ms,
     )
@@ -85,10 +85,3 @@ def _check_text(field: str, text: str) -> None:
         raise RequestInvalid(field, "it is not valid UTF-8") from None
     if size_bytes > TEXT_SIZE_BYTES_MAX:
         raise RequestInvalid(field, f"use at most {TEXT_SIZE_BYTES_MAX} bytes")
-
-
-def _network(text: str) -> str:
-    try:
-        return str(ip_network(text, strict=False))
-    except ValueError:
-        raise RequestInvalid("client", "use an IP address or a network, such as 192.0.2.7 or 10.0.0.0/8") from None
