@@ -481,7 +481,7 @@ class Store(Records, Hints, Facts, Chunks, References, Segments, Trees, Protocol
         ...
 
     def is_full(self) -> bool:
-        """Return whether the disk takes no new contents."""
+        """Return whether the disk takes no new contents, or has just refused some."""
         ...
 
     def watch_dead(self, callback: Callable[[], None]) -> None:

@@ -186,8 +186,8 @@ class LocalStore:
         return self.marks.level
 
     def is_full(self) -> bool:
-        """Return whether the disk takes no new contents."""
-        return self.marks.level in ("hard", "reserve")
+        """Return whether the disk takes no new contents, or has just refused some."""
+        return self.marks.is_full
 
     def space(self) -> DiskSpace | None:
         """Return the size and free space of the file system, None if it does not tell."""

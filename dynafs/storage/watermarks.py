@@ -25,6 +25,8 @@ log = get_logger()
 FREE_SPACE_VALID_S = 0.5
 #: Largest forced write that may use the ballast. Larger ones would use it up before the writes that free space come.
 FORCED_SIZE_BYTES_MAX = 4096
+#: How long a disk counts as full after it has refused chunks: enough for a reclaim to start and end.
+REFUSAL_VALID_S = 60.0
 
 
 class Watermarks:
@@ -34,7 +36,7 @@ class Watermarks:
         self._disk = disk
         self._marks = {"soft": settings.soft_mark, "hard": settings.hard_mark, "reserve": settings.reserve_mark}
         self._loop = asyncio.get_running_loop()
-        self._asked_s = float("-inf")
+        self._asked_s = self._refused_s = float("-inf")
         self._total_bytes = self._free_bytes = 1
         self._level, self._index_used = "", 0.0
         #: the level cannot have changed while more than this is free
@@ -49,6 +51,16 @@ class Watermarks:
     def add(self, size_bytes: int) -> None:
         """Count written bytes."""
         self._free_bytes -= size_bytes
+
+    def note_refusal(self) -> None:
+        """Note that the file system had no room for chunks. They are removed again, which can leave a small disk below
+        its marks."""
+        self._refused_s = self._loop.time()
+
+    @property
+    def is_full(self) -> bool:
+        """Whether the disk takes no new contents, or has just refused some."""
+        return self.level in ("hard", "reserve") or self._loop.time() - self._refused_s < REFUSAL_VALID_S
 
     @property
     def level(self) -> str:

@@ -51,6 +51,16 @@ async def test_upload_whose_last_chunk_fills_the_disk_does_not_keep_it_full(disk
         await read_back(cluster, files)
 
 
+async def test_write_that_fails_below_the_hard_mark_frees_deleted_data(disk, session):  # noqa: F811
+    """On a small disk, one batch of chunks is larger than the room above the mark."""
+    async with running(disk, storage={"hard_mark": 1.0, "reserve_mark": 1.0}) as cluster:
+        files = await store(cluster, {"deleted": os.urandom(8 * MIB)})
+        await delete(cluster, session, files, ["deleted"])
+        (disk / "other").write_bytes(bytes(shutil.disk_usage(disk).free - 3 * MIB))
+        assert await put(session, f"{cluster.url('n1')}/v1/files/demo/next", os.urandom(4 * MIB)) == 507
+        await until(lambda: shutil.disk_usage(disk).free > 10 * MIB)
+
+
 async def test_command_names_a_member_that_is_down_and_frees_its_space_after_its_return(tmp_path, session):
     async with running(tmp_path, 3) as cluster:
         files = await store(cluster, {str(number): os.urandom(MIB) for number in range(6)})
