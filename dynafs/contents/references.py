@@ -39,6 +39,8 @@ RELEASES_MAX = 65_536
 RELEASED_IDS_MAX = 1_000_000
 #: Confirmations under way, each at one node, up to which a request leaves its own behind.
 CONFIRMING_MAX = 512
+#: First and longest pause before releases that have failed at a running node are sent again.
+RETRY_S_MIN, RETRY_S_MAX = 2.0, 60.0
 
 
 class _Release(NamedTuple):
@@ -63,6 +65,8 @@ class ReferenceNotifier:
         self._returned: list[str] = []
         #: `work` counts a task until a turn of the loop after its end, which would strand a release in the queue
         self._is_draining = False
+        self._retry: asyncio.TimerHandle | None = None
+        self._retry_s = RETRY_S_MIN
         self.work = BoundedTasks("release of references", 1)
         self.confirming = BoundedTasks("confirmation of references", CONFIRMING_MAX)
 
@@ -96,9 +100,31 @@ class ReferenceNotifier:
 
     def resend(self) -> None:
         """Send the nodes that are up the releases that they have missed."""
-        self._returned = list(filter(self._cluster.is_up, self._missed.nodes_among(self._cluster.view.nodes)))
+        self._returned = self._running_with_missed()
         if self._returned:
             self._begin_draining()
+
+    def _running_with_missed(self) -> list[str]:
+        return list(filter(self._cluster.is_up, self._missed.nodes_among(self._cluster.view.nodes)))
+
+    def _plan_retry(self) -> None:
+        """A node that stays up causes no `resend`, and its disk may have been too full even for a release."""
+        if not self._running_with_missed():
+            self._retry_s = RETRY_S_MIN
+        elif self._retry is None:
+            self._retry = self._cluster.loop.call_later(self._retry_s, self._on_retry)
+            self._retry_s = min(2 * self._retry_s, RETRY_S_MAX)
+
+    def _on_retry(self) -> None:
+        self._retry = None
+        self.resend()
+
+    async def close(self) -> None:
+        """Wait for the confirmations and releases in flight, and retry none."""
+        await self.confirming.close()
+        await self.work.close()
+        if self._retry is not None:
+            self._retry.cancel()
 
     def _begin_draining(self) -> None:
         if not self._is_draining:
@@ -111,6 +137,7 @@ class ReferenceNotifier:
                 await self._send_some()
                 await self._resend_some()
         self._is_draining = False
+        self._plan_retry()
 
     async def _resend_some(self) -> None:
         if self._returned:

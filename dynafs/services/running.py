@@ -100,7 +100,6 @@ class Services(OperationServices):
         await self.lifecycle.changes.tasks.cancel()
         await self.records.repairs.close()
         await self.chunks.repairs.close()
-        await self.references.confirming.close()
-        await self.references.work.close()
+        await self.references.close()
         await self.uploads.cleanups.close()
         await self.rollbacks.close()

@@ -11,6 +11,7 @@ from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.network import NetworkConditions
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import CHUNK_SIZE_BYTES, HEALING, SEGMENT_SIZE_BYTES
+from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.stage import (
     LARGE,
     MIDDLE,
@@ -22,6 +23,7 @@ from dynafs.sim.scenarios.stage import (
     scenario,
     stop_jobs,
 )
+from dynafs.wire.messages.references import ReleaseUploads
 from dynafs.wire.records import decode_record
 
 #: No reference grows old during a scenario, so only releases lead to collection.
@@ -276,6 +278,20 @@ async def owner_misses_a_release(stage: Stage) -> None:
     expect(await stage.client.delete(first, Target("demo", "f")), "a delete fails")
     await asyncio.sleep(5.0)
     stage.world.start(last)
+    await asyncio.sleep(2 * FREED_S)
+    expect(chunk_count(stage) == 0, f"{chunk_count(stage)} chunks are left of a deleted file")
+
+
+@scenario()
+async def release_fails_at_running_owners(stage: Stage) -> None:
+    """Releases fail for a while, as on a disk without a free byte, and no node restarts. The chunks are freed."""
+    await restart_with(stage, AGELESS)
+    expect(await stage.put("n1", "f", "v", MIDDLE), "a write fails")
+    obstacle = Obstacle(stage, "fails", lambda _, request: isinstance(request, ReleaseUploads))
+    expect(await stage.client.delete("n1", Target("demo", "f")), "a delete fails")
+    await obstacle.met()
+    await asyncio.sleep(10.0)
+    obstacle.lift()
     await asyncio.sleep(2 * FREED_S)
     expect(chunk_count(stage) == 0, f"{chunk_count(stage)} chunks are left of a deleted file")
 

@@ -1,6 +1,7 @@
 """Bugs in the queue of garbage collection."""
 
 from dynafs.contents.missed_releases import MissedReleases
+from dynafs.contents.references import ReferenceNotifier
 from dynafs.healing import grace
 from dynafs.healing.garbage_collection import GarbageCollector
 from dynafs.healing.reference_sweep import ReferenceSweep
@@ -53,6 +54,10 @@ async def _store_nothing(self):
     """Forget the running time with the process."""
 
 
+def _never_retry(self):
+    """Send failed releases again only when some peer comes up."""
+
+
 def _forget_release(self, node, rows):
     """Send each release only once."""
 
@@ -66,5 +71,6 @@ COLLECTION_PLANTS = {
     "one-scan-per-run": [(GarbageCollector, "_remove_unused", _scan_once_per_run)],
     "check-outlives-its-process": [(grace.Grace, "first_check_s", _trust_any_note)],
     "grace-begins-anew": [(grace.Grace, "store", _store_nothing)],
+    "failed-release-not-retried": [(ReferenceNotifier, "_plan_retry", _never_retry)],
     "missed-release-forgotten": [(MissedReleases, "add", _forget_release)],
 }
