@@ -12,12 +12,13 @@ from functools import cache
 from tests.support.durations import SHARED, recorded
 
 #: Seconds of one core, for the whole of each tier. CI has 32 minutes on two cores, less 90 s to install and to lint.
-EVERYDAY_BUDGET_S, ALL_BUDGET_S = 380.0, 3660.0
+#: The everyday run has 4 minutes, of which mypy and the collection of tests can take one and a half.
+EVERYDAY_BUDGET_S, ALL_BUDGET_S = 300.0, 3660.0
 #: What a test without a record counts as.
 UNRECORDED_S = 2.0
-QUICK_S, QUICKEST_CASE_S = 0.1, 0.3
+QUICK_S, QUICKEST_CASE_S = 0.1, 0.2
 #: Every folder gets at least this much.
-FOLDER_S = 4.0
+FOLDER_S = 3.0
 #: Modules in which each case is a test of its own.
 DISTINCT_CASES = ("tests/sim/test_scenarios.py",)
 #: Modules that check the repository as lint does, and so always run.
