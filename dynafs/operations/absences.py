@@ -75,9 +75,7 @@ class AbsenceKeeper:
     def note_missed(self, nodes: Iterable[str]) -> None:
         """Take the members that are not up now. Called about once a second."""
         self._outages.look()
-        # Nobody is absent from a cluster that does not exist yet.
-        peers = () if self._cluster.is_founding else nodes
-        missed = (*peers, self._cluster.me) if self._disk.progress.failure else peers
+        missed = (*nodes, self._cluster.me) if self._disk.progress.failure else nodes
         now_s, before = self._clock.monotonic_s(), self._missed_s
         self._missed_s = {node: before.get(node, now_s) for node in missed if node not in self._cluster.view.out}
         if self._missed_s.keys() - before.keys():
@@ -150,11 +148,15 @@ class AbsenceKeeper:
         return Answer(Stored())
 
     def _absent_s(self) -> dict[str, int]:
-        now_s, unmet = self._clock.monotonic_s(), self._cluster.unmet
+        now_s, unmet = self._clock.monotonic_s(), self._maybe_unmet()
         # The time before a member was met does not count, or it would go out at the moment it arrives.
         self._missed_s |= {node: now_s for node in self._unmet if node in self._missed_s and node not in unmet}
         self._unmet = unmet
         return {node: int(now_s - since_s) for node, since_s in self._missed_s.items() if not self._is_back(node)}
+
+    def _maybe_unmet(self) -> tuple[str, ...]:
+        """Return the members that the cluster has never met; during the founding, that may be any."""
+        return tuple(self._cluster.others) if self._cluster.is_founding else self._cluster.unmet
 
     def _is_back(self, node: str) -> bool:
         """Return whether a member has connected since `note_missed` last named it."""
@@ -187,7 +189,7 @@ class AbsenceKeeper:
     async def _without_unmet(self, nodes: list[str]) -> list[str]:
         """Return those of these members that the cluster has met, or that an operator is removing."""
         cluster, state = self._cluster, self._consensus.state
-        unmet = [node for node in nodes if node in cluster.unmet and node in cluster.ring.zones]
+        unmet = [node for node in nodes if node in self._maybe_unmet() and node in cluster.ring.zones]
         if not set(unmet).issubset(state.unmet):
             # Every decision records them. A node that has met one then corrects that.
             await self._consensus.propose(state.renewed())

@@ -7,7 +7,7 @@ from dynafs.errors import DynafsError
 from dynafs.ring.change import Change
 from dynafs.services import Services
 from dynafs.sim.environment.options import WorldOptions
-from dynafs.sim.scenarios.absence_stage import OUT_AFTER_S, gone_out
+from dynafs.sim.scenarios.absence_stage import OUT_AFTER_S, gone_out, within
 from dynafs.sim.scenarios.lost_majority import replace_disks
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import Stage, expect, scenario
@@ -101,6 +101,17 @@ async def last_founder_is_late(stage: Stage) -> None:
 async def unmet_founder_is_late(stage: Stage) -> None:
     """The same if the others have founded the cluster without it."""
     await _arrives_late_and_stops(stage)
+
+
+@scenario(WorldOptions(nodes=5, out_after_s=OUT_AFTER_S, founding_quorum="all"), is_forked=True)
+async def founder_dies_before_the_first_one_arrives(stage: Stage) -> None:
+    """The node that looks after absences still waits for the dead one, while the others serve. It puts it out."""
+    world = stage.world
+    world.start("n2", "n3", "n4", "n5")
+    await asyncio.sleep(2 * OUT_AFTER_S)
+    world.kill("n5")
+    world.start("n1")
+    await within(6 * OUT_AFTER_S, lambda: "n5" in world.ring_state.out, "a dead founder stays in")
 
 
 @scenario(WorldOptions(nodes=5), is_forked=True)
