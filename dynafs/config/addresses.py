@@ -40,7 +40,6 @@ def network_of(host: str) -> str:
     return str(ipaddress.ip_network((int(address), IPV6_HOST_PREFIX), strict=False))
 
 
-@lru_cache(maxsize=1024)
 def client_network(text: str) -> str:
     """Return the network that a filter by client names, empty for no filter. Raises RequestInvalid."""
     try:
@@ -49,6 +48,7 @@ def client_network(text: str) -> str:
         raise RequestInvalid("client", f"{excerpt(text)}: use an IP address, or a network such as 10.0.0.0/8") from None
 
 
+@lru_cache(maxsize=1024)
 def is_within(host: str, network: str) -> bool:
     """Return whether an IP address is in a network, also as an IPv4-mapped one. False if either is malformed."""
     try:
