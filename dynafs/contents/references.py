@@ -66,6 +66,7 @@ class ReferenceNotifier:
         #: `work` counts a task until a turn of the loop after its end, which would strand a release in the queue
         self._is_draining = False
         self._retry: asyncio.TimerHandle | None = None
+        self._is_closed = False
         self._retry_s = RETRY_S_MIN
         self.work = BoundedTasks("release of references", 1)
         self.confirming = BoundedTasks("confirmation of references", CONFIRMING_MAX)
@@ -111,7 +112,7 @@ class ReferenceNotifier:
         """A node that stays up causes no `resend`, and its disk may have been too full even for a release."""
         if not self._running_with_missed():
             self._retry_s = RETRY_S_MIN
-        elif self._retry is None:
+        elif self._retry is None and not self._is_closed:
             self._retry = self._cluster.loop.call_later(self._retry_s, self._on_retry)
             self._retry_s = min(2 * self._retry_s, RETRY_S_MAX)
 
@@ -121,10 +122,11 @@ class ReferenceNotifier:
 
     async def close(self) -> None:
         """Wait for the confirmations and releases in flight, and retry none."""
-        await self.confirming.close()
-        await self.work.close()
+        self._is_closed = True
         if self._retry is not None:
             self._retry.cancel()
+        await self.confirming.close()
+        await self.work.close()
 
     def _begin_draining(self) -> None:
         if not self._is_draining:
