@@ -80,7 +80,7 @@ class SegmentRewriter:
         )
         while left:
             space = self._store.space()
-            is_tight = space is None or space.writable_bytes < 4 * BATCH_BYTES_MAX
+            is_tight = space is None or space.writable_bytes < 4 * BATCH_BYTES_MAX or self._store.is_full()
             if (is_tight or self._store.reached_mark()) and segment not in self._store.pinned_segments():
                 await self._store.truncate_segment(segment, left[-1].offset + left[-1].stored_bytes)
             batch = _take_batch(left, 0 if is_tight else BATCH_BYTES_MAX)

@@ -231,7 +231,9 @@ class ChunkTable:
                 assert batch.entries.keys() <= batch.places.keys(), "a chunk would leave its place without a new one"
         except StoreFull:
             self._disk.make_room(sum(moved), was_refused=True)
-            self._worker.call_soon(self._marks.note_refusal)
+            # Compaction hurries on a full disk, so its own failures must not keep the disk in that state.
+            if any(isinstance(write, PutChunk) for write in writes):
+                self._worker.call_soon(self._marks.note_refusal)
             raise
         if batch.removed:
             batch.writes.put("node", LAST_SEGMENT_KEY, b"%d" % self._segments.last_number)
