@@ -26,7 +26,12 @@ from dynafs.ring.paxos import NO_BALLOT, Acceptor, Ballot
 from dynafs.ring.recovery import VERSION_JUMP, can_follow
 from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
-from dynafs.storage.directory import FRAGMENTS_FORMAT, WIRE_7_SETTINGS_FORMAT, WIRE_8_SETTINGS_FORMAT
+from dynafs.storage.directory import (
+    FRAGMENTS_FORMAT,
+    WIRE_7_SETTINGS_FORMAT,
+    WIRE_8_SETTINGS_FORMAT,
+    WIRE_10_SETTINGS_FORMAT,
+)
 from dynafs.storage.index.stored import decode_stored
 from dynafs.wire.messages.message import Stored
 from dynafs.wire.messages.ring import AcceptRing, LearnRing, PrepareRing, ReadRing, RingReply, RingVote
@@ -364,6 +369,8 @@ async def store_ring_state(store: Store, state: RingState) -> None:
         await store.progress.raise_format(WIRE_7_SETTINGS_FORMAT)
     if state.has_wire_8:
         await store.progress.raise_format(WIRE_8_SETTINGS_FORMAT)
+    if state.has_wire_10:
+        await store.progress.raise_format(WIRE_10_SETTINGS_FORMAT)
     await store.put_fact(STATE_FACT, encode_ring_state(state))
 
 

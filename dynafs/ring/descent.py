@@ -25,8 +25,8 @@ from dynafs.ring.transition import Ancestor, RingState
 
 #: Ancestors that a state lists; the oldest are dropped first. Each takes about 30 bytes.
 ANCESTORS_MAX = 256
-#: The flags of a state that no decision clears. Each switches a guard on, or keeps out nodes that lack one.
-LASTING_FLAGS = (
+#: Marks are stored, and compared between releases. So any newer flag enters a mark only when it is set.
+_FLAGS_IN_EVERY_MARK = (
     "has_raised_n",
     "has_history",
     "has_policies",
@@ -35,6 +35,8 @@ LASTING_FLAGS = (
     "has_wire_7",
     "has_wire_8",
 )
+#: The flags of a state that no decision clears. Each switches a guard on, or keeps out nodes that lack one.
+LASTING_FLAGS = (*_FLAGS_IN_EVERY_MARK, "has_wire_10")
 
 
 class Relation(Enum):
@@ -101,7 +103,7 @@ def mark_of(state: RingState) -> bytes:
         [(one.kind, one.node, one.by, one.weight, one.zone, one.copies, one.code) for one in state.staged],
         sorted(keys.pinned.items()),
         sorted(keys.expelled),
-        [getattr(state, flag) for flag in LASTING_FLAGS],
+        [getattr(state, flag) for flag in LASTING_FLAGS if flag in _FLAGS_IN_EVERY_MARK or getattr(state, flag)],
         sorted((node, one.since_ms, one.returning_at) for node, one in state.away.items()),
         state.is_healing if state.has_wire_7 else None,
         [one.mark for one in store_keys.sets],

@@ -83,7 +83,7 @@ class RingState:
     has_history: versioning was enabled in some bucket at some time, or is about to be.
     has_policies: likewise, a bucket or key got an access policy. has_used_code: likewise, a ring had holders.
     has_wire_6: likewise, another feature of wire version 6 was turned on (`wire.features`).
-    has_wire_7, has_wire_8: likewise for these wire versions; each implies those before it.
+    has_wire_7, has_wire_8, has_wire_10: likewise for these wire versions; each implies those before it.
     is_forced: the pulls of this moving ring may fill disks beyond the soft mark.
     away: the members that are out or returning. home: the ring before the first of `Ring.vacated` was vacated.
     is_healing: an operator's choice whether absent members go out and are vacated by themselves, None without one.
@@ -114,6 +114,7 @@ class RingState:
     is_healing: bool | None = None
     store_keys: StoreKeys = field(default_factory=StoreKeys)
     has_wire_8: bool = False
+    has_wire_10: bool = False
     descent: tuple[Ancestor, ...] = field(default=(), repr=False, compare=False)
     unmet: tuple[str, ...] = field(default=(), compare=False)
 
@@ -197,6 +198,10 @@ class RingState:
     def with_wire_8(self) -> "RingState":
         """Return the state in which the features of wire version 8 may be turned on."""
         return replace(self.with_wire_7(), has_wire_8=True)
+
+    def with_wire_10(self) -> "RingState":
+        """Return the state in which the features of wire version 10 may be turned on."""
+        return replace(self.with_wire_8(), has_wire_10=True)
 
     def with_store_keys(self, store_keys: StoreKeys) -> "RingState":
         """Return the state with other store keys, which nodes before wire version 7 would drop."""

@@ -70,8 +70,10 @@ FRAGMENTS_FORMAT = 5
 WIRE_7_SETTINGS_FORMAT = 6
 #: Likewise for wire version 8, such as store keys that earlier versions would drop.
 WIRE_8_SETTINGS_FORMAT = 7
+#: Likewise for wire version 10.
+WIRE_10_SETTINGS_FORMAT = 8
 #: The format of a new directory, and the highest one that this version reads.
-FIRST_FORMAT, DIRECTORY_FORMAT = 1, WIRE_8_SETTINGS_FORMAT
+FIRST_FORMAT, DIRECTORY_FORMAT = 1, WIRE_10_SETTINGS_FORMAT
 GENERATION_SIZE_BYTES = 4
 PRIVATE_DIRECTORY, OTHERS = 0o700, 0o077
 #: Entries that a data directory can contain, besides old indexes; lost+found appears on a file system of its own.

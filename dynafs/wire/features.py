@@ -46,6 +46,7 @@ HAS_POLICIES = RingFlag(5, attrgetter("has_policies"), RingState.with_policies, 
 HAS_WIRE_6 = RingFlag(6, attrgetter("has_wire_6"), RingState.with_wire_6)
 HAS_WIRE_7 = RingFlag(7, attrgetter("has_wire_7"), RingState.with_wire_7)
 HAS_WIRE_8 = RingFlag(8, attrgetter("has_wire_8"), RingState.with_wire_8)
+HAS_WIRE_10 = RingFlag(10, attrgetter("has_wire_10"), RingState.with_wire_10)
 
 POLICIES = GatedFeature("a policy", HAS_POLICIES)
 #: See `Policy.new_feature`.

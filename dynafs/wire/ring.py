@@ -33,7 +33,9 @@ CODE_FORMAT = 3
 WIRE_7_FORMAT = 4
 #: Nodes before wire version 8 refuse it; they would drop store keys, or misread newer settings.
 WIRE_8_FORMAT = 5
-_LATER_FORMATS = (VARIABLE_N_FORMAT, CODE_FORMAT, WIRE_7_FORMAT, WIRE_8_FORMAT)
+#: Nodes before wire version 10 refuse it; they would misread newer settings.
+WIRE_10_FORMAT = 6
+_LATER_FORMATS = (VARIABLE_N_FORMAT, CODE_FORMAT, WIRE_7_FORMAT, WIRE_8_FORMAT, WIRE_10_FORMAT)
 STATE_SIZE_BYTES_MAX = 4 << 20
 MEMBERS_MAX = 4096
 _OWNER_SIZE_BYTES = 2
@@ -102,6 +104,7 @@ class _PackedState(msgspec.Struct, array_like=True):
     descent: tuple[Ancestor, ...] = ()
     unmet: tuple[str, ...] = ()
     given_up: tuple[str, ...] = ()
+    has_wire_10: bool = False
 
 
 _decoder = msgspec.msgpack.Decoder(_PackedState)
@@ -109,6 +112,8 @@ _decoder = msgspec.msgpack.Decoder(_PackedState)
 
 def wire_version_min(state: RingState) -> int:
     """Return the oldest wire version whose nodes would not damage the data of this cluster, 0 for any."""
+    if state.has_wire_10:
+        return features.HAS_WIRE_10.since
     if state.has_wire_8:
         return features.HAS_WIRE_8.since
     if state.has_wire_7:
@@ -149,12 +154,15 @@ def encode_ring_state(state: RingState) -> bytes:
         given_up=store_keys.given_up,
         descent=state.descent,
         unmet=state.unmet,
+        has_wire_10=state.has_wire_10,
     )
     return wrap(_format_of(state), msgspec.msgpack.encode(packed))
 
 
 def _format_of(state: RingState) -> int:
     """The result must never change for a state that a release can store, because decoding checks it."""
+    if state.has_wire_10:
+        return WIRE_10_FORMAT
     if state.has_wire_8:
         return WIRE_8_FORMAT
     if state.has_wire_7:
@@ -205,6 +213,7 @@ def _unpack_state(packed: _PackedState) -> RingState:
         has_wire_8=packed.has_wire_8,
         descent=packed.descent,
         unmet=packed.unmet,
+        has_wire_10=packed.has_wire_10,
     )
 
 

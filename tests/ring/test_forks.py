@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from dynafs.ring import Member, place
 from dynafs.ring.absence import healing_to, plan_vacating, put_out, with_healing
 from dynafs.ring.change import Change
-from dynafs.ring.descent import ANCESTORS_MAX, LASTING_FLAGS, Relation, following, layout_of, relation
+from dynafs.ring.descent import ANCESTORS_MAX, LASTING_FLAGS, Relation, following, layout_of, mark_of, relation
 from dynafs.ring.merge import merged, prevailing
 from dynafs.ring.plan import make_plan
 from dynafs.ring.recovery import recovered
@@ -101,6 +101,16 @@ def test_other_keys_of_an_earlier_release_are_a_fork_that_one_choice_ends():
     rival = decided(FIRST, RingState.with_policies, keys("a", "b"), *HEAVIER[:1])
     assert real.version > rival.version
     assert relation(merged(real, rival), to=rival) is Relation.LATER
+
+
+def test_marks_are_those_that_earlier_releases_have_stored():
+    assert [mark_of(state).hex() for state in (FIRST, FIRST.with_wire_8())] == ["ff99d7564aa5b2e0", "a3fe4d955cce8f5c"]
+
+
+def test_flag_of_wire_version_10_tells_states_apart_and_survives_their_merge():
+    flagged, other = decided(FIRST, RingState.with_wire_10), decided(FIRST, RingState.with_wire_8)
+    assert relation(flagged, to=other) is Relation.FORKED
+    assert merged(other, flagged).has_wire_10
 
 
 def test_state_equals_its_decoded_copy_with_whole_weights():

@@ -103,7 +103,7 @@ def test_only_a_peer_of_version_4_gets_its_late_key_change(versions: tuple[int, 
     assert (records[0] == records[2]) == (4 in versions)
 
 
-@pytest.mark.parametrize("version", [5, 6, 7, 8])
+@pytest.mark.parametrize("version", range(5, WIRE_VERSION))
 def test_releases_since_0_2_connect(version: int) -> None:
     for calling, answering in ((caller(wire_version=version), listener()), (caller(), listener(wire_version=version))):
         shake(calling, answering)

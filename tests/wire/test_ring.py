@@ -90,7 +90,14 @@ def test_states_with_a_raised_n_have_a_format_that_earlier_nodes_refuse() -> Non
 
 @pytest.mark.parametrize(
     ("number", "state"),
-    [(1, moving), (2, moving.with_history()), (3, moving.with_wire_6()), (4, moving.with_wire_7())],
+    [
+        (1, moving),
+        (2, moving.with_history()),
+        (3, moving.with_wire_6()),
+        (4, moving.with_wire_7()),
+        (5, moving.with_wire_8()),
+        (6, moving.with_wire_10()),
+    ],
 )
 def test_any_damage_to_the_format_byte_is_detected(number: int, state: RingState) -> None:
     data = encode_ring_state(state)
