@@ -133,6 +133,9 @@ def pytest_collection_finish() -> None:
 
 
 def pytest_terminal_summary(terminalreporter, exitstatus: int, config: pytest.Config) -> None:
+    if config.args_source is not pytest.Config.ArgsSource.ARGS:
+        for line in tiers.exceeded_budgets():
+            terminalreporter.write_line(line, yellow=True)
     if exitstatus == pytest.ExitCode.TESTS_FAILED:
         terminalreporter.write_line(f"to repeat this run, add --randomly-seed={run_seed(config)}")
 

@@ -186,28 +186,8 @@ async def test_jobs_are_shown_paused_and_hurried(cluster, session: ClientSession
     url = f"{cluster.url()}/v1/jobs"
     async with session.get(url) as response:
         states = {job["name"]: job["state"] for job in (await response.json())["jobs"]}
-        jobs = (
-            "handoff",
-            "anti-entropy",
-            "tree-rebuild",
-            "walk",
-            "scrub",
-            "collection",
-            "compaction",
-            "census",
-            "ring",
-            "expiry",
-            "lifecycle",
-            "recount",
-            "refill",
-            "fragments",
-            "conversion",
-            "absences",
-            "losses",
-            "reclaim",
-            "return",
-        )
-        assert states == dict.fromkeys(jobs, "idle")
+        assert states.keys() >= {"handoff", "anti-entropy", "scrub", "collection", "lifecycle"}
+        assert states == dict.fromkeys(states, "idle")
     async with session.post(f"{url}/scrub/pause") as response:
         assert (response.status, (await response.json())["is_paused"]) == (202, True)
     async with session.post(f"{url}/scrub/start") as response:

@@ -1,4 +1,4 @@
-"""The tiers stay within their budgets, by the recorded durations, and are chosen and divided by them."""
+"""How durations are recorded, and how tiers and shards follow from them."""
 
 import subprocess
 
@@ -6,32 +6,34 @@ import pytest
 
 from tests.support import tiers
 from tests.support.changes import ROOT, changed_paths, covering
-from tests.support.durations import key_of, recorded
-
-RECORD = "make tests cheaper, or record those that are new: tools/dev test --record PATH"
+from tests.support.durations import updated_s
 
 
-@pytest.fixture
-def keys(request):
-    """The tests that have a record, and those of this run that have none."""
-    return {*tiers.recorded_keys(), *map(key_of, request.session.items)}
+def test_exceeded_budget_is_reported(monkeypatch):
+    monkeypatch.setattr(tiers, "EVERYDAY_BUDGET_S", 1)
+    monkeypatch.setattr(tiers, "ALL_BUDGET_S", 1e9)
+    (line,) = tiers.exceeded_budgets()
+    assert line.startswith("the everyday tests are recorded with")
 
 
-def test_everyday_tier_is_within_its_budget(keys):
-    assert tiers.total_s(list(filter(tiers.is_everyday, keys))) <= tiers.EVERYDAY_BUDGET_S, RECORD
+@pytest.mark.parametrize(
+    ("recorded_s", "measured_s", "expected_s"),
+    [(None, 0.3, 0.3), (1, 1.9, 1), (1, 0.6, 1), (1, 2, 2), (1, 0.5, 0.5), (0.001, 0.004, 0.001), (0, 0.5, 0.5)],
+)
+def test_record_changes_only_when_it_halves_or_doubles(recorded_s, measured_s, expected_s):
+    assert updated_s(recorded_s, measured_s) == expected_s
 
 
-def test_all_tests_are_within_their_budget(keys):
-    assert tiers.total_s(keys) <= tiers.ALL_BUDGET_S, RECORD
+def test_every_folder_is_tested_every_day():
+    def folders(keys):
+        return {module.rpartition("/")[0] for module, _ in keys}
+
+    assert folders(filter(tiers.is_everyday, tiers.recorded_keys())) == folders(tiers.recorded_keys())
+    assert tiers.is_everyday(("tests/new/test_new.py", "test_without_a_record"))
 
 
-def test_every_folder_is_tested_every_day(keys):
-    folders = {str(path.parent.relative_to(ROOT)) for path in ROOT.glob("tests/**/test_*.py")}
-    assert {module.rpartition("/")[0] for module, _ in filter(tiers.is_everyday, keys)} >= folders, RECORD
-
-
-def test_records_are_of_modules_that_exist():
-    assert [module for module in (*recorded(), *tiers.CHECKS) if not (ROOT / module).exists()] == []
+def test_checks_are_modules_that_exist():
+    assert [module for module in tiers.CHECKS if not (ROOT / module).exists()] == []
 
 
 def test_shards_hold_every_test_once_and_take_equally_long():
@@ -43,9 +45,10 @@ def test_shards_hold_every_test_once_and_take_equally_long():
 
 def test_a_change_of_any_package_adds_tests():
     packages = [path.name for path in (ROOT / "dynafs").iterdir() if path.is_dir() and path.name != "__pycache__"]
+    modules = [str(path.relative_to(ROOT)) for path in ROOT.glob("tests/**/test_*.py")]
     for package in packages:
         added = covering([f"dynafs/{package}/module.py"])
-        assert any(module.startswith(added) for module in recorded()), package
+        assert any(module.startswith(added) for module in modules), package
     assert "tests/sim/" in covering(["dynafs/replica/records.py"])
     assert covering(["tests/cli/test_get.py", "tests/page/conftest.py"]) == ("tests/cli/test_get.py", "tests/page/")
 

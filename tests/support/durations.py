@@ -19,6 +19,8 @@ PATH = ROOT / "tests/durations.txt"
 HEADER = "# By tools/dev test --record. Seconds of one core: a module's shared fixtures, then each of its tests.\n"
 #: In place of the name of a test.
 SHARED = ""
+#: Smaller differences between two measurements mean nothing.
+NOISE_S = 0.02
 _TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 
 
@@ -42,6 +44,16 @@ def write(modules):
         lines.append(f"{tests.get(SHARED, 0):.2f} {module}\n")
         lines += [f" {seconds:.3f} {name}\n" for name, seconds in sorted(tests.items()) if name != SHARED]
     PATH.write_text(HEADER + "".join(lines))
+    recorded.cache_clear()
+
+
+def updated_s(recorded_s, measured_s):
+    """Return the record of a test after a measurement. It stays unless it has halved or doubled, so that a diff shows
+    real changes only. recorded_s: None for a new test."""
+    if recorded_s is None:
+        return measured_s
+    is_similar = recorded_s / 2 < measured_s < recorded_s * 2 or abs(measured_s - recorded_s) < NOISE_S
+    return recorded_s if is_similar else measured_s
 
 
 def key_of(item):
@@ -137,9 +149,21 @@ class Recorder:
         before = recorded()
         modules = {name: dict(tests) for name, tests in before.items() if (ROOT / name).exists()}
         is_whole = self._runs_whole_modules() and exitstatus != pytest.ExitCode.INTERRUPTED
-        for module, tests in self._measured.items():
-            modules[module] = dict(tests) if is_whole else modules.get(module, {}) | tests
+        for module, measured in self._measured.items():
+            known = modules.get(module, {})
+            tests = {name: updated_s(known.get(name), seconds) for name, seconds in measured.items()}
+            modules[module] = tests if is_whole else known | tests
         for module, name in self._skipped:
             # It costs more where its programs are installed.
             modules[module][name] = before.get(module, {}).get(name, modules[module][name])
         write(modules)
+
+    def pytest_terminal_summary(self, terminalreporter):
+        """Show a slowdown of many tests that is too small to change their records."""
+        if hasattr(self._config, "workerinput"):
+            return
+        keys = [(module, name) for module, tests in self._measured.items() for name in tests]
+        measured_s, recorded_s = (
+            sum(one[module][name] for module, name in keys) for one in (self._measured, recorded())
+        )
+        terminalreporter.write_line(f"these tests took {measured_s:.0f} s, and are recorded with {recorded_s:.0f} s")

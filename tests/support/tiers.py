@@ -50,6 +50,21 @@ def recorded_keys():
     return [(module, name) for module, tests in recorded().items() for name in tests if name != SHARED]
 
 
+def exceeded_budgets():
+    """Return a line for each tier whose records exceed its budget. That fails no run, because the records also
+    measure the machine that took them."""
+    keys = recorded_keys()
+    totals = (
+        ("the everyday tests", total_s(list(filter(is_everyday, keys))), EVERYDAY_BUDGET_S),
+        ("all tests", total_s(keys), ALL_BUDGET_S),
+    )
+    return [
+        f"{name} are recorded with {cost_s:.0f} s, above their budget of {budget_s:.0f} s: make tests cheaper"
+        for name, cost_s, budget_s in totals
+        if cost_s > budget_s
+    ]
+
+
 def is_everyday(key):
     module, name = key
     return module in CHECKS or name not in recorded().get(module, {}) or key in _everyday()
