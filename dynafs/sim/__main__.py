@@ -10,7 +10,7 @@ import typer
 from rich.console import Console
 
 from dynafs.sim.plan import Plan
-from dynafs.sim.planting import PlantsMissing, load_plants, planted, record_find
+from dynafs.sim.planting import FailsUnplanted, PlantsMissing, load_plants, planted, record_find
 from dynafs.sim.run import Outcome, run_plan
 from dynafs.sim.scenarios import SCENARIOS, run_scenario
 from dynafs.sim.shrink import Shrinker
@@ -119,8 +119,12 @@ def _record(plant: str | None, scenario: str | None, workload: Workload) -> None
         _refuse(f"--record{workload} needs --plant, and no --scenario")
     missed = []
     for name in [plant] if plant else _plant_names():
-        failure = record_find(name, scenario, is_new=plant is not None, workload=workload.strip())
-        out.print(f"{name}: {failure or 'NOT found'}")
+        try:
+            failure = record_find(name, scenario, is_new=plant is not None, workload=workload.strip())
+            out.print(f"{name}: {failure or 'NOT found'}")
+        except FailsUnplanted as error:
+            failure = ""
+            out.print(f"{name}: NOT found: {error}")
         missed += [] if failure else [name]
     if missed:
         out.print(f"not found: {', '.join(missed)}")

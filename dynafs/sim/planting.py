@@ -24,6 +24,13 @@ class PlantsMissing(Exception):
         )
 
 
+class FailsUnplanted(Exception):
+    """The run that seemed to find a bug also fails without it, so the code or the scenario is at fault."""
+
+    def __init__(self, command: str, failure: str) -> None:
+        super().__init__(f"`{command}` fails without the bug, too: {failure}")
+
+
 def load_plants() -> Plants:
     """Return all plants. Raises PlantsMissing."""
     return cast("Plants", _load().PLANTS)
@@ -36,7 +43,7 @@ def planted(name: str | None) -> AbstractContextManager[None]:
 
 def record_find(name: str, scenario: str | None, *, is_new: bool, workload: str = "") -> str:
     """Find a bug and record its seed and checker; return the failure, empty if no seed finds it. Unless `is_new`, only
-    the recorded checker counts. workload: the option of its random plans. Raises PlantsMissing."""
+    the recorded checker counts. workload: the option of its random plans. Raises PlantsMissing, FailsUnplanted."""
     return cast("str", _load(f"{PACKAGE}.finds").record(name, scenario, is_new=is_new, workload=workload))
 
 

@@ -1,4 +1,4 @@
-"""The simulator finds every planted bug."""
+"""The simulator finds every planted bug. `test_scenarios.py` requires that the same runs pass without it."""
 
 import pytest
 

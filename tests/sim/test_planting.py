@@ -5,10 +5,13 @@ import sys
 from pathlib import Path
 
 import pytest
+import typer
 
 import dynafs
-from dynafs.sim.__main__ import _list_names
+from dynafs.sim.__main__ import _list_names, _record
 from dynafs.sim.planting import load_plants
+from dynafs.sim.sweep import Workload
+from tests.sim.mutants import finds, planted
 
 #: Runs the simulator's command with this path as the only place of dynafs.
 INSTALLED = """
@@ -26,6 +29,23 @@ def test_list_describes_every_plant(capsys) -> None:
     listed = capsys.readouterr().out.partition("plants:\n")[2].splitlines()
     assert [line.split()[0] for line in listed] == list(load_plants())
     assert all(len(line.split()) > 2 for line in listed)
+
+
+@pytest.mark.parametrize("is_renewed", [False, True])
+def test_run_that_fails_without_the_bug_is_not_recorded(is_renewed, tmp_path, monkeypatch, capsys) -> None:
+    """A second plant stands for a fault in the code, which must not pass for a find of the first."""
+    bug, fault = "vote-forgotten", "key-ranges-overlap"
+    scenario = finds.recorded()[fault].scenario
+    monkeypatch.setattr(finds, "PATH", tmp_path / "finds.toml")
+    monkeypatch.setattr("dynafs.sim.__main__._plant_names", lambda: [bug])
+    finds.PATH.write_text(text := f'{bug} = {{ scenario = "{scenario}", seed = 0, checker = "scenario" }}')
+    with planted(fault), pytest.raises(typer.Exit):
+        _record(None if is_renewed else bug, None, Workload.FILES)
+    assert f"--scenario {scenario} --seed 0` fails without the bug" in " ".join(capsys.readouterr().out.split())
+    assert finds.PATH.read_text() == text
+
+    _record(fault, scenario, Workload.FILES)
+    assert finds.recorded()[fault].checker == "scenario"
 
 
 @pytest.mark.parametrize(

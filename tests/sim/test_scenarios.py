@@ -1,4 +1,4 @@
-"""Scenarios hold, and so do the plans that once broke a promise."""
+"""Scenarios hold, and so do the runs that find planted bugs, and the plans that once broke a promise."""
 
 from pathlib import Path
 
@@ -8,7 +8,10 @@ import pytest
 from dynafs.sim.plan import Plan
 from dynafs.sim.run import run_plan
 from dynafs.sim.scenarios import SCENARIOS, run_scenario
+from tests.sim.mutants.finds import recorded
 
+#: Those that `test_scenario_holds` does not run already.
+FINDING_RUNS = {one.run_name: one for one in recorded().values() if one.run_name not in SCENARIOS}
 REGRESSIONS = sorted((Path(__file__).parent / "regressions").glob("*.json"))
 #: Scenarios that simulate the hours in which much data moves, or none.
 LONG = frozenset({
@@ -23,6 +26,14 @@ def test_scenario_holds(name: str, effort: int) -> None:
     for seed in range(1 if name in LONG else effort):
         outcome = run_scenario(name, seed)
         assert not outcome.failure, f"tools/dev sim --scenario {name} --seed {seed} --trace: {outcome.failure}"
+
+
+@pytest.mark.parametrize("name", FINDING_RUNS)
+def test_finding_run_holds_without_its_bug(name: str) -> None:
+    """Otherwise the find proves nothing. This is also the test that fails if the bug gets into the real code."""
+    known = FINDING_RUNS[name]
+    outcome = known.run(known.seed, None)
+    assert not outcome.failure, f"{known.command} --trace: {outcome.failure}"
 
 
 @pytest.mark.parametrize("path", REGRESSIONS, ids=lambda path: path.stem)

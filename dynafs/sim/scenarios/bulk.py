@@ -76,19 +76,31 @@ async def writes_overtake_the_stream_of_a_refill(stage: Stage) -> None:
     counts each file once."""
     await _fill(stage)
     _replace_disk(stage, "n3")
-    nodes = stage.world.nodes
-    # So that writes wait in its queue.
-    nodes["n3"].disk_conditions.sync_s = 0.1
+    nodes, old = stage.world.nodes, _records(stage, "n1")
+    # So that writes through n1 overtake the pages from n2, and are still in the queue when those arrive.
+    stage.world.network.slow["n2", "n3"] = 10.0
+    nodes["n3"].disk_conditions.sync_s = 0.3
+    newer: set[bytes] = set()
+
+    def check_kept() -> None:
+        # The node may miss a write, and the end of the refill repairs everything. So only a step back shows the bug.
+        held = {key for key, data in old.items() if nodes["n3"].store.latest_record(key) not in (b"", data)}
+        expect(newer <= held, "a streamed record has replaced a newer one")
+        newer.update(held)
 
     async def overwrite(number: int, path: str) -> None:
         await asyncio.sleep(number * DISTANT.delay_s / 2)
         await stage.put("n1", path, f"new {path}")
 
     await until(lambda: _records(stage, "n3"), poll_s=0.005)
-    await asyncio.gather(*(overwrite(number, path) for number, path in enumerate(reversed(PATHS))))
-    await asyncio.sleep(3.0)
-    expect(_records(stage, "n3") == _records(stage, "n1"), "a streamed record has replaced a newer one")
+    writes = asyncio.gather(*(overwrite(number, path) for number, path in enumerate(reversed(PATHS))))
+    for _ in range(300):
+        await asyncio.sleep(0.01)
+        check_kept()
+    await writes
+    expect(newer, "no write has reached the new disk")
     await _refilled(stage, "n3")
+    expect(_records(stage, "n3") == _records(stage, "n1"), "the refill has ended without the newest records")
     slices = b"\1" * 1024
     own, right = [await nodes[one].store.count_files(["demo"], slices) for one in ("n3", "n1")]
     expect(own == right, f"the new disk counts {own}, not {right}")

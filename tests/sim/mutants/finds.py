@@ -6,6 +6,7 @@ from pathlib import Path
 
 import msgspec
 
+from dynafs.sim.planting import FailsUnplanted
 from dynafs.sim.sweep import Workload, run_seed
 
 PATH = Path(__file__).with_name("finds.toml")
@@ -23,6 +24,19 @@ class Find(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_field
     #: the option of the random plans, such as --majorities
     workload: str = ""
 
+    @property
+    def run_name(self):
+        """Names the run in the ids of tests. That of a scenario's seed 0 is the scenario's own name."""
+        if self.scenario and not self.seed:
+            return self.scenario
+        return f"{self.scenario or self.workload.removeprefix('--') or 'plan'}-seed-{self.seed}"
+
+    @property
+    def command(self):
+        """Repeats the run without the bug."""
+        choice = f"--scenario {self.scenario}" if self.scenario else self.workload
+        return " ".join(filter(None, ("tools/dev sim", choice, f"--seed {self.seed}")))
+
     def run(self, seed, plant):
         return run_seed(seed, self.scenario, plant, workload=Workload(self.workload and f" {self.workload}"))
 
@@ -34,11 +48,17 @@ def recorded():
 
 def find(plant, known):
     """Return the run in which the known checker finds a bug, None if there is none. Any change to the order of
-    messages can outdate a seed, so other seeds are tried after the known one."""
+    messages can outdate a seed, so other seeds are tried after the known one.
+
+    Raises FailsUnplanted instead of trying the next seed, which would hide a real failure.
+    """
     for seed in dict.fromkeys([known.seed or 0, *range(SEEDS_MAX)]):
         outcome = known.run(seed, plant)
         if outcome.failure and known.checker in (None, outcome.checker):
-            return Find(known.scenario, seed, outcome.checker, known.workload), outcome.failure
+            found = Find(known.scenario, seed, outcome.checker, known.workload)
+            if failure := found.run(seed, None).failure:
+                raise FailsUnplanted(found.command, failure)
+            return found, outcome.failure
     return None
 
 
