@@ -4,6 +4,7 @@ import subprocess
 
 import pytest
 
+from tests.sim.mutants import finds
 from tests.support import tiers
 from tests.support.changes import ROOT, changed_paths, covering
 from tests.support.durations import updated_s
@@ -49,8 +50,19 @@ def test_a_change_of_any_package_adds_tests():
     for package in packages:
         added = covering([f"dynafs/{package}/module.py"])
         assert any(module.startswith(added) for module in modules), package
-    assert "tests/sim/" in covering(["dynafs/replica/records.py"])
     assert covering(["tests/cli/test_get.py", "tests/page/conftest.py"]) == ("tests/cli/test_get.py", "tests/page/")
+
+
+@pytest.mark.parametrize("package", ["replica", "causality", "operations", "peers", "jobs", "wire"])
+def test_a_change_of_a_simulated_package_adds_the_simulator(package):
+    assert "tests/sim/" in covering([f"dynafs/{package}/module.py"])
+
+
+def test_everyday_tier_would_notice_most_planted_bugs_in_the_real_code():
+    everyday = " ".join(name for module, name in filter(tiers.is_everyday, tiers.recorded_keys()) if "/sim/" in module)
+    noticed = [f"[{one.run_name}]" in everyday for one in finds.recorded().values()]
+    assert sum(noticed) > len(noticed) / 2
+    assert tiers.PLANTED_TEST not in everyday
 
 
 def test_changes_are_those_since_the_branch_left_main(tmp_path):

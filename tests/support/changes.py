@@ -1,13 +1,18 @@
 """Which tests `tools/dev test --changed` adds: all those of the packages that differ from main."""
 
+import inspect
 import subprocess
+from functools import cache
 from pathlib import Path
+
+from dynafs.sim.planting import load_plants
 
 ROOT = Path(__file__).parents[2]
 #: {package or folder: the folders that test it, beside the one of its own name}
 TESTED_BY = {
     "access": ("contract", "oidc"),
     "catalog": ("contract", "versions"),
+    "causality": ("sim",),
     "certificates": ("http",),
     "cli": ("machine", "migration"),
     "config": ("cli",),
@@ -34,26 +39,13 @@ TESTED_BY = {
     "tools": ("repository",),
     "wire": ("compatibility", "upgrade"),
 }
-#: The packages whose rules the simulator and its planted bugs check.
-REPLICATION = (
-    "catalog",
-    "causality",
-    "contents",
-    "coordinator",
-    "events",
-    "expiry",
-    "files",
-    "healing",
-    "membership",
-    "multipart",
-    "quorum",
-    "rebalance",
-    "reclaim",
-    "replica",
-    "ring",
-    "storage",
-    "timing",
-)
+
+
+@cache
+def planted_packages():
+    """Return the packages with a planted bug: the simulator checks their rules."""
+    modules = {inspect.getmodule(owner).__name__ for places in load_plants().values() for owner, _, _ in places}
+    return {name.split(".")[1] for name in modules if name.startswith("dynafs.")}
 
 
 def changed_paths(root=ROOT):
@@ -84,7 +76,7 @@ def covering(paths):
             continue
         package = rest[0] if rest and top in ("dynafs", "tests") else top
         folders = {package, *TESTED_BY.get(package, ())} if top != "tests" else {package}
-        if top == "dynafs" and package in REPLICATION:
+        if top == "dynafs" and package.removesuffix(".py") in planted_packages():
             folders.add("sim")
         found |= {f"tests/{folder}/" for folder in folders}
     return tuple(sorted(found))

@@ -1,12 +1,15 @@
-"""Which tests `tools/dev test` runs, in which order and on which shard. All of it follows from their durations.
+"""Which tests `tools/dev test` runs, in which order and on which shard. Most of it follows from their durations.
 
 A test's value is counted by what it alone covers. Every quick test runs every day. Of a slower one, the quickest case
 does, since its other cases repeat most of it. Every folder gets a few seconds for its quickest tests, so that each
 package and each API is tested. A test without a record runs until it has one.
+
+A simulator run is worth the planted bugs that it finds, since it would fail if one of them got into the code. The runs
+with a bug planted test only the simulator, and are left to the full tier.
 """
 
 import math
-from collections import defaultdict
+from collections import Counter, defaultdict
 from functools import cache
 
 from tests.support.durations import SHARED, recorded
@@ -16,11 +19,14 @@ from tests.support.durations import SHARED, recorded
 EVERYDAY_BUDGET_S, ALL_BUDGET_S = 300.0, 3660.0
 #: What a test without a record counts as.
 UNRECORDED_S = 2.0
-QUICK_S, QUICKEST_CASE_S = 0.1, 0.2
+QUICK_S, QUICKEST_CASE_S = 0.1, 0.14
 #: Every folder gets at least this much.
 FOLDER_S = 3.0
-#: Modules in which each case is a test of its own.
-DISTINCT_CASES = ("tests/sim/test_scenarios.py",)
+#: What a simulator run may cost for each planted bug that it finds.
+FIND_S = 0.5
+#: Each case of this module is a test of its own.
+SCENARIOS = "tests/sim/test_scenarios.py"
+PLANTED_TEST = "test_planted_bug_is_found["
 #: Modules that check the repository as lint does, and so always run.
 CHECKS = (
     "tests/test_tidy.py",
@@ -67,12 +73,14 @@ def exceeded_budgets():
 
 def is_everyday(key):
     module, name = key
+    if name.startswith(PLANTED_TEST):
+        return False
     return module in CHECKS or name not in recorded().get(module, {}) or key in _everyday()
 
 
 @cache
 def _everyday():
-    chosen, folders = set(), defaultdict(list)
+    chosen, folders = _quick_finding_runs(), defaultdict(list)
     for module in recorded():
         keys = [(module, name) for name in recorded()[module] if name != SHARED]
         folders[module.rpartition("/")[0]] += keys
@@ -87,6 +95,15 @@ def _everyday():
     return chosen
 
 
+def _quick_finding_runs():
+    # This imports the whole simulator, which a run of a few tests should not wait for.
+    from tests.sim.mutants import finds  # noqa: PLC0415
+
+    bugs = Counter(one.run_name for one in finds.recorded().values())
+    runs = {(SCENARIOS, name): name.partition("[")[2].removesuffix("]") for name in recorded().get(SCENARIOS, {})}
+    return {key for key, run in runs.items() if run in bugs and duration_s(key) <= FIND_S * bugs[run]}
+
+
 def _worth_running(keys):
     """Return the everyday tests of a module; none if they are too few for its shared fixtures."""
     found = {key for key in keys if duration_s(key) <= QUICK_S}
@@ -97,7 +114,7 @@ def _worth_running(keys):
 def _quickest_cases(keys):
     cases = defaultdict(list)
     for module, name in keys:
-        cases[module, name if module in DISTINCT_CASES else name.partition("[")[0]].append((module, name))
+        cases[module, name if module == SCENARIOS else name.partition("[")[0]].append((module, name))
     return [min(some, key=lambda key: (duration_s(key), key)) for some in cases.values()]
 
 
