@@ -1,5 +1,6 @@
-"""The first use of a feature of wire version 6 or 7 makes the upgrade final."""
+"""The first use of a feature of wire version 6 or later makes the upgrade final."""
 
+import json
 from contextlib import suppress
 
 import pytest
@@ -108,6 +109,23 @@ async def test_patterns_and_the_strict_audience_wait_for_wire_version_7_and_then
     with capture_logs() as logs:
         await restart(cluster, "n3", 6)
         await until(lambda: "which need wire version 7" in str(logs))
+
+
+async def test_flag_of_wire_version_10_keeps_0_6_out_of_the_cluster_and_its_directories(cluster):
+    services, feature = cluster.nodes["n1"].services, features.GatedFeature("a new setting", features.HAS_WIRE_10)
+    peers = services.cluster
+    await restart(cluster, "n3", 9)
+    await until(lambda: peers.is_up("n3") and peers.membership.wire_version("n3") == 9)
+    with pytest.raises(NotSafe, match="upgrade n3 first: a new setting needs wire version 10"):
+        await services.upgrade.require(feature)
+
+    await restart(cluster, "n3", 10)
+    await until(lambda: peers.is_up("n3") and peers.membership.wire_version("n3") == 10)
+    await services.upgrade.require(feature)
+    assert {json.loads((cluster.path / name / "dynafs.json").read_text())["format"] for name in cluster.nodes} == {8}
+    with capture_logs() as logs:
+        await restart(cluster, "n3", 9)
+        await until(lambda: "which need wire version 10" in str(logs))
 
 
 async def test_a_wildcard_in_a_rule_waits_for_members_that_would_send_nothing_for_it(cluster):

@@ -15,7 +15,7 @@ from dynafs.client import DynafsClient
 from tests.cli.in_process import dynafs
 from tests.cli.test_commands import dynafs as dynafs_process
 from tests.support.processes import ROOT, PatientCluster
-from tests.support.releases import release, run_released
+from tests.support.releases import RELEASES, release, run_released
 from tests.support.stored_files import read_back, store
 
 RESTART = ("cluster", "restart", "--rolling", "--yes")
@@ -147,9 +147,12 @@ async def test_rolling_upgrade_from_0b0fedb_through_0_4(nodes: PatientCluster, t
     await assert_upgraded(nodes)
 
 
-async def test_rolling_upgrade_from_three_releases_and_the_way_back(nodes: PatientCluster, tmp_path: Path) -> None:
+@pytest.mark.parametrize("commits", [("9cba1069", "5d4f5cd9", "cec9fe5e"), RELEASES[-3:]], ids=["oldest", "newest"])
+async def test_rolling_upgrade_from_three_releases_and_the_way_back(
+    commits: tuple[str, ...], nodes: PatientCluster, tmp_path: Path
+) -> None:
     """Nodes of all three releases check this version, and serve beside it."""
-    n1, n2, n3 = sources = [release(commit, tmp_path) for commit in ("9cba1069", "5d4f5cd9", "cec9fe5e")]
+    n1, n2, n3 = sources = [release(commit, tmp_path) for commit in commits]
     await start(nodes, n1, n2=n2, n3=n3)
     for name in nodes.names:
         install(nodes, name, ROOT)

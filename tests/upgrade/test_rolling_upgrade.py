@@ -10,6 +10,7 @@ from aiohttp import ClientSession
 
 from dynafs.wire.handshake import WIRE_VERSION
 from tests.support.processes import ROOT
+from tests.support.releases import RELEASES, release
 from tests.support.waiting import until
 from tools.checkout import UnknownRevision, checked_out, default_revision, git
 from tools.faults.code_versions import CodeVersions, Incompatible, check_compatible, versions_of
@@ -39,6 +40,11 @@ def test_old_code_must_speak_and_store_what_the_new_one_reads(changes: dict[str,
         return
     with pytest.raises(Incompatible, match=problem):
         check_compatible(old, NEW)
+
+
+@pytest.mark.parametrize("commit", RELEASES[RELEASES.index("9cba1069") :])
+def test_every_release_since_0_2_is_accepted(commit: str, tmp_path: Path) -> None:
+    check_compatible(versions_of(release(commit, tmp_path)), versions_of(ROOT))
 
 
 def test_versions_are_those_of_the_checkout_itself(tmp_path: Path) -> None:
