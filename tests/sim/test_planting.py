@@ -37,7 +37,7 @@ def test_run_that_fails_without_the_bug_is_not_recorded(is_renewed, tmp_path, mo
     bug, fault = "vote-forgotten", "key-ranges-overlap"
     scenario = finds.recorded()[fault].scenario
     monkeypatch.setattr(finds, "PATH", tmp_path / "finds.toml")
-    monkeypatch.setattr("dynafs.sim.__main__._plant_names", lambda: [bug])
+    monkeypatch.setattr("dynafs.sim.__main__.load_plants", lambda: [bug])
     finds.PATH.write_text(text := f'{bug} = {{ scenario = "{scenario}", seed = 0, checker = "scenario" }}')
     with planted(fault), pytest.raises(typer.Exit):
         _record(None if is_renewed else bug, None, Workload.FILES)
