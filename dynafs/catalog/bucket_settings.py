@@ -12,11 +12,13 @@ from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
 from dynafs.catalog.buckets import Buckets
+from dynafs.catalog.rule_dates import RuleDates
 from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import NotFound, OutcomeUnknown, Overloaded, PreconditionFailed, QuorumError, RequestInvalid
 from dynafs.files import FileName, Version, VersionKind
 from dynafs.files.bucket_fields import CREATED, created_ms
+from dynafs.files.dated_rules import DatedRules
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.files.write_condition import WriteCondition
 from dynafs.jobs.tasks import SharedTasks
@@ -62,11 +64,17 @@ class BucketSettings:
     """Reads and changes the settings of buckets."""
 
     def __init__(
-        self, buckets: Buckets, records: ReplicatedRecords, committer: Committer, clock: Clock, policy: QuorumPolicy
+        self,
+        buckets: Buckets,
+        records: ReplicatedRecords,
+        committer: Committer,
+        clock: Clock,
+        policy: QuorumPolicy,
+        rule_dates: RuleDates,
     ) -> None:
         """policy: quorum of the records of buckets."""
         self._buckets, self._records, self._committer, self._clock = buckets, records, committer, clock
-        self._policy = policy
+        self._policy, self.rule_dates = policy, rule_dates
         self._cached: OrderedDict[str, _Cached] = OrderedDict()
         self._reads = SharedTasks[Mapping[str, str]]()
         #: called with a bucket whose settings this node may have changed
@@ -102,6 +110,10 @@ class BucketSettings:
     async def read(self, bucket: str) -> Mapping[str, str]:
         """Return a bucket's settings, past the cache. Raises NotFound, ReadQuorumLost."""
         return (await self._version(bucket)).metadata
+
+    async def dated_rules(self, bucket: str) -> DatedRules:
+        """Return a bucket's lifecycle rules with their dates, past the cache. Raises NotFound, ReadQuorumLost."""
+        return self.rule_dates.of(await self._version(bucket))
 
     async def change(
         self,
@@ -139,7 +151,8 @@ class BucketSettings:
                 self._buckets.drop(bucket)
                 await self._buckets.find_open(bucket)
                 continue
-            merged = {**version.metadata, **changes(version.metadata)}
+            merged = {name: value for name, value in {**version.metadata, **changes(version.metadata)}.items() if value}
+            merged |= await self.rule_dates.after_change(version, merged)
             settings = {name: _escaped(value) for name, value in merged.items() if value}
             if settings == version.metadata and not at_all_owners:
                 return settings

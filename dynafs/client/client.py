@@ -18,6 +18,7 @@ from dynafs.client.deletes import DeleteCalls
 from dynafs.client.digest import PIECE_SIZE_BYTES
 from dynafs.client.inspection import InspectionCalls
 from dynafs.client.keys import KeyCalls
+from dynafs.client.lifecycle import LifecycleCalls
 from dynafs.client.notifications import NotificationCalls
 from dynafs.client.oidc import ProviderCalls
 from dynafs.client.operating import OperatorCalls
@@ -50,6 +51,7 @@ class DynafsClient(
     AuditCalls,
     RestoreCalls,
     VersionCalls,
+    LifecycleCalls,
     DeleteCalls,
     OperatorCalls,
     KeyCalls,
@@ -317,7 +319,7 @@ class DynafsClient(
         return await self.json("PUT", target, Bucket, data=encoded(quota))
 
     async def set_lifecycle(self, bucket: str, rules: Lifecycle) -> Bucket:
-        """Replace the rules that delete a bucket's files."""
+        """Replace the rules that delete a bucket's files. One that deletes more than before waits a day."""
         target = f"/v1/buckets/{quoted(bucket, 'bucket')}/lifecycle"
         return await self.json("PUT", target, Bucket, data=encoded(rules), headers=CURRENT_FORMAT)
 

@@ -7,5 +7,8 @@ Rule: each node looks through its own records, a page at a time, and deletes exa
 files by the rules of their bucket (`lifecycle`), unfinished uploads and results of old requests by their age
 (`leftovers`). Both delete in bulk (`coordinator.bulk`), at a pace that keeps up with writers (`pace`, `backlog`).
 
+A slip must leave time to undo it: a rule that deletes more than before waits a day (`waits`), users see what is due
+(`due_count`), and nothing is deleted during an operator's pause or just after a start (`pauses`).
+
 Tested in the simulator, with clocks that are apart, and through HTTP.
 """

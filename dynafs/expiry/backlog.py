@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from dynafs.api.operating.status import Problem
 from dynafs.errors.counts import counted
+from dynafs.jobs.expiring import run_command
 
 #: Time spent on deletes after which a run is long, and after which it is a problem by itself.
 LONG_S, TOO_LONG_S = 1800.0, 12 * 3600.0
@@ -54,5 +55,5 @@ class Backlog:
         jobs = f"dynafs jobs --node {self._node}"
         action = f"write fewer objects that expire, or add nodes; `{jobs}` shows the progress"
         if run.failed:
-            action = f"cure the error that `{jobs}` shows, then run `{jobs} --start {self._job_name}`"
+            action = f"cure the error that `{jobs}` shows, then run {run_command(self._node, self._job_name)}"
         return Problem("warning", f"the backlog of the job {self._job_name} grows: {evidence}", action)

@@ -1,6 +1,7 @@
 """One node's pass over one bucket: finds what its rules make due, and deletes it in waves.
 
-The rules and the time are read again before each wave, and each delete is judged again by them.
+The rules and the time are read again before each wave, and each delete is judged again by them. A pass sees only
+the clauses that are in force at that time, which is the one guard for rules that wait (`files.dated_rules`).
 """
 
 import asyncio
@@ -32,7 +33,8 @@ from dynafs.expiry.own_files import OwnFiles
 from dynafs.expiry.pace import Pace
 from dynafs.expiry.versions import Candidate, candidates, first_range, ranges_in
 from dynafs.files import FileName, Version
-from dynafs.files.lifecycle import Due, Lifecycle
+from dynafs.files.dated_rules import DatedRules
+from dynafs.files.lifecycle import NO_RULES, Due, Lifecycle
 from dynafs.files.name import UPLOADS_BUCKET
 from dynafs.files.notifications import DELETE
 from dynafs.files.write_condition import WriteCondition
@@ -86,9 +88,9 @@ _Pages = AsyncIterator[tuple[list[_Item], str]]
 class BucketPass:
     """Applies the rules of one bucket to the files that this node owns first."""
 
-    def __init__(self, services: PassServices, own: OwnFiles, pace: Pace, bucket: str, rules: Lifecycle) -> None:
+    def __init__(self, services: PassServices, own: OwnFiles, pace: Pace, bucket: str, rules: DatedRules) -> None:
         self._services, self._own, self._pace, self._bucket = services, own, pace, bucket
-        self._rules, self._now_ms, self._quorum = rules, 0, services.policy
+        self._dated, self._rules, self._now_ms, self._quorum = rules, NO_RULES, 0, services.policy
         # No client waits for the first wave, and nothing is known of the links yet.
         self._waves = Waves(services.committer.bulk, width=1)
         self._deleted = Counter[str]()
@@ -97,6 +99,8 @@ class BucketPass:
         """Delete what is due after a bookmark, and yield later ones. A failure is noted, and left to the next run."""
         stages = {"files": self._files, "uploads": self._uploads, "versions": self._versions}
         try:
+            await self._read_clock()
+            self._plan_end_of_wait()
             await self._own.begin(self._bucket)
             for stage, (what, pages) in enumerate(stages.items()):
                 if (after := start.after(self._bucket, stage)) is not None:
@@ -111,6 +115,11 @@ class BucketPass:
             self._pace.job.status.queued = 0
             if self._deleted:
                 log.info("lifecycle.applied", bucket=self._bucket, **{what: self._deleted[what] for what in stages})
+
+    def _plan_end_of_wait(self) -> None:
+        dates = self._services.settings.rule_dates
+        for one in self._dated.waiting(dates.lasts_at(self._now_ms)):
+            self._pace.job.run_soon((dates.end_ms(one.since_ms) - self._now_ms) / 1000 + 1)
 
     async def _delete_all(self, what: str, pages: _Pages) -> AsyncIterator[str]:
         """Yield the paths up to which all is done."""
@@ -137,8 +146,9 @@ class BucketPass:
         return [one for one, due in ruled if self._has_passed(due)]
 
     async def _read_clock(self) -> None:
-        """Raises ReadQuorumLost if this node's clock is far ahead."""
+        """Find the time, and the rules in force. Raises ReadQuorumLost if this node's clock is far ahead."""
         self._now_ms = await self._services.committer.checked_wall_ms(_CLOCK_KEY, self._services.policy)
+        self._rules = self._dated.in_force(self._services.settings.rule_dates.lasts_at(self._now_ms))
 
     def _has_passed(self, due: Due) -> bool:
         return due.unix_ms + GRACE_MS <= self._now_ms
@@ -154,7 +164,7 @@ class BucketPass:
     async def _read_rules(self) -> None:
         """The bucket may have other rules since the run began, or be another one of its name."""
         buckets = self._services.buckets
-        self._rules = Lifecycle.of(await self._services.settings.read(self._bucket))
+        self._dated = await self._services.settings.dated_rules(self._bucket)
         self._quorum = buckets.quorum(await buckets.find(self._bucket), is_write=True)
 
     async def _try(self, what: str, item: _Item) -> None:
@@ -187,7 +197,9 @@ class BucketPass:
 
     async def _delete(self, name: FileName, version: Version, due: Due) -> None:
         """Delete a file if this is its version, with the tags that made it due."""
-        condition = WriteCondition(upload_id=version.upload_id, tags=self._rules.rule(due.rule_id).tags)
+        clauses = (one for one in self._rules.rules if one.id == due.rule_id and one.covers(name.path, version))
+        tags = {key: value for one in clauses for key, value in (one.tags or {}).items()}
+        condition = WriteCondition(upload_id=version.upload_id, tags=tags or None)
         await self._remove(name, partial(self._services.files.delete_if, name, self._quorum, condition))
 
     async def _uploads(self, after: str) -> _Pages:

@@ -13,6 +13,7 @@ from dynafs.errors import DynafsError, NotFound
 from dynafs.expiry.bookmark import Bookmark
 from dynafs.expiry.own_files import PAGE_FILES, OwnFiles
 from dynafs.expiry.pace import Pace
+from dynafs.expiry.pauses import Pauses
 from dynafs.files import FileName, Version
 from dynafs.files.name import OUTCOMES_BUCKET, UPLOADS_BUCKET
 from dynafs.jobs.cluster_throttle import ClusterThrottle
@@ -46,16 +47,20 @@ class LeftoverKeeper:
         policy: QuorumPolicy,
         clocks: PeerClocks,
         audit: OwnDeletes,
+        pauses: Pauses,
     ) -> None:
         """policy: quorum of these records."""
         self._files, self._committer, self._policy, self._clocks = files, committer, policy, clocks
-        self._audit = audit
+        self._audit, self._pauses = audit, pauses
         self.job = jobs.add("expiry", self._expire, INTERVAL_S, within_s=INTERVAL_S, frees_space=True)
         self._own = OwnFiles(cluster, store, self.job)
-        self._pace = Pace(self.job, throttle, cluster.me)
+        self._pace = Pace(self.job, throttle, cluster.me, pauses)
+        pauses.guard(self.job)
         self.problems = self._pace.backlog.problems
 
     async def _expire(self, job: Job) -> None:
+        if self._pauses.defers(job):
+            return
         await self._clocks.learn_early_dates()
         start = Bookmark.of(job)
         try:

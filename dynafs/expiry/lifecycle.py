@@ -26,12 +26,15 @@ from dynafs.catalog.bucket_settings import stored_setting
 from dynafs.catalog.listing import ListingReader
 from dynafs.catalog.upgrade_gate import UpgradeGate
 from dynafs.catalog.version_clauses import check_rules_readable
-from dynafs.errors import NotFound
+from dynafs.errors import DynafsError, NotFound
 from dynafs.expiry.bookmark import Bookmark
 from dynafs.expiry.bucket_pass import BucketPass, PassServices
 from dynafs.expiry.own_files import OwnFiles
 from dynafs.expiry.pace import Pace
+from dynafs.expiry.pauses import Pauses
 from dynafs.expiry.rule_changes import RuleChanges
+from dynafs.expiry.waits import RuleWaits
+from dynafs.files.dated_rules import DatedRules
 from dynafs.files.lifecycle import SETTING, Lifecycle
 from dynafs.files.write_condition import WriteCondition
 from dynafs.jobs.cluster_throttle import ClusterThrottle
@@ -44,7 +47,8 @@ from dynafs.wire import features
 INTERVAL_S = 3600.0
 #: Time in which a run should end. Rules count in days.
 WITHIN_S = 6 * 3600.0
-PAGE_BUCKETS = 256
+#: A requested run that begins later than this leaves the waits that have begun since the request.
+PROMPT_S = 5.0
 
 
 class LifecycleKeeper:
@@ -60,12 +64,15 @@ class LifecycleKeeper:
         throttle: ClusterThrottle,
         upgrade: UpgradeGate,
         clocks: PeerClocks,
+        pauses: Pauses,
     ) -> None:
-        self._cluster, self._lister, self._services, self._upgrade = cluster, lister, services, upgrade
+        self._cluster, self._pauses, self._services, self._upgrade = cluster, pauses, services, upgrade
         self._buckets, self._settings, self._clocks = services.buckets, services.settings, clocks
         self.job = jobs.add("lifecycle", self._apply, INTERVAL_S, within_s=WITHIN_S, frees_space=True)
-        self._own, self._pace = OwnFiles(cluster, store, self.job), Pace(self.job, throttle, cluster.me)
-        self.changes = RuleChanges(cluster, services.settings, self.job.run_soon)
+        self._own, self._pace = OwnFiles(cluster, store, self.job), Pace(self.job, throttle, cluster.me, pauses)
+        pauses.guard(self.job)
+        self.changes = RuleChanges(cluster, services.settings, self._on_change)
+        self.waits = RuleWaits(services, lister, clocks, self.changes, self.job)
         self.problems = self._pace.backlog.problems
 
     async def find(self, bucket: str) -> Lifecycle:
@@ -91,10 +98,17 @@ class LifecycleKeeper:
 
         await self._settings.change(bucket, SETTING, value if keeps_filtered else stored, condition)
 
+    def _on_change(self) -> None:
+        self.job.run_soon(0.0 if any(self.changes.pending.values()) else self._pauses.hold_s)
+
     async def _apply(self, job: Job) -> None:
-        start = Bookmark.of(job)
+        start, is_early = Bookmark.of(job), self._pauses.defers(job)
         try:
-            done = await self._apply_changed(start)
+            if job.is_requested:
+                await self.waits.end_all(1000 * (job.requested_ago_s - PROMPT_S))
+            done = await self._apply_changed(start, only_ordered=is_early)
+            if is_early:
+                return
             async for bucket, rules in self._ruled_buckets():
                 if bucket < start.bucket or bucket in done:
                     continue
@@ -107,27 +121,29 @@ class LifecycleKeeper:
         finally:
             self._pace.backlog.end_run()
 
-    async def _ruled_buckets(self) -> AsyncIterator[tuple[str, Lifecycle]]:
-        after: bytes | None = b""
-        while after is not None:
-            page = await self._lister.page("", "", "", after, PAGE_BUCKETS, self._services.policy)
-            ruled = {bucket: rules for bucket, version in page.files if (rules := Lifecycle.of(version.metadata)).rules}
-            if ruled:
+    async def _ruled_buckets(self) -> AsyncIterator[tuple[str, DatedRules]]:
+        async for page in self.waits.ruled_buckets():
+            if page:
                 await self._clocks.learn_early_dates()
-            for one in ruled.items():
-                yield one
-            after = page.after
+            for bucket, record in page:
+                rules = self._settings.rule_dates.of(record)
+                if rules != DatedRules.of(record.metadata):
+                    # Until then, each write of the record by an older node starts the wait again.
+                    with suppress(DynafsError):
+                        await self.waits.store_dates(bucket)
+                yield bucket, rules
 
-    async def _apply_changed(self, reached: Bookmark) -> frozenset[str]:
+    async def _apply_changed(self, reached: Bookmark, *, only_ordered: bool = False) -> frozenset[str]:
         """Apply the rules that have changed, and return their buckets. reached: by the run, which stays there."""
-        changed, self.changes.pending = self.changes.pending, {}
+        pending, self.changes.pending = self.changes.pending, {}
+        changed = [bucket for bucket, is_ordered in pending.items() if is_ordered or not only_ordered]
         for bucket in changed:
             await self._clocks.learn_early_dates()
             with suppress(NotFound):
-                rules = Lifecycle.of(await self._settings.read(bucket))
+                rules = await self._settings.dated_rules(bucket)
                 async for _ in self._pass(bucket, rules).run(Bookmark()):
                     await reached.save(self.job)
         return frozenset(changed)
 
-    def _pass(self, bucket: str, rules: Lifecycle) -> BucketPass:
+    def _pass(self, bucket: str, rules: DatedRules) -> BucketPass:
         return BucketPass(self._services, self._own, self._pace, bucket, rules)

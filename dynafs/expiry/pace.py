@@ -12,6 +12,7 @@ from functools import partial
 from dynafs.auditing.own_deletes import OVERTAKEN
 from dynafs.errors import DynafsError
 from dynafs.expiry.backlog import Backlog
+from dynafs.expiry.pauses import Pauses
 from dynafs.jobs.cluster_throttle import ClusterThrottle
 from dynafs.jobs.job import REQUESTED_SHARE_MIN, STEP_PAUSE_S_MAX, Job
 
@@ -22,8 +23,8 @@ PAUSE_S = 0.005
 class Pace:
     """Paces and counts the deletes of one job."""
 
-    def __init__(self, job: Job, throttle: ClusterThrottle, node: str) -> None:
-        self.job, self._throttle = job, throttle
+    def __init__(self, job: Job, throttle: ClusterThrottle, node: str, pauses: Pauses) -> None:
+        self.job, self._throttle, self._pauses = job, throttle, pauses
         self.backlog = Backlog(job.status.name, node, partial(job.run_soon, 0.0))
 
     async def end_page(self, due: int) -> None:
@@ -33,7 +34,9 @@ class Pace:
 
     @asynccontextmanager
     async def deleting(self) -> AsyncIterator[None]:
-        """Run one step of deletes, and pause after it."""
+        """Run one step of deletes, and pause after it. Raises what `Pauses.check` raises."""
+        await self._pauses.check()
+        await self._end_free_step()
         now_s = asyncio.get_running_loop().time
         began_s = now_s()
         yield

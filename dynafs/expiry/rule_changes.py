@@ -13,9 +13,10 @@ from dynafs.errors import DynafsError
 from dynafs.files.lifecycle import NO_RULES, Lifecycle
 from dynafs.jobs.tasks import BoundedTasks
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.poll import poll
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer
-from dynafs.wire.messages.lifecycle import ApplyRules
+from dynafs.wire.messages.lifecycle import ApplyRules, StartRules
 from dynafs.wire.messages.message import Stored
 
 #: Changes within this time start one run.
@@ -29,19 +30,25 @@ class RuleChanges:
 
     def __init__(self, cluster: Cluster, settings: BucketSettings, on_change: Callable[[], None]) -> None:
         self._cluster, self._settings, self._on_change = cluster, settings, on_change
-        #: the buckets whose new rules this node has yet to apply, an ordered set
-        self.pending: dict[str, None] = {}
+        #: the buckets whose new rules this node has yet to apply, each with whether a user has ordered that
+        self.pending: dict[str, bool] = {}
         self._delayed: set[str] = set()
         self.tasks = BoundedTasks("changes of lifecycle rules", BUCKETS_MAX)
         settings.observers.append(self._on_settings)
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handler."""
-        dispatcher.register(ApplyRules, lambda _, request, _body: self._receive(request.bucket))
+        dispatcher.register(ApplyRules, lambda _, request, _body: self._receive(request))
+        dispatcher.register(StartRules, lambda _, request, _body: self._receive(request))
 
-    def _receive(self, bucket: str) -> Answer[Stored]:
+    @property
+    def older_nodes(self) -> list[str]:
+        """The members that apply a change without a wait."""
+        return self._cluster.lacking(StartRules, unknown="new")
+
+    def _receive(self, request: ApplyRules | StartRules) -> Answer[Stored]:
         if len(self.pending) < BUCKETS_MAX:
-            self.pending[bucket] = None
+            self.pending[request.bucket] = self.pending.get(request.bucket) or isinstance(request, StartRules)
         self._on_change()
         return Answer(Stored())
 
@@ -51,10 +58,21 @@ class RuleChanges:
             self.tasks.begin(self._announce(bucket))
 
     async def _announce(self, bucket: str) -> None:
-        cluster = self._cluster
         await asyncio.sleep(DELAY_S)
         self._delayed.remove(bucket)
         with suppress(DynafsError):
             if Lifecycle.of(await self._settings.read(bucket)) != NO_RULES:
-                others = [node for node in cluster.required if cluster.supports(node, ApplyRules, unknown="old")]
-                await cluster.ask_all([cluster.me, *others], ApplyRules(bucket))
+                await self._tell_all(bucket, is_ordered=not self._settings.rule_dates.wait_ms)
+
+    async def announce_now(self, bucket: str) -> None:
+        """Pass on a user's order to apply the rules of a bucket."""
+        await self._tell_all(bucket, is_ordered=True)
+
+    async def _tell_all(self, bucket: str, *, is_ordered: bool) -> None:
+        cluster, calls = self._cluster, {}
+        requests = (StartRules(bucket), ApplyRules(bucket)) if is_ordered else (ApplyRules(bucket),)
+        for node in filter(cluster.is_up, dict.fromkeys([cluster.me, *cluster.required])):
+            known = (one for one in requests if node == cluster.me or cluster.supports(node, type(one), unknown="old"))
+            if (request := next(known, None)) is not None:
+                calls[node] = cluster.call(node, request)
+        await poll(calls)

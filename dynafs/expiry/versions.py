@@ -78,9 +78,9 @@ def ranges_in(page: OwnPage) -> list[Position]:
 
 
 async def candidates(
-    lister: VersionLister, bucket: str, prefix: str, start: Position, policy: QuorumPolicy
+    lister: VersionLister, bucket: str, prefix: str, start: Position, policy: QuorumPolicy, *, to_the_end: bool = False
 ) -> AsyncIterator[list[Candidate]]:
-    """Yield the candidates of one range, a page at a time. Raises ReadQuorumLost."""
+    """Yield the candidates of one range, a page at a time. to_the_end: and of all later ones. Raises ReadQuorumLost."""
     after: Position | None = start
     replaced_ms = newer = 0
     while after is not None:
@@ -88,7 +88,7 @@ async def candidates(
         found, after = [], page.after
         for one in page.versions:
             name, history = FileName(bucket, one.path), one.version.history
-            if one.is_latest and one.path != start.path and _is_boundary(name):
+            if not to_the_end and one.is_latest and one.path != start.path and _is_boundary(name):
                 after = None
                 break
             if not one.is_latest:

@@ -203,15 +203,17 @@ class Lifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
                 )
 
     def changed(self, prefix: str | FileFilter, **fields: int | None) -> "Lifecycle":
-        """Return the rules with other values in the first one for exactly these files, which may be a new one. It is
-        enabled, and days replace a date. A rule without any action is left out. Among several rules for the files,
-        those that have one of these values come first."""
+        """Return the rules with other values in the first one for exactly these files, which may be a new one. Days
+        replace a date. A rule without any action is left out. Among several rules for the files, those that have one of
+        these values come first. A disabled rule stays disabled, so it can only lose clauses."""
         files = FileFilter(prefix) if isinstance(prefix, str) else prefix
-        same = (rule for rule in self.rules if rule.filter == files)
-        old = max(same, key=lambda rule: any(getattr(rule, name) for name in fields), default=None)
+        same = [rule for rule in self.rules if rule.filter == files and (rule.is_enabled or not any(fields.values()))]
+        same.sort(key=lambda rule: not rule.is_enabled)
+        names = [*fields, "expire_on"] if "expire_days" in fields else fields
+        old = max(same, key=lambda rule: any(getattr(rule, name) for name in names), default=None)
         rule = old or LifecycleRule(id=free_id(one.id for one in self.rules), **files._asdict())
         expire_on = None if "expire_days" in fields else rule.expire_on
-        new = msgspec.structs.replace(rule, is_enabled=True, expire_on=expire_on, **fields)
+        new = msgspec.structs.replace(rule, expire_on=expire_on, **fields)
         rules = (*self.rules, new) if old is None else tuple(new if one is old else one for one in self.rules)
         return Lifecycle(tuple(one for one in rules if one.has_action))
 

@@ -9,6 +9,7 @@ from dynafs.api.operating.jobs import JobStatus
 from dynafs.errors import DynafsError
 from dynafs.errors.blame import blame_of
 from dynafs.jobs.budget import Allowance, Budget
+from dynafs.jobs.expiring import run_command
 from dynafs.jobs.headway import Headway
 from dynafs.jobs.logbook import Logbook
 from dynafs.jobs.progress import Progress
@@ -104,6 +105,10 @@ class Job(Steps):
         self._next_s = min(self._next_s, self._clock.monotonic_s() + within_s)
         self._wakeup.set()
 
+    def postpone(self, pause_s: float) -> None:
+        """Move the run that is planned, if it would begin within some seconds."""
+        self._next_s = max(self._next_s, self._clock.monotonic_s() + pause_s)
+
     def rest(self, pause_s: float) -> None:
         """Keep the schedule from starting another run for some time. Called by the work."""
         self._rest_s = pause_s
@@ -156,7 +161,7 @@ class Job(Steps):
     def _count(self, error: BaseException) -> None:
         if blame_of(error) == "node":
             self._is_to_blame = True
-            cure = f"remove the cause, then run `dynafs jobs --node {NODE} --start {self.status.name}`"
+            cure = f"remove the cause, then run {run_command(NODE, self.status.name)}"
             count_failure(work_of(self.status.name), public_text(error), _FAILING, cure)
 
     @property

@@ -35,6 +35,7 @@ class Steps:
         self._own_bytes_per_s: int | None = None
         #: whether the current run, or the next one if none is running, was requested explicitly
         self.is_requested = False
+        self._requested_s = -math.inf
         #: start of the current step
         self._stepped_s = clock.monotonic_s()
         #: bytes moved in the current window, and the window's start
@@ -57,7 +58,12 @@ class Steps:
         self._allowance, self.status.bytes_per_s, self.is_requested = None, 0, is_requested
 
     def _note_request(self) -> None:
-        self.is_requested = True
+        self.is_requested, self._requested_s = True, self._clock.monotonic_s()
+
+    @property
+    def requested_ago_s(self) -> float:
+        """The time since the last request for a run."""
+        return self._clock.monotonic_s() - self._requested_s
 
     def backdate(self, passed_s: float) -> None:
         """Note that the current run resumes work which began this long ago, and has less time left."""

@@ -11,6 +11,8 @@ from dynafs.api.operating.activity import Activity, NodeActivity
 from dynafs.api.operating.audit import AuditEntries, AuditEntry
 from dynafs.api.operating.jobs import Jobs, JobStatus
 from dynafs.errors import NotFound, RemoteProtocolError, RequestInvalid
+from dynafs.expiry.pauses import Pauses
+from dynafs.jobs.expiring import EXPIRING_JOBS
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.activity import INTERVAL_S, ActivityLog
@@ -92,13 +94,16 @@ class KeyUsage:
 class NodeJobs:
     """Shows and controls the background jobs of any node."""
 
-    def __init__(self, cluster: Cluster, jobs: JobRegistry) -> None:
-        self._cluster, self._jobs = cluster, jobs
+    def __init__(self, cluster: Cluster, jobs: JobRegistry, pauses: Pauses) -> None:
+        self._cluster, self._jobs, self._pauses = cluster, jobs, pauses
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that ask for this node's jobs, or pass on an operator's order."""
         dispatcher.register(ReadJobs, lambda *_: _report(self._statuses()))
-        dispatcher.register(ControlJob, lambda _, request, _body: _report(self._carry_out(request)))
+        dispatcher.register(ControlJob, lambda _, request, _body: self._serve(request))
+
+    async def _serve(self, order: ControlJob) -> Answer[Report]:
+        return _report(await self._carry_out(order))
 
     def _statuses(self) -> Jobs:
         return Jobs(self._cluster.me, self._jobs.statuses())
@@ -114,16 +119,23 @@ class NodeJobs:
         """Carry out an order at a node, at this one if `node` is empty; return the job's status. Raises NotFound,
         PeerError."""
         if node in ("", self._cluster.me):
-            return self._carry_out(order)
+            return await self._carry_out(order)
         # All nodes have the same jobs: what is wrong with an order shows here.
         self._job(order)
         check_known(self._cluster, node)
         return decode_report((await self._cluster.call(node, order)).body, JobStatus)
 
-    def _carry_out(self, order: ControlJob) -> JobStatus:
+    async def _carry_out(self, order: ControlJob) -> JobStatus:
         job = self._job(order)
         match order.action:
+            case "pause" if order.name in EXPIRING_JOBS:
+                await self._pauses.order(order.name, is_paused=True)
+            case "resume" if order.name in EXPIRING_JOBS:
+                await self._pauses.order(order.name, is_paused=False)
+                job.run_soon(self._pauses.hold_s)
             case "start":
+                if self._pauses.is_paused(order.name):
+                    await self._pauses.order(order.name, is_paused=False)
                 job.run_now()
             case "pause":
                 job.pause()

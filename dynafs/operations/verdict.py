@@ -7,6 +7,7 @@ from dynafs.api.operating.coding import Tolerance
 from dynafs.api.operating.jobs import Census
 from dynafs.api.operating.status import ClusterStatus, Disk, LatestCensus, Problem
 from dynafs.causality.stamp import Stamp, hybrid_time
+from dynafs.jobs.expiring import EXPIRING_JOBS, run_command
 from dynafs.jobs.job import work_of
 from dynafs.operations.absence_problems import TURN_ON, HealingRules, absence_problems
 from dynafs.operations.background import LONG_JOBS, background_work
@@ -23,6 +24,7 @@ from dynafs.operations.next_step import next_step, stall_step
 from dynafs.operations.node_health import Directory, Survey, newest_census
 from dynafs.operations.overdue_jobs import overdue_problems
 from dynafs.operations.past_losses import aside_advice
+from dynafs.operations.paused_expiry import pause_problems
 from dynafs.operations.remedies import REVIEW_STAGED
 from dynafs.operations.ring_problems import ring_blockers, ring_problems, room_problems
 from dynafs.operations.ring_report import unreadable_partitions
@@ -132,6 +134,7 @@ def _problems(survey: Survey, standards: Standards, census: Census | None) -> li
         *_job_problems(survey),
         *clock_problems(survey),
         *overdue_problems(survey),
+        *pause_problems(survey),
     ]
     found += failure_problems(survey, found)
     found += _missed_writes(survey)
@@ -221,12 +224,12 @@ def _space_problems(survey: Survey, quorum: QuorumPolicy, *, is_serving: bool) -
 def _job_problems(survey: Survey, without: Collection[str] = ()) -> Iterator[Problem]:
     for node, health in survey.healths.items():
         for job in (one for one in health.jobs if one.name not in without):
-            start = f"run `dynafs jobs --node {node} --start {job.name}`"
+            start = f"run {run_command(node, job.name)}"
             if job.state == "failed" and not any(one.work == work_of(job.name) for one in health.failing):
                 # Only the exception's class: its message may quote a client.
                 text = f"the job {job.name} fails on {node}: {job.last_error.partition(':')[0]}"
                 yield Problem("warning", text, f"report the bug in `job.failed` in the log of {node}, and {start}")
-            elif job.is_paused:
+            elif job.is_paused and job.name not in EXPIRING_JOBS:
                 yield Problem("warning", f"the job {job.name} is paused on {node}", start)
 
 

@@ -7,6 +7,7 @@ from dynafs.config import Settings
 from dynafs.expiry.bucket_pass import PassServices
 from dynafs.expiry.leftovers import LeftoverKeeper
 from dynafs.expiry.lifecycle import LifecycleKeeper
+from dynafs.expiry.pauses import Pauses
 from dynafs.healing.anti_entropy import AntiEntropy
 from dynafs.healing.bulk_refill import BulkRefill
 from dynafs.healing.compaction import Compactor
@@ -155,8 +156,9 @@ class HealingServices(GatewayServices):
     def _compose_expiry(self) -> None:
         cluster, store, jobs, policy = self.cluster, self._store, self.jobs, self.own_quorum
         audit = OwnDeletes(self.audit_logs.expiry, self.clock, EXPIRY_KEY)
+        pauses = self.pauses = Pauses(cluster, store, jobs, self.clock)
         self.expiry = LeftoverKeeper(
-            cluster, store, self.files, self.committer, jobs, self._cluster_throttle, policy, self.clocks, audit
+            cluster, store, self.files, self.committer, jobs, self._cluster_throttle, policy, self.clocks, audit, pauses
         )
         passes = PassServices(
             self.buckets,
@@ -171,9 +173,9 @@ class HealingServices(GatewayServices):
             OwnDeletes(self.audit_logs.expiry, self.clock, LIFECYCLE_KEY),
         )
         self.lifecycle = LifecycleKeeper(
-            cluster, store, self.lister, passes, jobs, self._cluster_throttle, self.upgrade, self.clocks
+            cluster, store, self.lister, passes, jobs, self._cluster_throttle, self.upgrade, self.clocks, pauses
         )
-        self._serve(self.lifecycle.changes)
+        self._serve(self.lifecycle.changes, pauses)
 
     def _compose_healing(self) -> None:
         """Create the jobs that repair and expire records."""

@@ -107,7 +107,7 @@ class OperationServices(PlacementServices):
         self._serve(LogScanner(self.cluster.me, self.audit_logs, clock))
         self.restart_checks = RestartChecks(self.cluster, self.status)
         self.health_metrics = HealthMetrics(self.cluster, self._store, self.disk, jobs, clock)
-        self.node_jobs = NodeJobs(self.cluster, jobs)
+        self.node_jobs = NodeJobs(self.cluster, jobs, self.pauses)
         self.dates = DateConfirmer(self.cluster, clock, self.last_run)
 
     def _compose_health(self) -> None:
@@ -150,6 +150,7 @@ class OperationServices(PlacementServices):
             self.jobs.clear_stalls,
             self.walker.on_peer_up,
             self._losses.wake,
+            self.pauses.on_peer_up,
             self.references.resend,
         )
         self.watch = PeerWatch(self.cluster, on_up, self.anti_entropy.on_peer_down, self.absences.note_missed)

@@ -22,6 +22,7 @@ from dynafs.catalog.policy_support import PolicySupport
 from dynafs.catalog.public_access import PublicAccess
 from dynafs.catalog.quotas import Quotas
 from dynafs.catalog.roles import Roles
+from dynafs.catalog.rule_dates import RuleDates
 from dynafs.catalog.sessions import Sessions
 from dynafs.catalog.targets import Targets
 from dynafs.catalog.upgrade_gate import UpgradeGate
@@ -131,7 +132,8 @@ class RequestServices(GroundServices):
         self.own_quorum = self.buckets.own_quorum
         self.usage = UsageReader(self.cluster)
         self.upload_usage = UploadUsage(self.usage, self.records, self.own_quorum)
-        self.bucket_settings = BucketSettings(self.buckets, self.records, self.committer, clock, self.own_quorum)
+        dates = RuleDates(clock, self.clocks, self.jobs.logbook, self.settings.healing.lifecycle_wait_s)
+        self.bucket_settings = BucketSettings(self.buckets, self.records, self.committer, clock, self.own_quorum, dates)
         self.quotas = Quotas(
             self.cluster, self.records, self.bucket_settings, self.usage, self.buckets, self.upload_usage
         )

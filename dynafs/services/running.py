@@ -97,6 +97,7 @@ class Services(OperationServices):
         await self.shared_pass.close()
         await self.refill.close()
         await self._promised.tasks.cancel()
+        await self.pauses.tasks.cancel()
         await self.lifecycle.changes.tasks.cancel()
         await self.records.repairs.close()
         await self.chunks.repairs.close()

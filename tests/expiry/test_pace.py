@@ -8,6 +8,7 @@ from itertools import count
 import pytest
 from msgspec.structs import replace
 
+from dynafs.config import HealingSettings
 from dynafs.errors import Overloaded
 from dynafs.files import FileName
 from dynafs.files.history.changes import Purge
@@ -28,6 +29,12 @@ EXPIRE = {"expire_on": date(2020, 1, 1)}
 
 def paths(number, prefix=""):
     return [f"{prefix}{one:05}" for one in range(number)]
+
+
+@pytest.fixture(autouse=True)
+def no_waits(monkeypatch):
+    monkeypatch.setattr("dynafs.expiry.pauses.START_HOLD_S", 0)
+    monkeypatch.setattr("tools.bench.counted_cluster.HealingSettings", partial(HealingSettings, lifecycle_wait_s=0))
 
 
 def on_cluster(test):
@@ -98,7 +105,7 @@ def test_versioned_objects_expire_in_shared_rounds(rule):
         await set_rule(cluster, **rule)
         cluster.world.sleep(days=3)
         round_trips, requests = await cost(cluster, scheduled(cluster, 300))
-        assert round_trips < 60
+        assert round_trips < 65
         assert requests < 300
         assert len((await Bucket(cluster.world).versions())[0]) == (900 if rule is EXPIRE else 300)
 
@@ -175,7 +182,7 @@ def test_versions_with_inline_contents_expire_on_a_thin_link_without_timeouts(mo
 
 
 @pytest.mark.parametrize("way", ["request", "spec"])
-def test_new_rule_takes_effect_on_all_nodes_within_seconds(way):
+def test_without_the_wait_a_new_rule_takes_effect_on_all_nodes_within_seconds(way):
     async def test(cluster):
         await set_rule(cluster, expire_days=100)
         await cluster.fill("demo", paths(30))

@@ -61,7 +61,7 @@ def test_one_prefix_changes_at_a_time() -> None:
     """A rule without any action is left out."""
     rules = Lifecycle().changed("logs/", expire_days=30).changed("", abort_uploads_days=2)
     assert [(rule.id, rule.prefix) for rule in rules.rules] == [("rule-1", "logs/"), ("rule-2", "")]
-    old = replace(rules.rules[0], expire_days=None, expire_on=date(2027, 1, 1), is_enabled=False)
+    old = replace(rules.rules[0], expire_days=None, expire_on=date(2027, 1, 1))
     assert Lifecycle((old, rules.rules[1])).changed("logs/", expire_days=30) == rules
     rules = rules.changed("logs/", abort_uploads_days=1).changed("", abort_uploads_days=None)
     assert rules.rules == (LifecycleRule(id="rule-1", prefix="logs/", expire_days=30, abort_uploads_days=1),)

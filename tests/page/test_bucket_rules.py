@@ -100,3 +100,30 @@ async def test_lifecycle_filters_by_tag_and_size(open_page, expect):
     await page.get_by_role("button", name="Edit Lifecycle").click()
     await tags.fill(await tags.input_value() + "\nnew = 1")
     assert await saved(page, expect, "sifted/lifecycle") == [rule | {"tags": odd | {"new": "1"}}]
+
+
+async def test_rule_with_due_objects_asks_then_waits_and_can_be_cancelled_or_started(open_page, expect):
+    page = await open_page("/")
+    await put(page, "slip", {})
+    await page.request.put("/v1/files/slip/a", data="12345", headers={"X-Dynafs-Console": "1"})
+    await page.goto("/ui/buckets/slip")
+    section = page.get_by_role("region", name="Lifecycle")
+
+    async def slip():
+        for name in ("Edit Lifecycle", "Add rule"):
+            await page.get_by_role("button", name=name).click()
+        await page.get_by_label("Or expire on a date").fill("2020-01-01")
+        await page.get_by_role("button", name="Save rules").click()
+        await expect(page.get_by_text("Already due in slip: 1 object (5 B)")).to_be_visible()
+        await page.get_by_role("button", name="Save anyway").click()
+        await expect(section).to_contain_text("Waiting until")
+
+    await slip()
+    await page.get_by_role("button", name="Cancel change").click()
+    await expect(section).to_contain_text("No rules")
+    await slip()
+    await page.get_by_role("button", name="Start now").click()
+    await page.get_by_label("to confirm").fill("slip")
+    await page.get_by_role("button", name="Delete now").click()
+    await expect(page.get_by_text("Rules started")).to_be_visible()
+    await expect(section).not_to_contain_text("Waiting until")

@@ -94,14 +94,14 @@ async def test_settings_are_stored_and_cures_run(fill, tmp_path, count, alive, m
         "key allow cleaner own write",
         f"target set hook {cluster.url()}/nowhere",
         "ring stage weight n1 50",
-        "lifecycle own --keep-noncurrent 1",
+        "lifecycle own --keep-noncurrent 1 --now",
     )
     ids = await versions()
     await s3.put_object_legal_hold(Bucket="own", Key="f", VersionId=ids[-1], LegalHold={"Status": "OFF"})
 
     async def after_lifecycle():
         for node in cluster.nodes.values():
-            node.services.jobs["lifecycle"].run_soon()
+            node.services.jobs["lifecycle"].run_now()
         return await versions()
 
     await until_equal(ids[:2], after_lifecycle)

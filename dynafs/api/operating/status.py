@@ -66,6 +66,7 @@ class ClusterStatus(Result, frozen=True):
     survives: what can be lost in addition to what is missing now; null while data cannot be read.
     space: sentences about deleted data that waits, and about incomplete uploads.
     releases: {node that answers: its release of dynafs}.
+    waiting_rules: sentences about lifecycle rules that delete more than before, and have yet to start.
     """
 
     seen_by: str
@@ -83,3 +84,4 @@ class ClusterStatus(Result, frozen=True):
     census: LatestCensus | None
     space: list[str] = []
     releases: dict[str, str] = {}
+    waiting_rules: list[str] = []

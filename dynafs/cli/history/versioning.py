@@ -6,13 +6,17 @@ import typer
 from msgspec import UNSET, UnsetType
 
 from dynafs.api.durations import parse_days, parse_duration
+from dynafs.api.lifecycle import RuleProposal
 from dynafs.api.versions import BucketVersioning
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.history.lock_admins import warn_of_admins
+from dynafs.cli.operating.lifecycle import print_rules
 from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, usage_errors
+from dynafs.cli.rule_review import DryRunOption, NowOption, Review
 from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import out
+from dynafs.files.keep_rule import KEEP_RULE_ID
 from dynafs.files.versioning import DefaultRetention, RetentionMode
 
 _STATUS: dict[str | None, Literal["enabled", "suspended"] | UnsetType] = {
@@ -33,19 +37,32 @@ def versioning(
         str | None,
         typer.Option("--keep", metavar="PERIOD", help="Keep replaced and deleted versions for 30d, 8w, 1y or forever."),
     ] = None,
+    dry_run: DryRunOption = False,
+    now: NowOption = False,
+    yes: YesOption = False,
 ) -> None:
     """Show or change whether a bucket keeps old versions of its objects.
 
     Switching needs all nodes up. Versioning can be suspended, which keeps the existing versions, but not turned off.
+    A shorter --keep waits a day before it removes versions.
     """
     if switch not in _STATUS:
         fail(f"{switch!r}: use on or suspend; versioning cannot be turned off", EXIT_USAGE)
     with usage_errors():
         days = UNSET if keep is None else None if keep == "forever" else parse_days(keep, "--keep")
-    if switch is None and keep is None:
+    review, proposal = Review(connection, dry_run, now, yes), RuleProposal(_STATUS[switch], days)
+    if dry_run:
+        review.count(bucket, proposal, print_rules)
+        return
+    if switch is None and keep is None and not now:
         found = connection.talk(lambda client: client.versioning(bucket))
     else:
-        found = connection.talk(lambda client: client.set_versioning(bucket, _STATUS[switch], keep_days=days))
+        found = review.change(
+            bucket,
+            proposal,
+            lambda client: client.set_versioning(bucket, _STATUS[switch], keep_days=days),
+            lambda clause: switch == "suspend" if clause.expires_files else clause.id == KEEP_RULE_ID,
+        )
     connection.show(found, _print_versioning)
 
 

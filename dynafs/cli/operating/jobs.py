@@ -13,10 +13,12 @@ from dynafs.api.operating.jobs import Hints, Jobs, JobStatus
 from dynafs.cli.arguments import parse_rate, parse_timeout_s
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.progress import progress_in_words
-from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, human_size
-from dynafs.cli.terminal import out, waiting_bar
+from dynafs.cli.options import YesOption
+from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, human_size
+from dynafs.cli.terminal import is_attended, out, waiting_bar
 from dynafs.client import DynafsClient
 from dynafs.errors.counts import counted
+from dynafs.jobs.expiring import EXPIRING_JOBS
 from dynafs.ring.names import BYTES_PER_S_MAX, excerpt, is_node_name
 
 #: Pause between two looks at the hints.
@@ -51,23 +53,38 @@ def jobs(
     ] = "",
     *,
     start: Annotated[str, typer.Option("--start", metavar="JOB", help="Run a job now.")] = "",
+    pause: Annotated[str, typer.Option("--pause", metavar="JOB", help="Stop a job until it is resumed.")] = "",
+    resume: Annotated[str, typer.Option("--resume", metavar="JOB", help="Let a paused job go on.")] = "",
     node: Annotated[str, typer.Option("--node", metavar="NODE", help="Whose jobs; default: the one at --url.")] = "",
+    yes: YesOption = False,
 ) -> None:
-    """Show the background jobs of a node, start one, or limit the rate of one."""
+    """Show the background jobs of a node, or start, pause or limit one.
+
+    `--pause expiry` stops lifecycle rules and the expiry of uploads on all nodes, also across restarts. `--start
+    lifecycle` ends the wait of all new rules.
+    """
     name, equals, rate = limit.partition("=")
     if limit and not equals:
         fail(f"--limit {excerpt(limit)}: use JOB=RATE, for example walk=10MiB/s", EXIT_USAGE)
     bytes_per_s = parse_rate(rate) if limit else 0
     if limit and not is_node_name(name):
         fail(f"--limit {excerpt(limit)}: name a job that `dynafs jobs` lists", EXIT_USAGE)
-    if start and not is_node_name(start):
-        fail(f"--start {excerpt(start)}: name a job that `dynafs jobs` lists", EXIT_USAGE)
+    orders = {action: job for action, job in {"start": start, "pause": pause, "resume": resume}.items() if job}
+    if len(orders) > 1:
+        fail("--start, --pause and --resume: use one of them", EXIT_USAGE)
+    for action, job in orders.items():
+        if not is_node_name(job):
+            fail(f"--{action} {excerpt(job)}: name a job that `dynafs jobs` lists", EXIT_USAGE)
+    if resume in EXPIRING_JOBS and not yes and is_attended():
+        confirm("All that is due will be deleted, which is final. Resume?")
 
     async def work(client: DynafsClient) -> Jobs:
         if limit:
             await client.act_on_job(name, "limit", bytes_per_s_max=bytes_per_s, node=node or None)
-        if start:
-            await client.act_on_job(start, "start", node=node or None)
+        for action, job in orders.items():
+            # Whoever pauses expiry in a hurry means the rules too.
+            for one in EXPIRING_JOBS if job == "expiry" and not start else [job]:
+                await client.act_on_job(one, action, node=node or None)
         return await client.jobs(node)
 
     connection.report(work, _print_jobs)

@@ -1,5 +1,6 @@
 """`dynafs lifecycle`: rules that delete old files of a bucket, and uploads that were never completed."""
 
+from functools import partial
 from typing import Annotated
 
 import typer
@@ -7,15 +8,20 @@ from msgspec.structs import replace
 
 from dynafs.api.buckets import Bucket
 from dynafs.api.durations import parse_days
+from dynafs.api.lifecycle import RuleProposal
+from dynafs.api.older_clients import CURRENT_FORMAT
 from dynafs.api.sizes import human_size, parse_size_bytes
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.output import usage_errors
+from dynafs.cli.options import YesOption
+from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, usage_errors
+from dynafs.cli.rule_review import DryRunOption, NowOption, Review, note_wait
 from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from dynafs.errors.counts import counted
 from dynafs.files.lifecycle import KEPT_VERSIONS_MAX, FileFilter, Lifecycle, LifecycleRule
+from dynafs.files.rule_clauses import action_of
 
 _Tags = Annotated[
     list[str] | None,
@@ -25,52 +31,57 @@ _Over = Annotated[
     str | None, typer.Option("--larger-than", metavar="SIZE", help="Only larger objects, such as 100MiB.")
 ]
 _Under = Annotated[str | None, typer.Option("--smaller-than", metavar="SIZE", help="Only smaller objects.")]
+_Prefix = Annotated[
+    str | None,
+    typer.Option("--prefix", metavar="PREFIX", help="Objects whose paths begin like this; default: all objects."),
+]
+_ExpireDays = Annotated[
+    str, typer.Option("--expire-days", metavar="DAYS", help="Delete them so long after their last write; none: never.")
+]
+_AbortDays = Annotated[
+    str,
+    typer.Option("--abort-uploads-days", metavar="DAYS", help="Delete uploads in parts that are not complete by then."),
+]
+_NoncurrentDays = Annotated[
+    str, typer.Option("--noncurrent-days", metavar="DAYS", help="Remove versions so long after they were replaced.")
+]
+_KeepNoncurrent = Annotated[
+    str,
+    typer.Option("--keep-noncurrent", metavar="COUNT", help="Keep an object's newest noncurrent versions, at any age."),
+]
+_Markers = Annotated[
+    bool | None,
+    typer.Option("--expire-markers/--keep-markers", help="Remove delete markers that have no older versions."),
+]
+_Cancel = Annotated[bool, typer.Option("--cancel", help="Undo the changes of rules that still wait.")]
 
 
 @connected
 def lifecycle(
     connection: Connection,
     bucket: BucketArgument,
-    prefix: Annotated[
-        str,
-        typer.Option("--prefix", metavar="PREFIX", help="Objects whose paths begin like this; default: all objects."),
-    ] = "",
-    expire_days: Annotated[
-        str,
-        typer.Option("--expire-days", metavar="DAYS", help="Delete them so long after their last write; none: never."),
-    ] = "",
-    abort_days: Annotated[
-        str,
-        typer.Option(
-            "--abort-uploads-days", metavar="DAYS", help="Delete uploads in parts that are not complete by then."
-        ),
-    ] = "",
-    noncurrent_days: Annotated[
-        str,
-        typer.Option("--noncurrent-days", metavar="DAYS", help="Remove versions so long after they were replaced."),
-    ] = "",
-    keep_noncurrent: Annotated[
-        str,
-        typer.Option(
-            "--keep-noncurrent", metavar="COUNT", help="Keep an object's newest noncurrent versions, at any age."
-        ),
-    ] = "",
-    expire_markers: Annotated[
-        bool | None,
-        typer.Option("--expire-markers/--keep-markers", help="Remove delete markers that have no older versions."),
-    ] = None,
+    prefix: _Prefix = None,
+    expire_days: _ExpireDays = "",
+    abort_days: _AbortDays = "",
+    noncurrent_days: _NoncurrentDays = "",
+    keep_noncurrent: _KeepNoncurrent = "",
+    expire_markers: _Markers = None,
     tags: _Tags = None,
     larger_than: _Over = None,
     smaller_than: _Under = None,
+    cancel: _Cancel = False,
+    dry_run: DryRunOption = False,
+    now: NowOption = False,
+    yes: YesOption = False,
 ) -> None:
     """Show the rules that delete a bucket's objects, or change the rule for a prefix, tags and sizes.
 
     Days end at midnight UTC. An object that is written again stays as long again. Without --noncurrent-days,
-    --keep-noncurrent removes all further versions at once.
+    --keep-noncurrent removes all further versions. A rule that deletes more than before waits a day.
     """
     given = {"expire_days": expire_days, "abort_uploads_days": abort_days, "noncurrent_days": noncurrent_days}
     with usage_errors():
-        files = _parse_filter(prefix, tags or [], larger_than, smaller_than)
+        files = _parse_filter(prefix or "", tags or [], larger_than, smaller_than)
         changes = {name: _parse_days(text, f"--{name.replace('_', '-')}") for name, text in given.items() if text}
     if keep_noncurrent:
         changes["keep_noncurrent"] = _parse_versions(keep_noncurrent)
@@ -79,39 +90,65 @@ def lifecycle(
         changes["keep_noncurrent"] = None
     if expire_markers is not None:
         changes["expire_markers"] = expire_markers or None
+    if cancel and (changes or now or files != FileFilter()):
+        fail("--cancel undoes all changes that wait; it takes neither a rule nor --now", EXIT_USAGE)
+    if prefix == "" and any(changes.values()):
+        err.warn("--prefix is empty, so the rule is for the whole bucket")
+    found = connection.talk(lambda client: _read(client, bucket))
+    _warn_if_nothing_is_removed(found.lifecycle, files, changes)
+    rules = found.lifecycle.changed(files, **changes) if changes else found.lifecycle
+    if cancel:
+        rules = connection.talk(lambda client: _earlier_rules(client, found))
+    review, proposal = Review(connection, dry_run, now, yes), RuleProposal(rules=rules.rules)
+    if dry_run:
+        review.count(bucket, proposal, print_rules)
+        return
+    if changes or cancel or now:
+        found = review.change(bucket, proposal, partial(_store, found, rules), partial(_is_named, files, changes))
+    elif rules.rules:
+        connection.talk(lambda client: note_wait(client, bucket))
+    connection.show(found, lambda one: print_rules(one.lifecycle))
 
-    async def work(client: DynafsClient) -> Bucket:
-        found = await client.bucket(bucket)
-        if not found.lifecycle.rules:
-            await _check_visible(client, found)
-        _warn_if_nothing_is_removed(found.lifecycle, files, changes)
-        return await _change(client, found, files, changes) if changes else found
 
-    connection.report(work, _print_rules)
+async def _read(client: DynafsClient, bucket: str) -> Bucket:
+    """Raise ServerRefused if the rules are hidden from this key: a change would drop them."""
+    found = await client.bucket(bucket)
+    try:
+        # The description may be seconds old, and still have a rule that was just undone through another node.
+        rules = await client.json("GET", f"/v1/buckets/{found.bucket}/lifecycle", Lifecycle, headers=CURRENT_FORMAT)
+    except ServerRefused as error:
+        # A public `read` shows the rules in the description, although this route refuses it.
+        if error.status == 403 and not found.lifecycle.rules and "read" not in (found.public or ()):
+            raise
+        return found
+    return replace(found, lifecycle=rules)
 
 
-async def _change(client: DynafsClient, found: Bucket, files: FileFilter, changes: dict[str, int | None]) -> Bucket:
-    changed = await client.set_lifecycle(found.bucket, found.lifecycle.changed(files, **changes))
-    disabled = {rule.id for rule in found.lifecycle.rules if not rule.is_enabled}
-    for rule in changed.lifecycle.rules:
-        if rule.is_enabled and rule.id in disabled and (others := _in_words(replace(rule, **dict.fromkeys(changes)))):
-            err.warn(f"the rule for {_files_in_words(rule)} was disabled; its other clauses now apply too: {others}")
-    return changed
+async def _earlier_rules(client: DynafsClient, found: Bucket) -> Lifecycle:
+    wait = await client.lifecycle_wait(found.bucket)
+    if wait.is_for_suspension:
+        fail(f"a rule waits because versioning was suspended; run `dynafs versioning {found.bucket} on`", EXIT_REFUSED)
+    if not wait.rule_ids:
+        err.warn("nothing is cancelled: no rule waits")
+    return wait.earlier if wait.rule_ids else found.lifecycle
+
+
+async def _store(found: Bucket, rules: Lifecycle, client: DynafsClient) -> Bucket:
+    # A person may have taken long to answer.
+    if (await _read(client, found.bucket)).lifecycle not in (found.lifecycle, rules):
+        fail("the rules have changed meanwhile; nothing was stored, run the command again", EXIT_REFUSED)
+    return await client.set_lifecycle(found.bucket, rules)
+
+
+def _is_named(files: FileFilter, changes: dict[str, int | None], clause: LifecycleRule) -> bool:
+    if not changes:
+        return files in (FileFilter(), clause.filter)
+    return clause.filter == files and not changes.keys().isdisjoint(action_of(clause))
 
 
 def _warn_if_nothing_is_removed(current: Lifecycle, files: FileFilter, changes: dict[str, int | None]) -> None:
     if set(changes.values()) == {None} and current.rules and all(rule.filter != files for rule in current.rules):
         err.warn("nothing is removed: no rule has exactly this prefix, these tags and these sizes")
-
-
-async def _check_visible(client: DynafsClient, bucket: Bucket) -> None:
-    """Raise ServerRefused if the rules are hidden from this key: a change would drop them."""
-    try:
-        await client.json("GET", f"/v1/buckets/{bucket.bucket}/lifecycle", Lifecycle)
-    except ServerRefused as error:
-        # A public `read` shows the rules in the description, although this route refuses it.
-        if error.status == 403 and "read" not in (bucket.public or ()):
-            raise
 
 
 def _parse_filter(prefix: str, pairs: list[str], over: str | None, under: str | None) -> FileFilter:
@@ -139,10 +176,11 @@ def _parse_versions(text: str) -> int | None:
     return int(text)
 
 
-def _print_rules(found: Bucket) -> None:
-    for rule in found.lifecycle.rules:
+def print_rules(rules: Lifecycle) -> None:
+    """Print one line for each rule."""
+    for rule in rules.rules:
         out.say(f"{_files_in_words(rule)}  {_in_words(rule)}{'' if rule.is_enabled else '  (disabled)'}")
-    if not found.lifecycle.rules:
+    if not rules.rules:
         out.say("no rules: objects stay until they are deleted")
 
 

@@ -135,6 +135,7 @@ def _facts(found: ClusterStatus) -> dict[str, list[str]]:
             kind = "" if coded_bytes is None else " of large objects"
             facts["Room"].append(f"about {human_size(room_bytes)}{kind} after `dynafs ring stage weights`")
     facts["Space"] = found.space
+    facts["Rules"] = found.waiting_rules
     facts["Release"] = releases_in_words(found.releases)
     if found.census is not None and found.census.is_whole:
         facts["Census"] = [f"found all replicas at {local_time(found.census.finished_unix_ms)}"]

@@ -18,7 +18,9 @@ from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Place, Spec, SpecOutcome, SpecR
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, message_of
+from dynafs.cli.rule_review import NowOption, Review
 from dynafs.cli.spec.reading import SpecFile
+from dynafs.cli.spec.rule_previews import SpecRules
 from dynafs.cli.spec.secret_files import TARGET_PREFIX, read_key_secret, replace_file, save_secrets, secret_file_name
 from dynafs.cli.spec.toml_text import dotted
 from dynafs.cli.spec.writing import change_lines, spec_text
@@ -52,6 +54,7 @@ def apply(
         ),
     ] = None,
     yes: YesOption = False,
+    now: NowOption = False,
 ) -> None:
     """Create and update buckets and access keys to match a file.
 
@@ -63,19 +66,7 @@ def apply(
     if file.problems:
         _refuse(file, file.problems, EXIT_USAGE, as_json=connection.as_json)
     generated: dict[str, str] = {}
-
-    async def send(client: DynafsClient, *, dry_run: bool) -> SpecOutcome:
-        try:
-            return await client.apply_spec(file.spec, dry_run=dry_run, prune=prune)
-        except ServerRefused as error:
-            if error.remote_code != RequestInvalid.code or "problems" not in error.evidence:
-                raise
-            _refuse(
-                file,
-                msgspec.convert(error.evidence["problems"], list[SpecRemark]),
-                EXIT_REFUSED,
-                as_json=connection.as_json,
-            )
+    send = partial(_send, file, prune=prune, as_json=connection.as_json)
 
     async def compare(client: DynafsClient) -> SpecOutcome:
         if folder is not None:
@@ -88,11 +79,24 @@ def apply(
         return await send(client, dry_run=False)
 
     outcome = connection.talk(compare)
+    rules = SpecRules(Review(connection, dry_run, now, yes), file.spec, outcome, prune=prune)
+    rules.ask()
     if outcome.changes and not dry_run:
         if prune and not yes and any(one.action == "remove" for one in outcome.changes):
             _confirm(outcome, lambda: connection.talk(partial(send, dry_run=True)))
         outcome = connection.talk(change)
+    if not dry_run:
+        connection.talk(rules.finish)
     connection.show(outcome, lambda found: _print_outcome(file, found, dry_run=dry_run))
+
+
+async def _send(file: SpecFile, client: DynafsClient, *, dry_run: bool, prune: bool, as_json: bool) -> SpecOutcome:
+    try:
+        return await client.apply_spec(file.spec, dry_run=dry_run, prune=prune)
+    except ServerRefused as error:
+        if error.remote_code != RequestInvalid.code or "problems" not in error.evidence:
+            raise
+        _refuse(file, msgspec.convert(error.evidence["problems"], list[SpecRemark]), EXIT_REFUSED, as_json=as_json)
 
 
 def _confirm(shown: SpecOutcome, compare_again: Callable[[], SpecOutcome]) -> None:

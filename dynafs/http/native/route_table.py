@@ -27,6 +27,7 @@ from dynafs.api.keys import (
     SignedUrl,
     UrlToSign,
 )
+from dynafs.api.lifecycle import RulePreview, RuleProposal, RuleWait
 from dynafs.api.locks import LegalHoldChange, ObjectLockChange, RetentionChange
 from dynafs.api.notifications import NewTarget, Notifications, TargetList, TargetStatus, TargetTest
 from dynafs.api.oidc import LoginChoices, LoginCode, LoginUrl, Providers, RevokedUser
@@ -93,6 +94,7 @@ from dynafs.http.native.history.locks import LockRoutes
 from dynafs.http.native.history.past import RestoreRoutes
 from dynafs.http.native.history.versioning import VersioningRoutes
 from dynafs.http.native.history.versions import VersionRoutes
+from dynafs.http.native.lifecycle import RuleWaitRoutes
 from dynafs.http.native.notifications import NotificationRoutes
 from dynafs.http.native.openapi import DocumentRoutes
 from dynafs.http.native.operating.audit import AuditQuery, AuditRoutes
@@ -203,6 +205,17 @@ BUCKETS = Resource(BucketRoutes, (
           "Show all buckets, with their consistency settings and sizes", Buckets, query=queries.BucketsQuery),
     Route("GET", "/v1/buckets/{bucket}", Action.READ_BUCKET, BucketRoutes.show,
           "Show a bucket's consistency settings and size", Bucket, 200, bucket_name),
+))  # fmt: skip
+
+RULE_WAITS = Resource(RuleWaitRoutes, (
+    Route("POST", "/v1/buckets/{bucket}/lifecycle/preview", Action.PUT_LIFECYCLE, RuleWaitRoutes.preview,
+          "Count what lifecycle rules would delete", RulePreview, 200, bucket_name, is_inquiry=True,
+          takes=JsonBody(RuleProposal, '{"rules": [{"id": "logs", "expire_days": 30}]}', size_bytes_max=LARGE)),
+    Route("GET", "/v1/buckets/{bucket}/lifecycle/wait", Action.GET_LIFECYCLE, RuleWaitRoutes.show,
+          "Show which lifecycle rules wait", RuleWait, 200, bucket_name),
+    Route("POST", "/v1/buckets/{bucket}/lifecycle/start", Action.PUT_LIFECYCLE, RuleWaitRoutes.end,
+          "End the wait of these lifecycle rules", RuleWait, 200, bucket_name,
+          takes=JsonBody(Lifecycle, '{"rules": [{"id": "logs", "expire_days": 30}]}', size_bytes_max=LARGE)),
 ))  # fmt: skip
 
 VERSIONING = Resource(VersioningRoutes, (
@@ -625,7 +638,7 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 
 RESOURCES: tuple[Resource[Any], ...] = (
     FILES, DELETES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, STATUS, RING, HEALING, CLOCKS, TRUST,
-    RECLAIM,
+    RECLAIM, RULE_WAITS,
     RECOVERY, NODES, AUDIT, JOBS, ENCRYPTION, INTROSPECTION,
     EVENTS, KEYS, POLICIES, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS,
     TAGS, ACLS, WEBSITE, TRACE, NOTIFICATIONS, TARGETS, OUTCOMES, SESSIONS, PROVIDERS, LOGINS, DOCUMENT,

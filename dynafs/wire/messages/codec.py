@@ -20,7 +20,7 @@ from dynafs.wire.messages.chunks import (
 )
 from dynafs.wire.messages.fragments import ListedFragments, ListFragments
 from dynafs.wire.messages.inspection import InspectionRequest
-from dynafs.wire.messages.lifecycle import ApplyRules
+from dynafs.wire.messages.lifecycle import ApplyRules, KnownPauses, SharePauses, StartRules
 from dynafs.wire.messages.listening import PolledEvents, PolledTraces, PollEvents, PollTraces
 from dynafs.wire.messages.listings import (
     CountFiles,
@@ -113,6 +113,8 @@ Request = (
     | PrepareRecords
     | AcceptWrites
     | ApplyRules
+    | StartRules
+    | SharePauses
     | SearchAudit
     | CommitIf
     | CommitChange
@@ -152,6 +154,7 @@ Reply = (
     | CommitReply
     | PreparedRecords
     | ClockReply
+    | KnownPauses
     | PolledEvents
     | PolledTraces
     | PulledRecords

@@ -5,11 +5,15 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from dynafs.catalog.rule_dates import RuleDates
 from dynafs.coordinator.commit import Committer
 from dynafs.coordinator.decision import Decider
 from dynafs.coordinator.goal import Goal
 from dynafs.expiry.bucket_pass import BucketPass
+from dynafs.expiry.pauses import Pauses
 from dynafs.files import FileName, Version
+from dynafs.files.dated_rules import DatedRules, Lasts
+from dynafs.files.lifecycle import Lifecycle
 from dynafs.files.write_condition import WriteCondition
 from dynafs.multipart.upload_sessions import UploadSessions
 from dynafs.quorum import QuorumPolicy
@@ -46,7 +50,33 @@ async def _delete_parts_first(self: UploadSessions, upload_id: str) -> None:
     await self._services.files.delete(FileName.of_upload(upload_id), self._policy)
 
 
+def _all_in_force(self: DatedRules, _: object) -> Lifecycle:
+    """Apply a new rule at once."""
+    return Lifecycle(tuple(one.clause for one in self.current))
+
+
+def _none_while_one_waits(self: DatedRules, lasts: Lasts) -> Lifecycle:
+    """Forget the rule that a slip has replaced."""
+    return Lifecycle(tuple(one.clause for one in self.current if not one.waits(lasts)))
+
+
+async def _date_by_own_clock(self: RuleDates, dated: DatedRules, undated: DatedRules) -> DatedRules:
+    """Begin a wait by the clock of the node that a client has asked."""
+    now_ms = self._clock.wall_ms()
+    return dated.followed_by(undated, now_ms, self.lasts_at(now_ms))
+
+
+async def _nothing(self: Pauses) -> None:
+    """Skip a step."""
+
+
 AGING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
+    "new-rule-does-not-wait": [(DatedRules, "in_force", _all_in_force)],
+    "replaced-rule-stops": [(DatedRules, "in_force", _none_while_one_waits)],
+    "wait-dated-by-own-clock": [(RuleDates, "followed", _date_by_own_clock)],
+    "pause-not-stored": [(Pauses, "_save", _nothing)],
+    "missed-pause-not-learned": [(Pauses, "check", _nothing), (Pauses, "_tell", _nothing)],
+    "expiry-just-after-a-start": [(Pauses, "guard", lambda *_: None), (Pauses, "defers", lambda *_: False)],
     "replaced-file-expires": [(BucketPass, "_delete", _delete_whatever_is_there)],
     "untagged-file-expires": [(WriteCondition, "failure", _ignore_tags)],
     "expired-by-unchecked-clock": [

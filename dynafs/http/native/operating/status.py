@@ -1,6 +1,9 @@
 """How the cluster is: the verdict, and the status of the ring's members."""
 
+import asyncio
+
 from aiohttp import web
+from msgspec.structs import replace
 
 from dynafs.api.operating.ring import RingStatus
 from dynafs.http.responses import json_response
@@ -22,7 +25,9 @@ class StatusRoutes:
 
     async def verdict(self, _: PlainCall) -> web.StreamResponse:
         """Return whether the data is safe, and what to do next."""
-        return json_response(await self._services.verdict(with_space=True))
+        services = self._services
+        status, rules = await asyncio.gather(services.verdict(with_space=True), services.lifecycle.waits.in_words())
+        return json_response(replace(status, waiting_rules=rules))
 
     async def space(self, _: PlainCall) -> web.StreamResponse:
         """Return what takes the space of the data directories."""

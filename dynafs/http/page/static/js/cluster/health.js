@@ -21,6 +21,7 @@ export function health(verdict) {
   const names = new Set(disks.flatMap((/** @type {{machine: string, nodes: string[]}} */ one) => [one.machine, ...one.nodes]));
   const lines = problems.map((/** @type {{text: string}} */ one) => sentence(one.text, names));
   if (!problems.length && census) lines.push(`The census found all replicas ${ago(census.finished_unix_ms)}.`);
+  for (const one of verdict.waiting_rules ?? []) lines.push(sentence(one, names));
   if (next_step) lines.push(sentence(`Next: ${next_step}`, names));
   return h(
     "section",

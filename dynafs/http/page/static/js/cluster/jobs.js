@@ -58,6 +58,7 @@ export function jobsSection(node, jobs, draw) {
 function row(node, job, draw) {
   /** @param {string} action @param {Record<string, number>} [query] */
   const order = async (action, query = {}) => {
+    if (job.name === "lifecycle" && action === "start" && !(await mayEndWaits())) return;
     await call("POST", `/v1/jobs/${job.name}/${action}`, { query: { node, ...query } }).catch(noteFailure);
     await draw();
   };
@@ -80,6 +81,14 @@ function row(node, job, draw) {
       h("button", { class: "plain square", onclick: () => order("start"), title: "Run now", "aria-label": `Run ${job.name} now` }, icon("retry")),
     ),
   );
+}
+
+/** Starting the job `lifecycle` ends the waits of all new rules. */
+async function mayEndWaits() {
+  const status = await call("GET", "/v1/status").catch(noteFailure);
+  if (!status?.waiting_rules?.length) return Boolean(status);
+  const text = "New lifecycle rules are waiting. This run ends their wait in all buckets, and what they delete may be gone for good. The settings of a bucket show how much is due.";
+  return ask({ title: "Start all waiting rules?", content: [h("p", {}, text)], submit: "Delete now", isDanger: true, read: () => true });
 }
 
 /** @param {Job} job @returns {string} */

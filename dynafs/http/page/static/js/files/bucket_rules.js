@@ -6,6 +6,7 @@ import { field as labelled } from "../fields.js";
 import { counted, size } from "../format.js";
 import { fate } from "./history/wording.js";
 import { editRules } from "./rule_editor.js";
+import { saveReviewed } from "./rule_waits.js";
 
 /** @typedef {import("./rule_editor.js").Rule} Rule */
 
@@ -25,6 +26,7 @@ export function editLifecycle(bucket, versioning) {
     setting: "lifecycle",
     title: "Lifecycle rules",
     text: `${effect} Days end at midnight UTC.`,
+    review: (rules, save) => saveReviewed(bucket, { rules }, save),
     create: (others) => ({ id: freeId(others) }),
     fields: (rule) => [
       input(rule, "id", "Name", { required: true, maxlength: 255 }),

@@ -19,6 +19,7 @@ import { readVersioning } from "./history/requests.js";
 import { editVersioning, versioningInLines } from "./history/settings.js";
 import { showUploads, uploadsInLines } from "./incomplete_uploads.js";
 import { editQuota } from "./quota.js";
+import { readWait, waitNotice } from "./rule_waits.js";
 import { editBucketTags } from "./tags.js";
 import { editWebsite, websiteInLines } from "./website.js";
 
@@ -79,7 +80,7 @@ export async function showBucketSettings({ view, route, session, signal }) {
     // Asked each time, since a new policy changes what this key may do.
     const { may } = await accessAt(bucket, "", signal);
     const shown = SETTINGS.filter(({ get }) => may(get));
-    const values = await readAll(bucket, shown, signal);
+    const [values, wait] = await Promise.all([readAll(bucket, shown, signal), may("s3:GetLifecycleConfiguration") ? readWait(bucket, signal) : null]);
     if (mine !== latest || signal.aborted) return;
     // A node of an earlier release, behind the same load balancer, says 404 to the routes that it lacks.
     const [first] = values.values();
@@ -88,7 +89,9 @@ export async function showBucketSettings({ view, route, session, signal }) {
       const found = values.get(below);
       const mayEdit = edit && put && (put === OPERATE ? isOperator : may(put));
       const button = mayEdit && h("button", { "aria-label": `${verb} ${title}`, onclick: () => edit(bucket, isOperator).catch(noteFailure).then(draw) }, icon("edit"), verb);
-      return row(title, found instanceof ApiError ? [h("p", { class: "bad" }, found.message)] : paragraphs(lines(found, values.get(""))), button);
+      const value = found instanceof ApiError ? [h("p", { class: "bad" }, found.message)] : paragraphs(lines(found, values.get("")));
+      const notice = below === "/lifecycle" && wait ? waitNotice(bucket, wait, mayEdit ? draw : null) : [];
+      return row(title, [...value, ...notice], button);
     });
     if (may("s3:DeleteBucket")) rows.push(deletionRow(bucket, values.get("")?.versioning));
     redraw(body, rows.length ? h("div", { class: "settings" }, rows) : h("div", { class: "empty" }, icon("lock"), h("h2", {}, "Your key may not see this bucket's settings")));

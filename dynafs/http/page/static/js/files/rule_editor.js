@@ -17,6 +17,7 @@ import { ask, note, noteFailure } from "../notes.js";
  * @property {(others: Rule[]) => Rule} create
  * @property {(rule: Rule) => HTMLElement[]} fields each with the name of its field in `data-field`
  * @property {(rule: Rule) => string} [effect] in words
+ * @property {(rules: Rule[], save: () => Promise<unknown>) => Promise<unknown>} [review] calls `save`, or throws
  * @property {boolean} [isOrdered]
  */
 
@@ -39,7 +40,8 @@ export async function editRules(bucket, kind) {
   const read = async () => {
     clearProblem(list);
     try {
-      return await call("PUT", path, { json: { rules }, headers: saved.headers });
+      const save = () => call("PUT", path, { json: { rules }, headers: saved.headers });
+      return await (kind.review ? kind.review(rules, save) : save());
     } catch (error) {
       throw error instanceof ApiError ? showProblem(list, error) : error;
     }

@@ -6,6 +6,7 @@ import { choice, field, select } from "../../fields.js";
 import { counted } from "../../format.js";
 import { ask, confirmByTyping, note, noteFailure } from "../../notes.js";
 import { finishDeletions } from "../changes.js";
+import { dueInWords, preview } from "../rule_waits.js";
 import { readVersioning } from "./requests.js";
 import { MODES, MODE_EFFECTS } from "./wording.js";
 
@@ -23,7 +24,9 @@ export async function editVersioning(bucket) {
   const read = async () => {
     const wanted = form.read();
     const act = () => save(bucket, saved, wanted);
-    const text = lastingEffects(saved, wanted);
+    const change = versioningChange(saved, wanted);
+    const due = change && dueInWords(await preview(bucket, change));
+    const text = [lastingEffects(saved, wanted), due].filter(Boolean).join(" ");
     if (!text) return act();
     if (await confirmByTyping({ title: "This cannot be undone", text, name: bucket, submit: "Confirm", act })) return true;
     throw new ApiError("Not confirmed.", 0, "not_confirmed");
@@ -108,15 +111,20 @@ function lastingEffects(saved, wanted) {
   return effects.join(" ");
 }
 
+/** @param {Versioning} saved @param {Versioning} wanted @returns {object | null} null if neither field differs */
+function versioningChange(saved, { status, keep_days }) {
+  const change = { ...(status !== saved.status && { status }), ...(keep_days !== saved.keep_days && { keep_days }) };
+  return Object.keys(change).length ? change : null;
+}
+
 /** Send only what has changed. @param {string} bucket @param {Versioning} saved is updated @param {Versioning} wanted */
 async function save(bucket, saved, wanted) {
   const path = `/v1/buckets/${encodeURIComponent(bucket)}`;
   const { status, keep_days, default_retention } = wanted;
   // Their notes have said what happens under the old settings.
   await finishDeletions();
-  const changesVersioning = status !== saved.status || keep_days !== saved.keep_days;
-  if (changesVersioning) {
-    const json = { ...(status !== saved.status && { status }), ...(keep_days !== saved.keep_days && { keep_days }) };
+  const json = versioningChange(saved, wanted);
+  if (json) {
     await call("PUT", `${path}/versioning`, { json });
     Object.assign(saved, { status, keep_days });
   }
@@ -124,7 +132,7 @@ async function save(bucket, saved, wanted) {
   try {
     await call("PUT", `${path}/object-lock`, { json: { default_retention } });
   } catch (error) {
-    if (changesVersioning && error instanceof ApiError) error.message = `Versioning is saved, but setting Object Lock failed. ${error.message}`;
+    if (json && error instanceof ApiError) error.message = `Versioning is saved, but setting Object Lock failed. ${error.message}`;
     throw error;
   }
   return true;

@@ -1,0 +1,134 @@
+"""An operator's pause of the jobs that delete by age. It holds for the whole cluster, and across restarts.
+
+Problem: each node deletes its own share and that of nodes that are down, so a pause of one node protects nothing. A
+node may be away when the order is given.
+
+Rule: each node stores the latest order for each job. An order goes to all nodes that are up, and to each that comes up.
+Before a node deletes, it compares its orders with those of a majority, and so meets one that has stored the pause.
+
+Alternatives: a flag in the ring state would bar a downgrade, and could not be set during a rolling upgrade.
+"""
+
+import asyncio
+import math
+from collections.abc import Mapping
+from contextlib import suppress
+
+import msgspec
+
+from dynafs.errors import ReadQuorumLost, WriteQuorumLost
+from dynafs.jobs.expiring import EXPIRING_JOBS
+from dynafs.jobs.job import Job, JobRegistry
+from dynafs.jobs.tasks import BoundedTasks
+from dynafs.membership.cluster import Cluster
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer, Clock, Store
+from dynafs.wire.messages.lifecycle import KnownPauses, PauseOrder, SharePauses
+from dynafs.wire.messages.operations import ControlJob
+
+PAUSES_FACT = "pauses"
+#: A node that has missed an order deletes for at most this long.
+CHECKED_S = 5.0
+#: Nothing expires for so long after a start, in which a time service can correct the clock.
+START_HOLD_S = 600.0
+_NO_ORDER = PauseOrder(0, is_paused=False)
+
+
+class Pauses:
+    """Holds back the expiring jobs of one node."""
+
+    def __init__(self, cluster: Cluster, store: Store, jobs: JobRegistry, clock: Clock) -> None:
+        self._cluster, self._store, self._jobs, self._clock = cluster, store, jobs, clock
+        self._orders: dict[str, PauseOrder] = {}
+        with suppress(msgspec.DecodeError):
+            self._orders = msgspec.json.decode(store.fact(PAUSES_FACT) or b"{}", type=dict[str, PauseOrder])
+        self._stored, self._storing = dict(self._orders), asyncio.Lock()
+        self.started_s, self._checked_s = clock.monotonic_s(), -math.inf
+        self.tasks = BoundedTasks("sharing of pauses", 8)
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Register the handler."""
+        dispatcher.register(SharePauses, lambda _, request, _body: self._serve(request))
+
+    def guard(self, job: Job) -> None:
+        """Hold a new job back as is due after a start."""
+        job.postpone(self.hold_s)
+        if self.is_paused(job.status.name):
+            job.pause()
+
+    @property
+    def hold_s(self) -> float:
+        """What is left of `START_HOLD_S`."""
+        return max(self.started_s + START_HOLD_S - self._clock.monotonic_s(), 0.0)
+
+    def defers(self, job: Job) -> bool:
+        """Return whether a run has come too soon after the start; another one is then planned."""
+        if job.is_requested or not self.hold_s:
+            return False
+        job.run_soon(self.hold_s)
+        return True
+
+    def is_paused(self, name: str) -> bool:
+        """Return whether the latest order for a job is a pause, as far as this node knows."""
+        return self._orders.get(name, _NO_ORDER).is_paused
+
+    async def order(self, name: str, *, is_paused: bool) -> None:
+        """Pause or resume a job on all nodes. Raises StoreError, and WriteQuorumLost if a majority may not know."""
+        cluster = self._cluster
+        await self._share()
+        number = max(self._orders.get(name, _NO_ORDER).number + 1, self._clock.wall_ms())
+        self._learn({name: PauseOrder(number, is_paused)})
+        reached, silent = await self._share()
+        older = filter(cluster.is_up, cluster.lacking(SharePauses, unknown="new"))
+        await cluster.ask_all(older, ControlJob(name, "pause" if is_paused else "resume"))
+        if is_paused and len(reached) < len(silent):
+            raise WriteQuorumLost(math.ceil((len(reached) + len(silent)) / 2), reached, silent, "unknown")
+
+    async def check(self) -> None:
+        """Learn of orders that this node has missed. Raises ReadQuorumLost without a majority."""
+        if self._clock.monotonic_s() - self._checked_s > CHECKED_S:
+            reached, silent = await self._share()
+            if len(reached) <= len(silent):
+                raise ReadQuorumLost((len(reached) + len(silent)) // 2 + 1, reached, silent)
+            self._checked_s = self._clock.monotonic_s()
+
+    def on_peer_up(self) -> None:
+        """Compare orders soon, if there ever was one."""
+        if self._orders and not self.tasks.is_full:
+            self.tasks.begin(self._tell())
+
+    async def _tell(self) -> None:
+        await self._share()
+
+    async def _share(self) -> tuple[list[str], dict[str, str]]:
+        """Return the members that have stored this node's orders or are too old to, and {each other one: why}."""
+        cluster = self._cluster
+        members = sorted({cluster.me, *cluster.required})
+        up = list(filter(cluster.is_up, members))
+        newer = [node for node in up if cluster.supports(node, SharePauses, unknown="new")]
+        asked = await cluster.ask_all(newer, SharePauses(dict(self._orders)))
+        for answer in asked.replies.values():
+            self._learn(answer.message.orders)
+        await self._save()
+        silent = {node: "silent" for node in members if node not in up} | asked.codes
+        return [node for node in members if node not in silent], silent
+
+    async def _serve(self, request: SharePauses) -> Answer[KnownPauses]:
+        self._learn(request.orders)
+        await self._save()
+        return Answer(KnownPauses(dict(self._orders)))
+
+    def _learn(self, orders: Mapping[str, PauseOrder]) -> None:
+        for name in EXPIRING_JOBS:
+            if (order := orders.get(name, _NO_ORDER)) > self._orders.get(name, _NO_ORDER):
+                self._orders[name] = order
+                if order.is_paused:
+                    self._jobs[name].pause()
+                else:
+                    self._jobs[name].resume()
+
+    async def _save(self) -> None:
+        async with self._storing:
+            if (orders := dict(self._orders)) != self._stored:
+                await self._store.put_fact(PAUSES_FACT, msgspec.json.encode(orders))
+                self._stored = orders

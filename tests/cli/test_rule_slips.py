@@ -1,0 +1,129 @@
+"""What `lifecycle`, `versioning`, `apply` and `jobs` say and ask before rules delete."""
+
+import json
+import time
+from datetime import date
+
+import pytest
+
+from dynafs.client import DynafsClient
+from dynafs.files.lifecycle import DAY_MS, Lifecycle, LifecycleRule
+from dynafs.system import SystemClock
+from tests.cli.in_process import dynafs
+from tests.cli.test_before_deleting import typed
+from tests.support.waiting import until
+
+DUE = "already due in logs: 2 objects (6 B); deleting them is final"
+SPEC = "[[buckets.logs.lifecycle]]\nexpire_days = 3\n"
+
+
+@pytest.fixture
+async def client(make_cluster, monkeypatch, tmp_path):
+    """Return the client of a node with objects of 20 days: two in `logs`, and one of two versions in `work`."""
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "spec.toml").write_text(SPEC)
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.launch("n1")
+    async with DynafsClient(cluster.url()) as opened:
+        await opened.make_bucket("work")
+        await opened.set_versioning("work", "enabled")
+        for bucket, path in (("logs", "a"), ("logs", "b"), ("work", "a"), ("work", "a")):
+            await opened.put(bucket, path, b"one")
+        await opened.set_lifecycle("logs", Lifecycle((LifecycleRule(id="rule-1", expire_days=30),)))
+        uptime_s = SystemClock.uptime_s
+        monkeypatch.setattr(SystemClock, "wall_ms", lambda _: time.time_ns() // 1_000_000 + 20 * DAY_MS)
+        monkeypatch.setattr(SystemClock, "uptime_s", lambda clock: uptime_s(clock) + 20 * DAY_MS / 1000)
+        yield opened
+
+
+async def said(client, line, code=0):
+    found, out, err = await dynafs(*line.split(" "), url=client.url)
+    assert found == code, err
+    return " ".join((out + err).split())
+
+
+async def until_left(client, bucket, wanted):
+    async def is_so():
+        return [one.path async for one in client.list_versions(bucket)] == wanted
+
+    await until(is_so)
+
+
+@pytest.mark.parametrize(
+    ("line", "bucket", "due", "left"),
+    [
+        ("lifecycle logs --expire-days 3", "logs", DUE, []),
+        ("apply -f spec.toml", "logs", DUE, []),
+        (
+            "versioning work --keep 3d",
+            "work",
+            "already due in work: 1 old version (3 B); deleting them is final",
+            ["a"],
+        ),
+    ],
+    ids=["lifecycle", "apply", "versioning"],
+)
+async def test_slip_is_counted_and_can_be_declined_cancelled_or_hurried(client, line, bucket, due, left):
+    before = (await client.bucket(bucket)).lifecycle
+    code, _, err = await typed(client, f"dynafs {line}", "n")
+    assert (code, due in err, "[y/N]" in err) == (1, True, True)
+    assert due in await said(client, f"{line} --dry-run --now")
+    assert (await client.bucket(bucket)).lifecycle == before
+
+    cancel = f"lifecycle {bucket} --cancel"
+    assert cancel in await said(client, line)
+    assert cancel in await said(client, "status")
+    await said(client, cancel)
+    assert (await client.bucket(bucket)).lifecycle == before
+    assert cancel not in await said(client, "status")
+
+    await said(client, line)
+    assert cancel not in await said(client, f"{line} --now")
+    await until_left(client, bucket, left)
+
+
+async def test_empty_prefix_works_with_a_warning(client):
+    assert "the rule is for the whole bucket" in await said(client, "lifecycle logs --prefix  --expire-days 3")
+
+
+async def test_nobody_is_asked_if_nothing_is_due(client):
+    code, _, err = await typed(client, "dynafs lifecycle logs --expire-days 25", "n")
+    assert (code, "[y/N]" in err, "waits until" in err) == (0, False, True)
+
+
+@pytest.mark.parametrize("option", ["--abort-uploads-days 1", "--noncurrent-days none"])
+async def test_disabled_rule_stays_disabled(client, option):
+    rule = LifecycleRule(id="off", is_enabled=False, expire_on=date(2020, 1, 1))
+    await client.set_lifecycle("logs", Lifecycle((rule,)))
+    await said(client, f"lifecycle logs {option}")
+    assert rule in (await client.bucket("logs")).lifecycle.rules
+
+
+async def test_now_starts_only_the_rule_that_the_command_names(client):
+    await said(client, "lifecycle logs --expire-days 3")
+    assert "waits until" in await said(client, "lifecycle logs --abort-uploads-days 1 --now")
+    assert "waits until" in await said(client, "lifecycle logs --prefix a --expire-days 3 --now")
+    await until_left(client, "logs", ["b"])
+
+
+async def test_count_follows_tags_and_says_when_it_is_cut_short(client, monkeypatch):
+    await client.put("logs", "tagged", b"12345")
+    await client.json("PUT", "/v1/tags/logs/tagged", dict, data=b'{"tags": {"a": "b"}}')
+    await client.set_lifecycle("logs", Lifecycle((LifecycleRule(id="a", tags={"a": "b"}, expire_on=date(2020, 1, 1)),)))
+    monkeypatch.setattr("dynafs.expiry.due_count.PAGE_ROWS", 1)
+    due = json.loads(await said(client, "lifecycle logs --dry-run --json"))["due"]
+    assert (due["objects"], due["size_bytes"], due["is_complete"]) == (1, 5, True)
+    monkeypatch.setattr("dynafs.expiry.due_count.COUNT_S_MAX", 0)
+    assert "not all of logs could be counted" in await said(client, "lifecycle logs --dry-run")
+
+
+async def test_pause_shows_in_the_status_and_only_a_start_ends_waits(client):
+    await said(client, "jobs --pause expiry")
+    assert "is paused" in await said(client, "lifecycle logs --expire-days 3")
+    status = json.loads((await dynafs("status", "--json", url=client.url))[1])
+    assert status["problems"][0]["text"] == "the job lifecycle is paused: lifecycle rules delete nothing"
+    assert "--start" not in status["next_step"]
+    await said(client, "jobs --resume expiry")
+    assert "--cancel" in await said(client, "status")
+    await said(client, "jobs --start lifecycle")
+    await until_left(client, "logs", [])
