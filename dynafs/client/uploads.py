@@ -56,7 +56,7 @@ class UploadCalls(Connection):
                 yield upload
 
     async def abort_upload(self, upload_id: str, *, idle_s: int | None = None) -> None:
-        """Delete an upload and its parts. idle_s: only if it is incomplete, and has got no part for so long."""
+        """Delete an incomplete upload and its parts. idle_s: only if it has got no part for so long."""
         query = {} if idle_s is None else {"idle_s": str(idle_s)}
         async with self.request("DELETE", _path(upload_id), statuses=(204,), query=query):
             return

@@ -70,6 +70,8 @@ class TimeLimits:
         self.scan_page_s = self.request_s / 4
         #: For storing the record of an attempt. After that, another node may soon take the attempt for ended.
         self.attempt_start_s = _attempt_s(self.request_s) / 2
+        #: For noting the completion of an upload in its record, and committing the file.
+        self.completion_s = DECIDED_DEADLINES * self.request_s
         #: How long a survey of stray records counts: a restored disk, which can bring strays back, waits longer.
         self.survey_s = self.request_s
 
@@ -134,6 +136,11 @@ class TimeLimits:
     def attempt_s(self) -> float:
         """Until a commit of any node has ended, also at the owner to which it was forwarded."""
         return _attempt_s(self.longest_request_s)
+
+    @property
+    def completed_s(self) -> float:
+        """Until any node has given up the completion of an upload, and a commit of its last moment has ended."""
+        return DECIDED_DEADLINES * self.longest_request_s + self.attempt_s
 
     @property
     def intent_s(self) -> float:

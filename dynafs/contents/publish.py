@@ -19,6 +19,7 @@ from dynafs.errors import (
     DynafsError,
     KeyReused,
     LockNotEnabled,
+    NotFound,
     PreconditionFailed,
     QuotaExceeded,
     RequestUnderWay,
@@ -49,7 +50,8 @@ class WriteTarget(NamedTuple):
     replaces nothing and a delete everything. is_renamed: another name of this bucket is deleted for it, which may free
     quota. lock: of the new version. marks_missing: the bucket is versioned, and a delete adds a marker even if
     there is no file. is_restored: see `Quotas.check`. event: the name of a stored file's event, empty if neither that
-    nor a delete has one. is_joined: it is made of the parts of an upload.
+    nor a delete has one. is_joined: it is made of the parts of an upload. guard: runs the commit of a draft, or raises
+    to refuse it.
     """
 
     name: FileName
@@ -66,6 +68,7 @@ class WriteTarget(NamedTuple):
     event: str = ""
     actor: FindActor = Actor
     is_joined: bool = False
+    guard: Callable[[Version, Commit], Awaitable[Receipt]] | None = None
 
 
 class Held(NamedTuple):
@@ -160,9 +163,10 @@ class Publisher:
         self, target: WriteTarget, draft: Version, lease: Lease | None, context: Awaitable[Context] | None
     ) -> Receipt:
         await self._check_quota(target, draft.size_bytes)
-        if lease is None:
-            return await self._offer(target, draft, context)
-        return await lease.commit(partial(self._offer, target, draft, context), target.policy)
+        offer = partial(self._offer, target, draft, context)
+        if target.guard is not None:
+            offer = partial(target.guard, draft, offer)
+        return await (offer() if lease is None else lease.commit(offer, target.policy))
 
     def _offer(self, target: WriteTarget, draft: Version, context: Awaitable[Context] | None) -> Awaitable[Receipt]:
         if target.condition is not None:
@@ -203,6 +207,7 @@ def _is_not_written(error: DynafsError) -> bool:
         error,
         PreconditionFailed
         | KeyReused
+        | NotFound
         | QuotaExceeded
         | RequestUnderWay
         | LockNotEnabled

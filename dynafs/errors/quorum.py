@@ -86,15 +86,14 @@ class Replaced(NewerStored):
 
 
 class OutcomeUnknown(DynafsError):
-    """Owners received the conditional write, and other writes since then hide whether it took effect."""
+    """Owners received the conditional write, and other writes since then hide whether it took effect. Or an upload
+    was aborted after an interrupted completion, which may have stored the object."""
 
     code = "outcome_unknown"
 
-    def __init__(self) -> None:
-        super().__init__(
-            "other writes hide whether this one took effect before them; read the object before you repeat it",
-            outcome="unknown",
-        )
+    def __init__(self, message: str = "") -> None:
+        hidden = "other writes hide whether this one took effect before them; read the object before you repeat it"
+        super().__init__(message or hidden, outcome="unknown")
 
 
 class SessionBehind(DynafsError):

@@ -211,13 +211,7 @@ class BucketPass:
         one = OpenUpload(*entry.path.split("\0")[1:])
         due = partial(Lifecycle.upload_due, path=one.path, began_ms=self._services.counted_ms(one.began_unix_ms))
         expired = Expired(EXPIRE_UPLOAD, FileName(self._bucket, one.path), one.upload_id)
-        return _Item(entry, due, lambda _: self._abort(one.upload_id), expired, UPLOAD_WEIGHT)
-
-    async def _abort(self, upload_id: str) -> None:
-        """Delete an upload unless it is complete."""
-        if (await self._services.uploads.find(upload_id)).result:
-            raise NotFound("upload", upload_id)
-        await self._services.uploads.abort(upload_id)
+        return _Item(entry, due, lambda _: self._services.uploads.abort(one.upload_id), expired, UPLOAD_WEIGHT)
 
     async def _versions(self, after: str) -> _Pages:
         buckets, bucket = self._services.buckets, self._bucket

@@ -20,7 +20,8 @@ from dynafs.jobs.cluster_throttle import ClusterThrottle
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.peer_clocks import PeerClocks
-from dynafs.multipart.upload_sessions import LIFETIME_S, began_ms_of, unfinished_upload
+from dynafs.multipart.upload_records import LIFETIME_S, unfinished_upload
+from dynafs.multipart.upload_sessions import began_ms_of
 from dynafs.ports import Store
 from dynafs.quorum import QuorumPolicy
 

@@ -1,5 +1,6 @@
 """A file that is written in parts while its size is unknown."""
 
+from contextlib import suppress
 from secrets import token_hex
 
 from dynafs.api.uploads import NewUpload
@@ -46,4 +47,5 @@ class PartWriter:
     async def abort(self) -> None:
         """Delete the parts. Raises OSError."""
         if self._upload_id:
-            await self._session.run(self._path, lambda client: client.abort_upload(self._upload_id))
+            with suppress(FileNotFoundError):  # a completion whose response was lost has deleted them
+                await self._session.run(self._path, lambda client: client.abort_upload(self._upload_id))

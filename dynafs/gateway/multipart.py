@@ -7,7 +7,8 @@ from dynafs.gateway.planner import Planner
 from dynafs.gateway.requests import Write
 from dynafs.multipart.open_uploads import OpenUploads
 from dynafs.multipart.part_choice import EVERY_PART, Completion
-from dynafs.multipart.upload_sessions import UploadSession, UploadSessions
+from dynafs.multipart.upload_records import UploadSession
+from dynafs.multipart.upload_sessions import UploadSessions
 from dynafs.ports import Clock
 
 

@@ -17,37 +17,34 @@ import asyncio
 import hashlib
 from collections.abc import AsyncIterator, Sequence
 from contextlib import aclosing, suppress
+from functools import partial
 
 import msgspec
 
 from dynafs.catalog.listing import ListingReader
-from dynafs.causality import Context
 from dynafs.contents.assembly import Assembly, AssemblyServices
 from dynafs.contents.chunker import BodyInfo, EncryptionPlan, UploadPlan
-from dynafs.contents.file_keys import FileKeys, customer_file_key
-from dynafs.contents.outcomes import RequestKey
+from dynafs.contents.file_keys import FileKeys
 from dynafs.contents.publish import Recheck, WriteTarget
 from dynafs.contents.upload import Uploader
 from dynafs.coordinator.commit import UNSTAMPED
-from dynafs.errors import DynafsError, NotFound, RequestInvalid, RequestUnderWay
+from dynafs.coordinator.forwarding import Receipt
+from dynafs.errors import DynafsError, NotFound, OutcomeUnknown, PreconditionFailed, RequestInvalid, RequestUnderWay
 from dynafs.files import FileName, Version, VersionKind
 from dynafs.files.acls import kept_private
-from dynafs.files.envelope import Envelope
-from dynafs.files.file_key import FileKey
-from dynafs.files.history.locks import Lock
 from dynafs.files.layout import RUNS_MAX
 from dynafs.files.name import UPLOADS_BUCKET
+from dynafs.files.notifications import COMPLETE
 from dynafs.files.version import CHECKSUM_FIELDS, ETAG_DIGEST
 from dynafs.jobs.tasks import BoundedTasks, gather_bounded
 from dynafs.membership.cluster import Cluster
-from dynafs.membership.last_run import LastRun
+from dynafs.multipart.arbiter import CHANGES_MAX, COMPLETION, Arbiter, completion_key
 from dynafs.multipart.joining import Joiner
 from dynafs.multipart.part_choice import EVERY_PART, Completion, ListedPart, choose_parts
 from dynafs.multipart.stored_parts import PARTS_AT_ONCE, PartReader
+from dynafs.multipart.upload_records import StoredUpload, UploadRecords, UploadSession
 from dynafs.quorum import QuorumPolicy
 
-#: Seconds after which what is left of an upload is deleted.
-LIFETIME_S = 7 * 24 * 3600
 PARTS_MAX = 10_000
 #: Uploads of a deleted bucket whose parts are listed at once.
 LISTINGS_AT_ONCE = 8
@@ -60,65 +57,9 @@ ID_TIME_SIZE_BYTES, ID_RANDOM_SIZE_BYTES = 6, 6
 CLEANUPS_MAX = 16
 
 
-class UploadSession(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """An upload in parts: the file it will be.
-
-    metadata: as in `Version`. has_md5_etags: whether the ETags of its parts are their MD5, and that of the file is made
-    of them as in S3. checksum_algorithm: that all parts have, in lower case, empty if they may differ. is_listed:
-    whether `OpenUploads` lists it. result: the stamp of its version once it is complete. lock: of that version, None
-    if the client asked for none. envelope: with the key of all parts, if they are encrypted.
-    """
-
-    bucket: str
-    path: str
-    content_type: str
-    metadata: dict[str, str] = {}
-    chunk_size_bytes: int
-    began_unix_ms: int
-    has_md5_etags: bool = False
-    checksum_algorithm: str = ""
-    is_listed: bool = False
-    result: str = ""
-    stored_on: list[str] = []
-    size_bytes: int = 0
-    etag: str = ""
-    lock: Lock | None = None
-    version_id: str = ""
-    envelope: Envelope | None = msgspec.field(default=None, name="seal")  # as sessions are stored
-
-    @property
-    def keeps_checksums(self) -> bool:
-        """Whether parts keep theirs. Those under a customer's key do only if the completion will bring that key."""
-        return self.envelope is None or not self.envelope.has_customer_key or bool(self.checksum_algorithm)
-
-    def checksum_key(self, customer_key: bytes | None) -> FileKey | None:
-        """Check the key of a completion or a listing of parts, which need one only for encrypted checksums; return what
-        reveals these. Raises like `customer_file_key`."""
-        return customer_file_key(self.envelope, customer_key) if customer_key or self.checksum_algorithm else None
-
-    @property
-    def name(self) -> FileName:
-        """The file that the upload will be."""
-        return FileName(self.bucket, self.path)
-
-
-_decoder = msgspec.msgpack.Decoder(UploadSession)
-
-
 def began_ms_of(upload_id: str) -> int:
     """Return when an upload began. The name of a part will do as well."""
     return int(upload_id[: 2 * ID_TIME_SIZE_BYTES], 16)
-
-
-def unfinished_upload(name: FileName, version: Version) -> UploadSession | None:
-    """Return the upload that a record stands for, if it is one and was not completed."""
-    if name.bucket != UPLOADS_BUCKET or not name.path.isalnum():
-        return None
-    try:
-        session = _decoder.decode(version.inline or b"")
-    except msgspec.DecodeError:
-        return None
-    return None if session.result else session
 
 
 class UploadSessions:
@@ -132,11 +73,12 @@ class UploadSessions:
         lister: ListingReader,
         policy: QuorumPolicy,
         keys: FileKeys,
-        last_run: LastRun,
+        records: UploadRecords,
+        arbiter: Arbiter,
     ) -> None:
         """policy: quorum of the records of uploads."""
         self._services, self._uploader, self._lister, self._policy = assembly, uploader, lister, policy
-        self._keys, self._last_run = keys, last_run
+        self._keys, self._records, self._arbiter = keys, records, arbiter
         self._reader = PartReader(cluster, assembly.files, policy, assembly.inline_limit_bytes)
         self.cleanups = BoundedTasks("deletion of uploaded parts", CLEANUPS_MAX)
 
@@ -145,7 +87,7 @@ class UploadSessions:
         await self._services.quotas.check(session.name, 0, self._policy)
         began = session.began_unix_ms.to_bytes(ID_TIME_SIZE_BYTES, "big")
         upload_id = (began + self._services.clock.random_bytes(ID_RANDOM_SIZE_BYTES)).hex()
-        await self._store(upload_id, session)
+        await self._records.store(upload_id, session)
         if session.is_listed:
             entry = Version(UNSTAMPED, VersionKind.FILE, inline=b"")
             await self._services.committer.commit(
@@ -155,21 +97,7 @@ class UploadSessions:
 
     async def find(self, upload_id: str) -> UploadSession:
         """Return an upload. Raises NotFound, also for one that has expired, and QuorumError."""
-        return (await self._read(upload_id))[0]
-
-    async def _read(self, upload_id: str) -> tuple[UploadSession, Context]:
-        """Return an upload, and the context of its record. Raises like `find`."""
-        try:
-            record = await self._services.files.read(FileName.of_upload(upload_id), self._policy)
-        except NotFound:
-            raise NotFound("upload", upload_id) from None
-        version = record.files[0]
-        assert version.inline is not None
-        session = _decoder.decode(version.inline)
-        if self._last_run.counted_ms(session.began_unix_ms) + LIFETIME_S * 1000 <= self._services.clock.wall_ms():
-            # Its parts are being deleted, in any order.
-            raise NotFound("upload", upload_id)
-        return session, record.context
+        return (await self._records.read(upload_id)).session
 
     async def put_part(
         self,
@@ -264,16 +192,18 @@ class UploadSessions:
         if session.result:
             return session
         self._keys.keyring.check_not_given_up(session.envelope)
+        guard = partial(self._arbiter.commit, upload_id, target)
+        joined = self._once(upload_id, target)._replace(is_joined=True, guard=guard)
         try:
             stored = await self.parts(upload_id)
             chosen = choose_parts(stored, wanted)
-            async with Assembly(self._services, self._once(upload_id, target)._replace(is_joined=True)) as assembly:
+            async with Assembly(self._services, joined) as assembly:
                 draft = await self._draft(assembly, upload_id, session, chosen)
                 described = wanted.describe([part if key is None else key.revealed(part) for _, part in chosen])
                 draft = msgspec.structs.replace(draft, metadata={**draft.metadata, **described})
                 draft = draft if key is None else key.concealed(draft, self._services.clock.random_bytes)
                 # Parts are deleted after the upload's record has changed: while it has not, the list was complete.
-                current, context = await self._read(upload_id)
+                current = await self.find(upload_id)
                 if current.result:
                     return current
                 receipt = await assembly.commit(draft)
@@ -287,42 +217,59 @@ class UploadSessions:
             if target.request is not None:
                 raise
             # The key is that of `_once`.
-            raise RequestUnderWay("the completion of this upload") from None
-        version = receipt.version
-        done = msgspec.structs.replace(
-            session,
-            result=version.client_stamp,
-            stored_on=receipt.stored_on,
-            size_bytes=version.size_bytes,
-            etag=version.etag,
-            version_id=version.version_id,
-        )
+            raise RequestUnderWay(COMPLETION) from None
+        done = session.completed(receipt)
         try:
-            await asyncio.gather(self._store(upload_id, done, context), self._delist(upload_id, session))
+            await self._finish(upload_id, done, [number for number, _ in stored])
         except DynafsError:
             # The file is there. Its parts stay until they expire, so that the client can ask again.
-            if (request := self._once(upload_id, target).request) is not None and not request.keeps_result:
+            if (request := joined.request) is not None and not request.keeps_result:
                 await self._services.outcomes.keep_result(request, receipt)
-            return done
-        if not self.cleanups.is_full:
-            self.cleanups.begin(self._delete_parts(upload_id, [number for number, _ in stored]))
         return done
+
+    async def _finish(self, upload_id: str, done: UploadSession, numbers: Sequence[int]) -> None:
+        """Store the result of an upload, and begin to delete its parts."""
+        await asyncio.gather(self._records.store(upload_id, done), self._delist(upload_id, done))
+        if not self.cleanups.is_full:
+            self.cleanups.begin(self._delete_parts(upload_id, numbers))
 
     def _once(self, upload_id: str, target: WriteTarget) -> WriteTarget:
         """Return the target of a completion with a request key, unless the client has sent one. The upload's record
         keeps the result."""
         if target.request is not None or target.policy.is_available:
             return target
-        return target._replace(request=RequestKey.of("", upload_id, "complete")._replace(keeps_result=False))
+        return target._replace(request=completion_key(upload_id))
 
     async def abort(self, upload_id: str) -> None:
-        """Delete an upload and its parts. Raises NotFound, QuorumError."""
-        session = await self.find(upload_id)
+        """Delete an upload and its parts. If this returns, the upload has not become a file and never will.
+
+        Raises NotFound, also if it is complete, RequestUnderWay, QuorumError, and OutcomeUnknown if it was deleted
+        after a completion that may have taken effect.
+        """
+        for _ in range(CHANGES_MAX):
+            with suppress(PreconditionFailed):
+                return await self._abort(await self._arbiter.wait_for_attempts(upload_id))
+        raise RequestUnderWay(COMPLETION)
+
+    async def _abort(self, stored: StoredUpload) -> None:
+        upload_id, session = stored.id, stored.session
         numbers = [number for number, _ in await self.parts(upload_id)]
+        if (found := await self._arbiter.committed(session)) is not None:
+            version, policy = found
+            target = WriteTarget(session.name, policy, event=COMPLETE)
+            await self._services.publisher.announce_again(target, version.upload_id)
+            await self._finish(upload_id, session.completed(Receipt(version, [])), numbers)
+            raise NotFound("upload", upload_id)
         # First the upload, so that none can be completed with some of its parts.
-        await self._services.files.delete(FileName.of_upload(upload_id), self._policy)
+        await self._records.delete(stored)
         await self._delist(upload_id, session)
         await self._delete_parts(upload_id, numbers)
+        await self._arbiter.check_older_nodes(upload_id)
+        if not await self._arbiter.is_unwritten(session):
+            raise OutcomeUnknown(
+                "the upload is deleted, but an interrupted completion may have stored the object; "
+                "read it when all nodes are up"
+            )
 
     async def end_all(self, bucket: str) -> None:
         """Delete the listed uploads of a bucket that is being deleted: the next bucket of this name may belong to
@@ -374,11 +321,6 @@ class UploadSessions:
             UNSTAMPED, VersionKind.FILE, content_type=session.content_type, metadata=metadata, envelope=envelope
         )
         return contents._replace(size_bytes=sum(part.size_bytes for _, part in chosen)).added_to(draft, etag)
-
-    async def _store(self, upload_id: str, session: UploadSession, context: Context | None = None) -> None:
-        inline = msgspec.msgpack.encode(session)
-        draft = Version(UNSTAMPED, VersionKind.FILE, size_bytes=len(inline), inline=inline)
-        await self._services.committer.commit(FileName.of_upload(upload_id).key, draft, self._policy, context)
 
     async def _delist(self, upload_id: str, session: UploadSession) -> None:
         if session.is_listed:

@@ -59,9 +59,11 @@ from dynafs.events.feed import EventFeed
 from dynafs.events.intents import IntentJudge
 from dynafs.events.pages import Pages
 from dynafs.events.queues import Queues
+from dynafs.multipart.arbiter import Arbiter
 from dynafs.multipart.incomplete_uploads import IncompleteUploads
 from dynafs.multipart.open_uploads import OpenUploads
 from dynafs.multipart.unlisted_uploads import UnlistedUploads
+from dynafs.multipart.upload_records import UploadRecords
 from dynafs.multipart.upload_sessions import UploadSessions
 from dynafs.replica.promises import PromiseBook
 from dynafs.services.ground import Ground, GroundServices
@@ -173,8 +175,10 @@ class RequestServices(GroundServices):
         self.keyring = Keyring(self.cluster, self.register, self.bucket_settings, self.settings)
         self.blocked_encryption = BlockedEncryption(self.bucket_settings, self.upgrade)
         self.file_keys = FileKeys(self.keyring, self.blocked_encryption, self.upgrade, clock)
+        records = UploadRecords(self.assembly, self.own_quorum, self.last_run)
+        arbiter = Arbiter(self.cluster, records, self.records, self.outcomes, self.buckets.quorum_of, self.clock)
         self.uploads = UploadSessions(
-            self.cluster, self.assembly, self.uploader, self.lister, self.own_quorum, self.file_keys, self.last_run
+            self.cluster, self.assembly, self.uploader, self.lister, self.own_quorum, self.file_keys, records, arbiter
         )
         self.open_uploads = OpenUploads(self.lister, self.own_quorum)
         unlisted = UnlistedUploads(self.cluster, self.lister, self.uploads, self.own_quorum)

@@ -10,7 +10,7 @@ from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import DynafsError, NotFound, RequestInvalid
 from dynafs.files import FileName, Version, VersionKind
 from dynafs.gateway import Attributes, BodyInfo, CopySource, Write
-from dynafs.multipart.upload_sessions import UploadSession
+from dynafs.multipart.upload_records import UploadSession
 from dynafs.services import Services
 from dynafs.sim.checks.history import History
 from dynafs.sim.client import CLIENT_DELAY_S, SimClient, Target, pieces_of
@@ -59,6 +59,7 @@ async def put_in_parts(
         await asyncio.sleep(max(abort_after_s, 0.0))
         with suppress(DynafsError, TimeoutError):
             await client.ask(nodes[-1], lambda services: services.multipart.abort(upload_id))
+            history.aborted.append((target.name, value))
 
     try:
         upload_id, session = await client.ask(nodes[0], partial(begin_upload, target=target, value=value))

@@ -140,7 +140,7 @@ async def test_uploads_are_aborted_together_with_their_parts_in_batches(cluster)
     await cluster.fill(UPLOADS_BUCKET, [FileName.of_part(begun[0][0], number).path for number in range(1, 301)])
     cluster.world.sleep(days=3)
     round_trips, _ = await cost(cluster, scheduled(cluster, 45))
-    assert round_trips < 40
+    assert round_trips < 55
     assert await left(cluster, UPLOADS_BUCKET) == []
 
 

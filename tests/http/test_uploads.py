@@ -13,7 +13,7 @@ from dynafs.contents.chunker import BodyInfo
 from dynafs.files import FileName
 from dynafs.http.download import whole
 from dynafs.multipart import joining
-from dynafs.multipart.upload_sessions import LIFETIME_S
+from dynafs.multipart.upload_records import LIFETIME_S
 from dynafs.storage.index.stored import stored_record
 from dynafs.wire.segments import chunk_id_of
 from tests.support.clocks import let_time_pass
@@ -375,3 +375,35 @@ async def test_upload_aborted_during_completion_makes_no_file(cluster, session, 
         assert response.status == 404
     async with session.get(cluster.file_url("films/a")) as response:
         assert response.status == 404
+
+
+async def status_of(request) -> int:
+    async with request as response:
+        return response.status
+
+
+@pytest.mark.parametrize("headers", [{}, {"Idempotency-Key": "one"}, {"If-None-Match": "*"}], ids=str)
+async def test_abort_just_before_the_commit_wins(cluster, session, bucket, monkeypatch, headers) -> None:
+    """The completion has read the upload and all its parts by then."""
+    upload = await begin(session, cluster.url(), "a")
+    await put(session, cluster.url(), upload["id"], 1, contents(2 * CHUNK))
+    path, aborts = f"/v1/uploads/{upload['id']}", []
+
+    async def abort(*_: object, **__: object) -> None:
+        aborts.append(await status_of(session.delete(cluster.url("n2") + path)))
+
+    monkeypatch.setattr(cluster.nodes["n1"].services.quotas, "check", abort)
+    completion = await status_of(session.post(f"{cluster.url()}{path}/complete", headers=headers))
+    assert (aborts, completion) == ([204], 404)
+    assert await status_of(session.get(cluster.file_url("films/a"))) == 404
+
+
+async def test_only_an_incomplete_upload_can_be_aborted(cluster, session, bucket) -> None:
+    """A complete one keeps its result for retries. One whose condition has failed is still open."""
+    for completion, abort, retry in (201, 404, 201), (412, 204, 404):
+        upload = await begin(session, cluster.url(), "a")
+        await put(session, cluster.url(), upload["id"], 1, contents(CHUNK))
+        url, headers = f"{cluster.url()}/v1/uploads/{upload['id']}", {"If-None-Match": "*"}
+        assert await status_of(session.post(f"{url}/complete", headers=headers)) == completion
+        assert await status_of(session.delete(url)) == abort
+        assert await status_of(session.post(f"{url}/complete", headers=headers)) == retry

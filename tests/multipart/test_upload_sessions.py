@@ -13,7 +13,7 @@ from dynafs.files import FileName, Version
 from dynafs.http.download import whole
 from dynafs.multipart.open_uploads import OpenUpload
 from dynafs.multipart.part_choice import Completion, WantedPart
-from dynafs.multipart.upload_sessions import UploadSession
+from dynafs.multipart.upload_records import UploadSession
 from dynafs.services import Services
 from tests.support.local_cluster import shares_cluster
 

@@ -31,7 +31,7 @@ from dynafs.http.access.conditions import (
     tag_facts,
 )
 from dynafs.http.access.permit import Permit
-from dynafs.multipart.upload_sessions import UploadSession
+from dynafs.multipart.upload_records import UploadSession
 from dynafs.services import Services
 
 USER_AGENT_SIZE_MAX = 128

@@ -39,7 +39,8 @@ from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call
 from dynafs.http.upload_headers import check_content_type, check_user_metadata, expected_digests
 from dynafs.multipart.open_uploads import OpenUpload
-from dynafs.multipart.upload_sessions import LIFETIME_S, PARTS_MAX, UploadSession
+from dynafs.multipart.upload_records import LIFETIME_S, UploadSession
+from dynafs.multipart.upload_sessions import PARTS_MAX
 from dynafs.services import Services
 
 ID_PATTERN = re.compile(r"[0-9a-f]{24}")

@@ -10,6 +10,7 @@ from dynafs.files.name import SYSTEM_BUCKETS, common_prefix
 from dynafs.ring import file_hash
 from dynafs.ring.fragments import is_fragment, slot_of, stripe_of
 from dynafs.ring.transition import Step
+from dynafs.sim.checks.aborts import AbortsHold
 from dynafs.sim.checks.history import History, LooseWrite, SeenListing
 from dynafs.sim.checks.leftovers import leftovers
 from dynafs.sim.checks.linearizability import Operation, first_violation, is_linearizable
@@ -319,6 +320,7 @@ def all_checkers(faults: Sequence[str]) -> list[Checker]:
         NothingLost(),
         AvailableKept(),
         MovedFilesKept(),
+        AbortsHold(),
         StampsOrdered(),
         ListingsComplete(),
         VersionsKept(),

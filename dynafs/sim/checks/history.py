@@ -59,6 +59,8 @@ class History:
     locked: set[str] = field(default_factory=set)
     #: {value: the names between which clients move its file}; these are not among `files`
     moved: dict[str, list[FileName]] = field(default_factory=dict)
+    #: (file, value) of the multipart uploads whose abort was acknowledged
+    aborted: list[tuple[str, str]] = field(default_factory=list)
     #: {bucket: the URLs that get all its events}
     subscribed: dict[str, list[str]] = field(default_factory=dict)
     #: {kind of outcome: count}, for the summary

@@ -6,6 +6,7 @@ checkers (`run.settle`, `checkers`). Those in `majorities` bring their own check
 """
 
 from dynafs.sim.scenarios import (
+    aborts,
     absence,
     advice,
     aging,
@@ -74,6 +75,7 @@ from dynafs.sim.scenarios.stage import SCENARIOS, run_scenario
 
 __all__ = [
     "SCENARIOS",
+    "aborts",
     "absence",
     "advice",
     "aging",

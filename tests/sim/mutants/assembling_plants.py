@@ -9,8 +9,10 @@ from dynafs.contents.lease import Lease
 from dynafs.contents.publish import WriteTarget
 from dynafs.contents.references import ReferenceNotifier
 from dynafs.coordinator.forwarding import Receipt
-from dynafs.files import FileName
+from dynafs.files import FileName, Version
 from dynafs.gateway.planner import Planner
+from dynafs.multipart.arbiter import Arbiter
+from dynafs.multipart.upload_records import StoredUpload, UploadRecords, UploadSession
 from dynafs.multipart.upload_sessions import UploadSessions
 from dynafs.quorum import QuorumPolicy, WriteFold
 
@@ -45,8 +47,29 @@ async def _commit_without_limit(self: Lease, commit: Callable[[], Awaitable[Rece
     return await _commit_in_time(self, lambda: asyncio.shield(commit()), policy)
 
 
+async def _commit_unnoted(
+    self: Arbiter, upload_id: str, target: WriteTarget, draft: Version, commit: Callable[[], Awaitable[Receipt]]
+) -> Receipt:
+    """Commit the file of an upload without an attempt in its record."""
+    return await commit()
+
+
+async def _delete_whatever_it_holds(self: UploadRecords, stored: StoredUpload) -> None:
+    """Abort an upload although a completion has begun since it was read."""
+    await self._services.files.delete(FileName.of_upload(stored.id), self._policy)
+
+
+async def _trust_the_quorum(self: Arbiter, session: UploadSession) -> bool:
+    """Take an interrupted completion for failed because a read does not find its version."""
+    return True
+
+
 ASSEMBLING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "upload-completed-twice": [(UploadSessions, "_once", _write_again)],
+    "completion-without-attempt": [(Arbiter, "commit", _commit_unnoted)],
+    "abort-without-condition": [(UploadRecords, "delete", _delete_whatever_it_holds)],
+    "abort-does-not-wait": [(Arbiter, "_is_under_way", lambda *_: False)],
+    "abort-trusts-a-quorum": [(Arbiter, "is_unwritten", _trust_the_quorum)],
     "copy-without-references": [(ReferenceNotifier, "unconfirmed", _refer_to_nothing)],
     "commit-without-deadline": [(Lease, "commit", _commit_whenever)],
     "overdue-commit-goes-on": [(Lease, "commit", _commit_without_limit)],

@@ -8,7 +8,7 @@ from functools import partial
 from aiohttp import web
 
 from dynafs.api.headers import ATTRIBUTES_IN_BODY
-from dynafs.errors import NotFound, RangeNotSatisfiable, VersionIsMarker
+from dynafs.errors import NotFound, OutcomeUnknown, RangeNotSatisfiable, VersionIsMarker
 from dynafs.files import Version
 from dynafs.files.conditions import parse_date
 from dynafs.files.ranges import ByteRange
@@ -48,7 +48,8 @@ from dynafs.http.s3.unsupported import check_write
 from dynafs.http.s3.versions import SOURCE_VERSION_HEADER, new_version_field, reading_copy_source, version_field
 from dynafs.multipart.open_uploads import OpenUpload
 from dynafs.multipart.part_choice import Completion, WantedPart
-from dynafs.multipart.upload_sessions import PARTS_MAX, UploadSession
+from dynafs.multipart.upload_records import UploadSession
+from dynafs.multipart.upload_sessions import PARTS_MAX
 from dynafs.services import Services
 
 UPLOAD_ID = re.compile(r"[0-9a-f]{24}")
@@ -202,7 +203,11 @@ class MultipartOperations:
         initiated = call.headers.get("X-Amz-If-Match-Initiated-Time")
         if initiated is not None and parse_date(initiated, time.time()) != session.began_unix_ms // 1000:
             raise S3Error("PreconditionFailed", "x-amz-if-match-initiated-time: the upload began at another time")
-        await self._uploads.abort(upload_id)
+        try:
+            await self._uploads.abort(upload_id)
+        except OutcomeUnknown:
+            # In S3, this answer stands for both an aborted and a completed upload.
+            raise NotFound("upload", upload_id) from None
         return web.Response(status=204)
 
     async def list_parts(self, call: S3Call) -> web.StreamResponse:
