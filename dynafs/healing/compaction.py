@@ -11,8 +11,9 @@ With compression, chunks are compressed as they move, and a segment is also rewr
 a quarter of it. The open segment is included once no new chunk arrives. What it held joins the other moved chunks, so
 pauses leave no small files behind, and nothing is compressed twice.
 
-A conversion is meant to save space, but may leave a segment mostly live. So compaction owes it the bytes that it has
-dropped, and rewrites the emptiest segments until as many are freed.
+A conversion or a ring change is meant to make room, but may leave a segment mostly live. So compaction owes the bytes
+that conversion and handoff have dropped, and rewrites the emptiest segments until as many are freed. Handoff thins out
+all segments evenly, so this waits until it is done; else each would be rewritten many times.
 
 The store keeps count of what each segment holds, so a run reads only the segments that it samples or rewrites.
 
@@ -21,7 +22,7 @@ Alternatives: compressing during a PUT would double its processor time at every 
 
 import asyncio
 import math
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import TypeVar
 
@@ -42,12 +43,14 @@ CLOSE_SIZE_BYTES_MIN = 1 << 20
 RATE_BYTES_PER_S_MAX, HURRIED_BYTES_PER_S_MAX = 64 << 20, 1 << 30
 #: Dead bytes to free from which a run is in a hurry.
 HURRY_FROM_BYTES = 256 << 20
-#: Dead share from which a segment is rewritten: always, for a conversion, and above the soft mark or on demand.
+#: Dead share from which a segment is rewritten: always, for owed bytes, and above the soft mark or on demand.
 DEAD_SHARE, OWED_DEAD_SHARE, URGENT_DEAD_SHARE = 0.5, 0.05, 0.02
-#: The same for a slice of the index: once per interval, and on request or above the hard mark.
+#: The same for a slice of the index: once per interval or for owed bytes, and on request or above the hard mark.
 THOROUGH_INDEX_SHARE, URGENT_INDEX_SHARE = 0.1, 0.005
-#: Bytes that a conversion has dropped and that are not freed yet.
+#: Bytes that conversion and handoff have dropped and that are not freed yet.
 OWED_FACT = "compaction_owed"
+#: Pause between runs while owed bytes wait for handoff.
+OWED_PAUSE_S = 2.0
 #: Time for segments, and then for the index, before a run chooses anew.
 TURN_S = 20.0
 #: Time after which compression continues in a new run, so that dead space does not wait for days behind old data.
@@ -59,8 +62,11 @@ SOON_S, FULL_SOON_S = 60.0, 2.0
 class Compactor:
     """Frees the dead space of one node, and compresses its chunks."""
 
-    def __init__(self, store: Store, jobs: JobRegistry, interval_s: float) -> None:
-        self._store, self._interval_s = store, interval_s
+    def __init__(
+        self, store: Store, jobs: JobRegistry, interval_s: float, is_dropping: Callable[[], bool] = lambda: False
+    ) -> None:
+        """is_dropping: returns whether handoff is about to drop more."""
+        self._store, self._interval_s, self._is_dropping = store, interval_s, is_dropping
         self.job = jobs.add(
             "compaction", self._compact, interval_s, RATE_BYTES_PER_S_MAX, within_s=interval_s, frees_space=True
         )
@@ -113,6 +119,20 @@ class Compactor:
         self.job.run_soon()
         await self._add_owed(size_bytes)
 
+    @property
+    def owed_bytes(self) -> int:
+        """About how much is yet to be freed for conversion and handoff."""
+        if not self._owed_bytes or (dead_bytes := self.dead_bytes) is None:
+            return self._owed_bytes
+        return min(self._owed_bytes, dead_bytes + self._store.dead_index_bytes())
+
+    def _owed_now(self) -> int:
+        """Return the owed bytes that this run frees, and request another run if they wait."""
+        if not self._owed_bytes or not self._is_dropping():
+            return self._owed_bytes
+        self.job.run_soon(OWED_PAUSE_S)
+        return 0
+
     async def _add_owed(self, size_bytes: int) -> None:
         self._owed_bytes += size_bytes
         await self._store.put_fact(OWED_FACT, self._owed_bytes.to_bytes(8))
@@ -148,7 +168,7 @@ class Compactor:
 
     async def _free(self) -> list[SegmentUsage]:
         """Free dead space in turns, until what was due at first is done. Return the segments that are left."""
-        store, owed_bytes = self._store, self._owed_bytes
+        store, owed_bytes = self._store, self._owed_now()
         usages = await segment_usage(store, self.job)
         owed = self._choose_owed(usages, owed_bytes)
         due = self._choose(usages, owed)
@@ -184,7 +204,7 @@ class Compactor:
     def _index_share(self) -> float:
         if self.job.is_requested or self._needs_room:
             return URGENT_INDEX_SHARE
-        return THOROUGH_INDEX_SHARE if self._is_thorough else DEAD_SHARE
+        return THOROUGH_INDEX_SHARE if self._is_thorough or self._owed_now() else DEAD_SHARE
 
     def _choose(self, usages: list[SegmentUsage], owed: set[int]) -> list[SegmentUsage]:
         """Return the segments with dead space to free, the emptiest first."""

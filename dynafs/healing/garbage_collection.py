@@ -129,6 +129,7 @@ class GarbageCollector:
         # A second check frees nothing without a scan, so both wait for their turn.
         has_turn = may_expire = self._schedule.take_turn() or is_thorough or self.grace.clearance is not None
         self.backlog.has_unchecked = False
+        self._handoff.strays.begin_count()
         candidates, start, end, needs_turn = Candidates(), b"", b"", False
         async for page in self._queue(b""):
             due = await self._triage(page)
@@ -176,6 +177,7 @@ class GarbageCollector:
         if done:
             await self._gather([self._store.update_queue(done)])
         if misplaced:
+            await self._gather([self._handoff.strays.count(one.chunk_id for one in misplaced)])
             await self._hint_misplaced(misplaced)
         return due
 
@@ -321,4 +323,5 @@ class GarbageCollector:
     async def _keep(self, reference: Reference) -> None:
         """Confirm a reference, and hint its chunk if other nodes own it."""
         await self._store.confirm_reference(reference.chunk_id, reference.upload_id, reference.key)
-        await self._handoff.hint_chunk(reference)
+        if await self._handoff.hint_chunk(reference):
+            self.job.note_repair()

@@ -31,6 +31,7 @@ from dynafs.files.history.upkeep import is_reapable
 from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.record_comparison import differing_keys
 from dynafs.healing.rescue import RescueGuard
+from dynafs.healing.strays import StraySpace
 from dynafs.healing.transfer import Transfers
 from dynafs.healing.verification import verified_hash
 from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
@@ -75,10 +76,11 @@ class Handoff:
         clock: Clock,
         jobs: JobRegistry,
         settings: HealingSettings,
+        strays: StraySpace,
     ) -> None:
         self._cluster, self._store, self._hints, self._clock = cluster, store, hints, clock
         self._rescue, self._window, self._age_ms = rescue, transfers.window, 1000 * settings.hint_age_s
-        self._transfers = transfers
+        self._transfers, self.strays = transfers, strays
         self.job = jobs.add("handoff", self._hand_over, settings.handoff_interval_s, UNLIMITED)
         hints.on_written = self._on_hint
 
@@ -117,6 +119,7 @@ class Handoff:
                 for one, size in zip(due, await self._sizes_of(due), strict=True)
             )
             await self._window.run(job, moves)
+            await self.strays.pass_on()
             count, size_bytes = count + len(left), size_bytes + sum(one.size_bytes for one in left)
         return count, size_bytes
 
@@ -282,11 +285,15 @@ class Handoff:
         if self._cluster.me in owners or self._hints.has_hint(hint, owners):
             return
         if not hint.chunk_id:
-            if self._store.read_record(hint.key) == self._store.latest_record(hint.key):
+            if (data := self._store.read_record(hint.key)) == self._store.latest_record(hint.key):
                 self._hints.note_handoff()
                 await self._store.put_record(hint.key, b"")
+                self.strays.note_dropped(len(data))
         elif (reference := self._store.reference(hint.chunk_id, hint.upload_id)) is not None:
+            size_bytes = self._store.chunk_size_bytes(hint.chunk_id)
             await self._store.drop_reference(reference)
+            if self._store.chunk_state(hint.chunk_id) == "missing":
+                self.strays.note_chunk_dropped(size_bytes)
 
     async def drop_held(self, keys: Sequence[bytes]) -> Sequence[bytes]:
         """Remove those local records that other nodes own and all of them hold, as they do after a ring change. Return
@@ -306,6 +313,8 @@ class Handoff:
             if due:
                 self._hints.note_handoff()
                 await asyncio.gather(*[store.put_record(key, b"") for key in due])
+                self.strays.note_dropped(sum(len(held[key]) for key in due))
+                await self.strays.pass_on()
         except DynafsError as error:
             self.job.note(error)
             return keys
@@ -333,14 +342,14 @@ class Handoff:
         """Create hints for a local record that other nodes own."""
         await self._add_hints(Hint("", key, is_counted=True), self._cluster.owners(file_hash(key)))
 
-    async def hint_chunk(self, reference: Reference) -> None:
-        """Create hints for a local chunk that other nodes own."""
+    async def hint_chunk(self, reference: Reference) -> bool:
+        """Create hints for a local chunk that other nodes own; return whether any were needed."""
         hint = Hint("", reference.key, reference.chunk_id, reference.upload_id, is_counted=True)
-        await self._add_hints(hint, self._cluster.owners(reference.chunk_id))
+        return await self._add_hints(hint, self._cluster.owners(reference.chunk_id))
 
-    async def _add_hints(self, template: Hint, owners: Iterable[str]) -> None:
+    async def _add_hints(self, template: Hint, owners: Iterable[str]) -> bool:
         if self._cluster.me in owners or self._hints.has_hint(template, owners):
-            return
+            return False
         writes = []
         try:
             for node in owners:
@@ -349,3 +358,4 @@ class Handoff:
         finally:
             await asyncio.gather(*writes)
         self.job.run_soon()
+        return True

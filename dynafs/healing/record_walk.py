@@ -221,6 +221,8 @@ class RecordWalk:
         """Do what some records need. They may have changed since, so each repair reads its record again."""
         work = self._triage(rows)
         strays = await self._handoff.drop_held(work.strays)
+        if len(strays) < len(work.strays):
+            self.job.note_repair()
         hints = (self._try(self._handoff.hint_record(key)) for key in strays)
         await gather_bounded(hints, min(len(strays), FILES_AT_ONCE))
         await load_rows(self._store.load_records, work.tombstones)

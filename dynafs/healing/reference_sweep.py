@@ -48,6 +48,9 @@ class ReferenceSweep:
             ]
             if suspects:
                 await self._store.queue_references(suspects)
+            if any(me not in owners(one.chunk_id) for one in suspects):
+                # The rest of a ring change is no routine work.
+                self._job.note_repair()
             self._job.status.items += len(page)
             self._job.progress.advance(len(page))
             after = page[-1].chunk_id + page[-1].upload_id

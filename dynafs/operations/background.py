@@ -1,4 +1,4 @@
-"""Which running jobs the status shows: those that copy data, and all that take long."""
+"""Which jobs the status shows: those that copy data or have old copies to free, and all that take long."""
 
 from collections.abc import Iterator
 
@@ -16,15 +16,14 @@ def background_work(survey: Survey) -> Iterator[BackgroundWork]:
     """Yield the jobs of all nodes that answer."""
     for node, health in survey.healths.items():
         report = survey.reports[node]
-        transfers = {one.job: one for one in report.transfers}
-        yield from (BackgroundWork(node, job, one) for job, one in transfers.items())
-        shown = set(transfers)
-        if report.is_refilling and not (transfers or health.is_failed):
-            shown.add("refill")
-            yield BackgroundWork(node, "refill", None)
+        shown: dict[str, RunningTransfer | None] = {one.job: one for one in report.transfers}
+        if report.is_refilling and not (shown or health.is_failed):
+            shown["refill"] = None
         for job in health.jobs:
-            if job.name not in shown and _takes_long(job, report.status.wall_ms):
-                yield BackgroundWork(node, job.name, _progress_of(job))
+            if _takes_long(job, report.status.wall_ms):
+                shown.setdefault(job.name, _progress_of(job))
+        for name in dict.fromkeys([*shown, *report.freeing]):
+            yield BackgroundWork(node, name, shown.get(name), report.freeing.get(name, 0))
 
 
 def _takes_long(job: JobStatus, now_ms: int) -> bool:

@@ -5,12 +5,12 @@ and the first one to reach its hard mark starts to refuse copies.
 """
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from dynafs.api.operating.ring import Capacity
 from dynafs.operations.data_sizes import by_file_system, partition_size
 from dynafs.operations.node_status import NodeReport
-from dynafs.operations.weights.estimate import room_by_size
+from dynafs.operations.weights.estimate import below_mark_bytes, room_by_size
 from dynafs.ring.fragments import DATA_SLOTS
 from dynafs.ring.transition import Step
 from dynafs.ring.view import RingView
@@ -23,7 +23,9 @@ def capacity_of(view: RingView, reports: Mapping[str, NodeReport]) -> Capacity:
     writable = {node: one.status.disk.space.writable_bytes for node, one in loaded.items() if one.status.disk.space}
     groups = by_file_system(loaded)
 
-    def limit(loads: Mapping[str, int], pieces: int) -> tuple[int | None, list[str]]:
+    def limit(
+        loads: Mapping[str, int], pieces: int, writable: Mapping[str, int] = writable
+    ) -> tuple[int | None, list[str]]:
         """pieces: how many units of load make up one partition's files."""
         limits = []
         for nodes in groups:
@@ -36,8 +38,20 @@ def capacity_of(view: RingView, reports: Mapping[str, NodeReport]) -> Capacity:
     unknown, shared = sorted(loaded.keys() - writable), [nodes for nodes in groups if len(nodes) > 1]
     coded = limit(ring.slot_loads, DATA_SLOTS) if ring.code else (None, [])
     room_bytes = coded[0] if ring.code else fits_bytes
+    freed_bytes = None
+    if any(one.freeing for one in loaded.values()):
+        later = {node: _writable_once_freed([loaded[one] for one in nodes]) for nodes in groups for node in nodes}
+        freed_bytes, _ = limit(ring.slot_loads, DATA_SLOTS, later) if ring.code else limit(ring.loads, 1, later)
+        freed_bytes = None if freed_bytes == room_bytes else freed_bytes
+    room_bytes = freed_bytes or room_bytes
     reweighted_bytes = room_by_size(ring, reports, room_bytes) if view.is_stable and room_bytes is not None else None
-    return Capacity(fits_bytes, ring.n, limited_by, unknown, shared, *coded, reweighted_bytes)
+    return Capacity(fits_bytes, ring.n, limited_by, unknown, shared, *coded, reweighted_bytes, freed_bytes)
+
+
+def _writable_once_freed(sharing: Sequence[NodeReport]) -> int:
+    """Return the room on the file system of some nodes without their old copies."""
+    room_bytes = min(below_mark_bytes(one.status.disk.space) for one in sharing if one.status.disk.space)
+    return room_bytes + sum(sum(one.freeing.values()) for one in sharing)
 
 
 def _coded_growth_bytes(view: RingView, reports: Mapping[str, NodeReport]) -> dict[str, int]:

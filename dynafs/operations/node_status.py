@@ -10,6 +10,7 @@ import msgspec
 from dynafs.api.operating.jobs import RunningTransfer
 from dynafs.errors import DynafsError, NewcomerHoldsRecords, NodesApart, PeerTimeout, failure_code
 from dynafs.healing.segment_usage import PAGE_CHUNKS
+from dynafs.healing.strays import FREEING_BYTES_MIN
 from dynafs.membership import DiskHistory, RingRegister, SelfStatus
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.stragglers import wait_for_enough
@@ -25,6 +26,7 @@ from dynafs.wire.messages.ring import (
     CodingStatus,
     LearnRing,
     NodeStatus,
+    OldCopies,
     TransferStatus,
 )
 from dynafs.wire.ring import encode_ring_state
@@ -81,6 +83,14 @@ class NodeReport(NamedTuple):
         return max(self.plain_bytes - (self.status.disk.dead_bytes or 0) - self.forms.fragment_bytes, 0)
 
     @property
+    def freeing(self) -> dict[str, int]:
+        """{job: about how many bytes on disk it has yet to free of the copies that the node no longer needs}"""
+        old = self.status.old_copies
+        held_bytes = old.held_bytes * self.status.stored_bytes // max(self.plain_bytes, 1)
+        sizes = {"handoff": held_bytes, "compaction": old.dropped_bytes}
+        return {job: size_bytes for job, size_bytes in sizes.items() if size_bytes >= FREEING_BYTES_MIN}
+
+    @property
     def is_intact(self) -> bool:
         """Whether the node answers, and has the fragments of its slots."""
         return not self.problem and self.status.is_whole and not self.status.coding.is_refilling
@@ -112,7 +122,9 @@ class StatusSurvey:
         transfers: Callable[[], tuple[TransferStatus, ...]] = lambda: (),
         coding: Callable[[], CodingStatus] = CodingStatus,
         waits_for_room: Callable[[], bool] = lambda: False,
+        old_copies: Callable[[], OldCopies] = OldCopies,
     ) -> None:
+        self._old_copies = old_copies
         self._transfers, self._coding, self._waits_for_room = transfers, coding, waits_for_room
         self._cluster, self._store, self._clock = cluster, store, clock
         self._status, self._disk, self._register, self._dead_bytes = status, disk, register, dead_bytes
@@ -154,6 +166,7 @@ class StatusSurvey:
                 master_key=msgspec.structs.replace(status.master_key, kept=kept),
                 lost_before=self._disk.lost_before,
                 generation=self._disk.generation,
+                old_copies=self._old_copies(),
             )
         )
 

@@ -28,6 +28,7 @@ from dynafs.healing.scan_schedule import ScanSchedule
 from dynafs.healing.scrub import Scrubber
 from dynafs.healing.shared_pass import SharedPass
 from dynafs.healing.shortlist import Shortlist
+from dynafs.healing.strays import StraySpace
 from dynafs.healing.tombstones import TombstoneReaper
 from dynafs.healing.transfer import Transfers
 from dynafs.healing.tree_comparison import TreeReader
@@ -180,7 +181,10 @@ class HealingServices(GatewayServices):
     def _compose_healing(self) -> None:
         """Create the jobs that repair and expire records."""
         healing, clock, store, jobs = self.settings.healing, self.clock, self._store, self.jobs
-        self.handoff = Handoff(self.cluster, store, self._hints, self._rescue, self._transfers, clock, jobs, healing)
+        strays = StraySpace(store, clock, jobs.status("handoff"), self._free_soon)
+        self.handoff = Handoff(
+            self.cluster, store, self._hints, self._rescue, self._transfers, clock, jobs, healing, strays
+        )
         self._compose_expiry()
         self.reaper = TombstoneReaper(
             self.cluster, store, self.disk, self._promises, self.jumps, self.last_run, healing.tombstone_grace_s
@@ -234,7 +238,10 @@ class HealingServices(GatewayServices):
             healing,
             HiddenVersions(self.cluster, self.buckets, self.records),
         )
-        self.compactor = Compactor(store, jobs, healing.compaction_interval_s)
+        self.compactor = Compactor(store, jobs, healing.compaction_interval_s, self.handoff.strays.is_dropping)
+
+    async def _free_soon(self, size_bytes: int) -> None:
+        await self.compactor.free_soon(size_bytes)
 
     def _compose_fragments(self) -> None:
         """Create what lists, rebuilds and converts the fragments of an erasure code."""

@@ -25,7 +25,7 @@ from dynafs.rebalance.rebalancer import Rebalancer
 from dynafs.ring.transition import RingState, Step
 from dynafs.services.ground import Ground
 from dynafs.services.healing import HealingServices
-from dynafs.wire.messages.ring import CodingStatus
+from dynafs.wire.messages.ring import CodingStatus, OldCopies
 
 
 class PlacementServices(HealingServices):
@@ -74,6 +74,7 @@ class PlacementServices(HealingServices):
             jobs.transfers,
             self._coding_status,
             puller.waits_for_room,
+            lambda: OldCopies(self.handoff.strays.size_bytes, self.compactor.owed_bytes),
         )
         self.maintenance = Maintenance(
             self.cluster, self.status, self.surveyor, policies, self._hints, self.inspector, jobs

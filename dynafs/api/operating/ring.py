@@ -126,6 +126,8 @@ class Capacity(Result, frozen=True):
     reports its space. unknown: nodes that do not, so less may fit. shared: groups of nodes on one file system.
     coded_fits_bytes, coded_limited_by: the same for large objects under an erasure code; null and empty without one.
     reweighted_fits_bytes: what would fit with weights by size, of large objects under a code; null unless clearly more.
+    freed_fits_bytes: what will fit once nodes have freed their old copies of data that has moved, of large objects
+    under a code; null unless that is more.
     """
 
     fits_bytes: Count | None
@@ -136,6 +138,7 @@ class Capacity(Result, frozen=True):
     coded_fits_bytes: Count | None = None
     coded_limited_by: list[str] = []
     reweighted_fits_bytes: Count | None = None
+    freed_fits_bytes: Count | None = None
 
 
 class RingStatus(ResultWithKeys, frozen=True):

@@ -43,11 +43,13 @@ class Disk(Result, frozen=True):
 
 
 class BackgroundWork(Result, frozen=True):
-    """A job that runs on a node now. transfer: how far it is, null if the job cannot tell."""
+    """A job that runs on a node now, or has work waiting. transfer: how far it is, null if the job cannot tell.
+    frees_bytes: old copies of data that has moved, which the job has yet to free."""
 
     node: str
     job: str
     transfer: RunningTransfer | None
+    frees_bytes: Count = 0
 
 
 class LatestCensus(Result, frozen=True):

@@ -201,6 +201,8 @@ def _print_capacity(found: Capacity, machines: list[MachineStatus]) -> None:
     if found.coded_fits_bytes:
         limiting = ", ".join(found.coded_limited_by)
         out.say(f"or for {human_size(found.coded_fits_bytes)} of large, erasure-coded objects, limited by {limiting}")
+    if found.freed_fits_bytes:
+        out.say(f"about {human_size(found.freed_fits_bytes)} once the old copies of moved data are freed")
     if found.reweighted_fits_bytes:
         out.say(f"with weights by size, about {human_size(found.reweighted_fits_bytes)}: `dynafs ring stage weights`")
     for nodes in found.shared:

@@ -131,8 +131,10 @@ def _facts(found: ClusterStatus) -> dict[str, list[str]]:
         coded_bytes = found.capacity.coded_fits_bytes
         large = f", or {human_size(coded_bytes)} of large objects" if coded_bytes else ""
         facts["Room"] = [f"{'at most' if found.capacity.unknown else 'about'} {human_size(fits_bytes)} more{large}"]
+        kind = "" if coded_bytes is None else " of large objects"
+        if room_bytes := found.capacity.freed_fits_bytes:
+            facts["Room"].append(f"about {human_size(room_bytes)}{kind} once the old copies of moved data are freed")
         if room_bytes := found.capacity.reweighted_fits_bytes:
-            kind = "" if coded_bytes is None else " of large objects"
             facts["Room"].append(f"about {human_size(room_bytes)}{kind} after `dynafs ring stage weights`")
     facts["Space"] = found.space
     facts["Rules"] = found.waiting_rules
@@ -146,11 +148,15 @@ def _background(found: ClusterStatus) -> list[str]:
     lines = ["a change of the ring: `dynafs ring transfers` shows how far"] if found.is_ring_changing else []
     if found.coding is not None and not found.coding.is_converted:
         lines.append(conversion_in_words(found.coding))
+    if freeing := [one for one in found.background if one.frees_bytes]:
+        size, where = human_size(sum(one.frees_bytes for one in freeing)), sorted({one.node for one in freeing})
+        lines.append(f"{size} of moved data is yet to be freed on {', '.join(where)}")
     nodes_of: dict[str, list[str]] = {}
     progress_of: dict[str, dict[str, RunningTransfer]] = {}
     for one in found.background:
         if one.transfer is None:
-            nodes_of.setdefault(one.job, []).append(one.node)
+            if not one.frees_bytes:
+                nodes_of.setdefault(one.job, []).append(one.node)
         elif one.job != "conversion":
             progress_of.setdefault(one.job, {})[one.node] = one.transfer
     for job, by_node in progress_of.items():

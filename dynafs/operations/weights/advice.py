@@ -8,6 +8,7 @@ from dynafs.operations.capacity import capacity_of
 from dynafs.operations.next_step import WAIT
 from dynafs.operations.node_health import Survey
 from dynafs.operations.remedies import REVIEW_STAGED
+from dynafs.space.advice import ENOUGH_SHARE
 
 STAGE_WEIGHTS = "run `dynafs ring stage weights`, then `dynafs ring commit`"
 
@@ -32,8 +33,15 @@ def weight_problems(survey: Survey) -> Iterator[Problem]:
 def shrinking_cures(survey: Survey) -> dict[str, str]:
     """Return {node: what to do if it is full} for the nodes that a change of the ring is relieving."""
     before, after = survey.view.state.ring, survey.view.state.newest
-    return {
+    return dict(_freeing_cures(survey)) | {
         node: f"{WAIT}: {node} gives up data when the ring has changed; `dynafs ring transfers` shows how far"
         for node, load in after.loads.items()
         if load < before.loads.get(node, 0) and not survey.reports[node].status.waits_for_room
     }
+
+
+def _freeing_cures(survey: Survey) -> Iterator[tuple[str, str]]:
+    for node, report in survey.reports.items():
+        size_bytes, space = sum(report.freeing.values()), report.status.disk.space
+        if size_bytes and space and size_bytes >= ENOUGH_SHARE * space.total_bytes:
+            yield node, f"{WAIT}: {node} is freeing {human_size(size_bytes)} of data that has moved to other nodes"

@@ -40,7 +40,7 @@ def room_by_size(ring: Ring, reports: Mapping[str, NodeReport], fits_bytes: int)
     loads, pieces = (slots, DATA_SLOTS) if ring.code else (copies, 1)
     limits = []
     for nodes in by_file_system({one.node: reports[one.node] for one in placed}):
-        room_bytes = min(map(_below_mark_bytes, filter(None, (reports[node].status.disk.space for node in nodes))))
+        room_bytes = min(map(below_mark_bytes, filter(None, (reports[node].status.disk.space for node in nodes))))
         room_bytes -= sum(_growth_bytes(reports[node], size, copies[node], slots.get(node, 0)) for node in nodes)
         limits.append(room_bytes * ring.partition_count * pieces // sum(loads[node] for node in nodes))
     held_bytes = ring.partition_count * (size.copy_bytes + DATA_SLOTS * size.slot_bytes)
@@ -55,7 +55,8 @@ def _loads(
     return loads_max(members, partition_count, n), slot_loads_max(members, partition_count) if code else {}
 
 
-def _below_mark_bytes(space: DiskSpace) -> int:
+def below_mark_bytes(space: DiskSpace) -> int:
+    """Return the room below the hard mark, which is negative above it."""
     return space.writable_bytes or min(space.free_bytes - int((1 - _HARD_MARK) * space.total_bytes), 0)
 
 

@@ -154,6 +154,14 @@ class AddStoreKey(Question[Stored], frozen=True):
     fingerprint: str
 
 
+class OldCopies(msgspec.Struct, frozen=True, array_like=True):
+    """Copies that a node no longer needs. held_bytes: the plain size of those that handoff has yet to drop.
+    dropped_bytes: what compaction has yet to free of the others."""
+
+    held_bytes: Count = 0
+    dropped_bytes: Count = 0
+
+
 class NodeStatus(Message, frozen=True):
     """version, epoch: of the node's ring state. stored_bytes: of segments and, since wire version 5, the index.
 
@@ -167,7 +175,7 @@ class NodeStatus(Message, frozen=True):
     is_full: whether it refuses new files for lack of space. location: its node.machine and node.disk.
     backend_problem: why it cannot code chunks; only if the request has `needs_forms`. waits_for_room: its disk is too
     full for what it gains in the ring change. lost_before: see `DiskHistory`; 0 before wire version 8.
-    generation: of its data directory; empty before wire version 9.
+    generation: of its data directory; empty before wire version 9. old_copies: none before wire version 10.
     """
 
     version: int
@@ -194,6 +202,7 @@ class NodeStatus(Message, frozen=True):
     master_key: MasterKeyStatus = MasterKeyStatus()
     lost_before: int = 0
     generation: str = ""
+    old_copies: OldCopies = OldCopies()
 
 
 class AskStatus(Question[NodeStatus], frozen=True):

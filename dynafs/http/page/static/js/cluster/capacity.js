@@ -5,7 +5,7 @@ import { counted, size } from "../format.js";
 import { firstTitle, machineRows } from "./machines.js";
 
 /** @typedef {import("./ring.js").NodeStatus} NodeStatus */
-/** @typedef {{fits_bytes: number | null, n: number, limited_by: string[], unknown: string[], shared: string[][], coded_fits_bytes?: number | null, coded_limited_by?: string[], reweighted_fits_bytes?: number | null}} Capacity */
+/** @typedef {{fits_bytes: number | null, n: number, limited_by: string[], unknown: string[], shared: string[][], coded_fits_bytes?: number | null, coded_limited_by?: string[], reweighted_fits_bytes?: number | null, freed_fits_bytes?: number | null}} Capacity */
 
 /** @param {{nodes: NodeStatus[], capacity?: Capacity}} status nodes of an older version send no capacity */
 export function capacitySection(status) {
@@ -35,10 +35,11 @@ export function fillLevel({ node, disk_bytes: total, free_bytes: free }) {
 }
 
 /** @param {Capacity} capacity @param {NodeStatus[]} rows */
-function summary({ fits_bytes: fits, n, limited_by: limiting, unknown, shared, coded_fits_bytes: coded, coded_limited_by: codedLimiting = [], reweighted_fits_bytes: reweighted }, rows) {
+function summary({ fits_bytes: fits, n, limited_by: limiting, unknown, shared, coded_fits_bytes: coded, coded_limited_by: codedLimiting = [], reweighted_fits_bytes: reweighted, freed_fits_bytes: freed }, rows) {
   const room = fits ? `Room for ${unknown.length ? "at most" : "about"} ${size(fits)} more` : "No room for more objects";
   const acrossRows = shared.filter((nodes) => !rows.some(({ whole }) => nodes.every((node) => whole?.nodes.includes(node))));
   const remarks = acrossRows.map((nodes) => `${nodes.join(", ")} share a file system.`);
+  if (freed) remarks.push(`About ${size(freed)} will fit once the old copies of moved data are freed.`);
   if (reweighted) remarks.push(`With weights by size, about ${size(reweighted)} would fit.`);
   if (unknown.length) remarks.push(`Free space is unknown for ${unknown.join(", ")} (down, or an older version).`);
   return h(
