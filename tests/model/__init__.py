@@ -43,6 +43,13 @@ When the ring changes (`dynafs.ring.transition`):
 13. The new ring may have a higher N. Each set of owners is counted with its own R and W, anew for every message: the
     chosen ones at the N that they were chosen for, else W = N // 2 + 1 and R = N + 1 - W.
 
+With any quorums:
+
+14. Wherever R owners are asked, at least a majority is. For a read, a majority may then stand in for a larger W, unless
+    some coordinator runs an older release. The sources of a pull meet every such majority, too.
+15. A bucket's R and W may change at any time, and each operation may use any that the bucket has had, provided that the
+    owners asked by each meet the holders of each.
+
 `python -m tests.model --help` runs it. Each plant breaks one rule and is found. Breaking rule 12 shows in one of a
 hundred thousand histories only; the simulator has two scenarios for it (`promise-while-the-ring-changes`).
 """

@@ -19,16 +19,19 @@ def main() -> int:
     parser.add_argument("--seed", type=int, help="run this seed only and show its history")
     parser.add_argument("--ring", action="store_true", help="with --seed: let the ring change")
     parser.add_argument("--copies", action="store_true", help="raise N in every history")
+    parser.add_argument("--quorums", action="store_true", help="any R and W, which change, in every history")
     parser.add_argument("--plant", choices=sorted(PLANTS), help="break a rule; the search should fail")
     arguments = parser.parse_args()
     planted.update([arguments.plant] if arguments.plant else [])
     if arguments.seed is not None:
-        return _show(arguments.seed, is_moving=arguments.ring, is_raising=arguments.copies)
+        return _show(arguments.seed, is_moving=arguments.ring, is_raising=arguments.copies, is_tuned=arguments.quorums)
     deadline_s, counts = time.monotonic() + 60 * arguments.minutes, Counter[str]()
-    options = [" --copies"] if arguments.copies else ["", " --ring", " --copies"]
+    tuned = [" --quorums", " --quorums --ring"]
+    options = tuned if arguments.quorums else ["", " --ring", " --copies", *tuned]
+    options = [" --copies"] if arguments.copies else options
     for number in count():
         seed, option = arguments.first + number // len(options), options[number % len(options)]
-        kind = {"is_moving": option == " --ring", "is_raising": option == " --copies"}
+        kind = {"is_moving": "--ring" in option, "is_raising": "--copies" in option, "is_tuned": "--quorums" in option}
         run = Run(seed, **kind)
         if not is_linearizable(run.history()):
             print(f"--seed {seed}{option}: no order explains what clients saw")
@@ -41,8 +44,8 @@ def main() -> int:
     return 0
 
 
-def _show(seed: int, *, is_moving: bool, is_raising: bool) -> int:
-    run = Run(seed, is_moving=is_moving, is_raising=is_raising)
+def _show(seed: int, *, is_moving: bool, is_raising: bool, is_tuned: bool) -> int:
+    run = Run(seed, is_moving=is_moving, is_raising=is_raising, is_tuned=is_tuned)
     history = run.history()
     print(run.profile)
     for operation in history:

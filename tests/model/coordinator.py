@@ -164,7 +164,7 @@ class Coordinator:
                 return UNKNOWN
             newest = _newest(found.seen)
             quorum = found.quorum.of(found.view.readers)
-            if newest.stamp == ZERO and quorum.r < quorum.w and len(found.view.writers) == 1:
+            if newest.stamp == ZERO and quorum.readers < quorum.w and len(found.view.writers) == 1:
                 return Result("value", 0)  # a file that never existed needs no W holders
             if found.is_held(newest.stamp) or (repaired := (yield Message(repair, newest))).is_stored:
                 return Result("value", newest.value)

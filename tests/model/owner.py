@@ -11,6 +11,7 @@ ZERO = Stamp(0, "")
 #: {plant: the rule that it breaks}
 PLANTS = {
     "absorb": "an accepted version below a newer one counts as stored",
+    "any-change-of-quorums": "a bucket gets quorums that do not overlap with its earlier ones",
     "background-ignores-promise": "copies in the background are installed below a promise",
     "check-then-write": "a conditional write is a read followed by a blind write",
     "covering-counts-as-ack": "a version that must be newest is acked under a newer one",
@@ -18,16 +19,19 @@ PLANTS = {
     "ignore-promise": "versions are stored below a promise",
     "last-step-by-new-r": "the old owners that may still serve a read are counted by the R of the new ring",
     "lost-disk-forgets": "an owner that lost its disk takes any stamp at once",
+    "minority-read": "a read asks R owners, although a majority holds what other reads have returned",
     "no-lineage": "an attempt that ended open is made again without a look at the lineage",
     "numbers-fixed-at-start": "an operation keeps the R and W of the ring in which it began",
     "old-numbers-kept": "the R and W that were chosen for the old N apply to the new one, too",
     "old-ring-accepted": "an owner accepts messages that were sent by an older ring than it has",
+    "older-readers-ignored": "a majority holds what a read returns, while an older release asks fewer owners",
     "promise-counts-as-newer": "a refusal because of a promise counts as a sign that the version is dead",
     "refusal-writes-nothing": "a failed condition is reported though fewer than W owners hold what was judged",
     "repaired-below-newer": "a read counts owners that hold newer versions as repaired",
     "replaced-version-denied": "an owner denies that it ever had a version that a newer one has replaced",
     "restamp-after-silence": "silence counts as a sign that the version is dead",
     "sources-by-new-ring": "the sources of a pull are counted by the W of the new ring",
+    "sources-by-w": "the sources of a pull meet every W owners, but not every majority",
     "switched-before-pulled": "reads go to the new owners before these have what the old ones have",
     "unlearned-stands-before": "a stamp made without asking R owners may stand before a blind write",
 }  # fmt: skip

@@ -19,6 +19,30 @@ class Quorum(NamedTuple):
         n = len(owners)
         return self if n == self.n or "old-numbers-kept" in planted else Quorum(n, n - n // 2, n // 2 + 1)
 
+    @property
+    def readers(self) -> int:
+        """The owners that a read or a prepare asks."""
+        return self.r if "minority-read" in planted else max(self.r, self.n // 2 + 1)
+
+    @property
+    def holders(self) -> int:
+        """The owners that must hold what a read returns."""
+        return min(self.w, self.n // 2 + 1)
+
+    def overlaps(self, other: "Quorum") -> bool:
+        """Return whether a bucket may have had both."""
+        is_met = min(self.readers, other.readers) + min(self.holders, other.holders) > self.n
+        return is_met or "any-change-of-quorums" in planted
+
+
+class ExactQuorum(Quorum):
+    """Numbers without the floor of a majority: those of an older release, and of a settlement."""
+
+    @property
+    def readers(self) -> int:
+        """R as it is."""
+        return self.r
+
 
 class FixedQuorum(Quorum):
     """Numbers that ignore a change of N, for a plant."""
@@ -53,12 +77,12 @@ class Replies:
     def held(self) -> list[Held]:
         """What the readers hold, nothing if fewer than r of them replied."""
         held = self._held(self.view.readers)
-        return held if len(held) >= self.quorum.of(self.view.readers).r else []
+        return held if len(held) >= self.quorum.of(self.view.readers).readers else []
 
     @property
     def promised(self) -> list[Held]:
         """What the owners hold that have promised, nothing if fewer than r of each ring did."""
-        is_met = all(len(self._held(nodes)) >= self.quorum.of(nodes).r for nodes in self.view.writers)
+        is_met = all(len(self._held(nodes)) >= self.quorum.of(nodes).readers for nodes in self.view.writers)
         return self.seen if is_met else []
 
     @property
@@ -156,10 +180,10 @@ class RingChange:
         old, new = self._quorum, self._quorum.of(self._new)
         if self._decided == 1 and "switched-before-pulled" not in planted:
             # Every read quorum of the new owners has one that has pulled from every write quorum of the old ones.
-            w = new.w if "sources-by-new-ring" in planted else old.w
-            return sum(len(givers) <= old.n - w for givers in self._pulled.values()) < new.r
+            w = new.w if "sources-by-new-ring" in planted else old.w if "sources-by-w" in planted else old.holders
+            return sum(len(givers) <= old.n - w for givers in self._pulled.values()) < new.readers
         if self._decided == 2:
             # The old owners that have not learned of the switch are too few for a read quorum.
-            r = new.r if "last-step-by-new-r" in planted else old.r
+            r = new.readers if "last-step-by-new-r" in planted else old.readers
             return sum(self._nodes[node].ring < 2 for node in self._old) < r
         return True

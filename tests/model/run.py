@@ -12,7 +12,7 @@ from typing import NamedTuple
 from dynafs.sim.checks.linearizability import Operation
 from tests.model.coordinator import UNKNOWN, Clocks, Coordinator, Result, Step
 from tests.model.owner import Kind, Message, Owner, Refusal, planted
-from tests.model.ring import FixedQuorum, Quorum, Replies, RingChange
+from tests.model.ring import ExactQuorum, FixedQuorum, Quorum, Replies, RingChange
 
 QUORUMS = (
     Quorum(3, 2, 2), Quorum(3, 2, 2), Quorum(3, 1, 3), Quorum(3, 3, 1), Quorum(3, 2, 3), Quorum(3, 3, 2),
@@ -88,12 +88,19 @@ class _Sent(NamedTuple):
 class Run:
     """One run of a seed."""
 
-    def __init__(self, seed: int, *, is_moving: bool = False, is_raising: bool = False) -> None:
-        """is_moving: the ring changes, and no disk is lost. is_raising: likewise, to a ring with a higher N."""
+    def __init__(self, seed: int, *, is_moving: bool = False, is_raising: bool = False, is_tuned: bool = False) -> None:
+        """is_moving: the ring changes, and no disk is lost. is_raising: likewise, to a ring with a higher N.
+        is_tuned: the bucket has any R and W, which change, or some coordinators run an older release."""
         self._draw = draw = random.Random(seed)
         profile = _draw_profile(draw, is_duel=draw.random() < 0.4)
         if is_raising and draw.random() < 0.6:
             profile = profile._replace(quorum=draw.choice(SMALL_QUORUMS))
+        #: the quorums that the bucket has had; any operation may still use any of them
+        self._quorums = _draw_quorums(draw) if is_tuned else []
+        self._has_older = any(isinstance(one, ExactQuorum) for one in self._quorums)
+        if self._quorums:
+            least = map(min, zip(*self._quorums, strict=True))
+            profile = profile._replace(quorum=(ExactQuorum if self._has_older else Quorum)(*least))
         self.profile, is_moving = profile, is_moving or is_raising
         count = profile.quorum.n + (draw.randint(1, 3) if is_moving else 0)
         self._owners = [Owner() for _ in range(count)]
@@ -147,8 +154,9 @@ class Run:
     def _begin(self, plan: Planned) -> None:
         draw, profile, me = self._draw, self.profile, self._draw.randrange(len(self._owners))
         coordinator, view = Coordinator(me, self._clocks), self._ring.view_of(me)
-        n, r, w = profile.quorum.of(view.readers)
-        quorum = FixedQuorum(n, r, w) if "numbers-fixed-at-start" in planted else profile.quorum
+        chosen = draw.choice(self._quorums) if self._quorums else profile.quorum
+        n, r, w = chosen.of(view.readers)
+        quorum = FixedQuorum(n, r, w) if "numbers-fixed-at-start" in planted else chosen
         can_skip_read = r == w and 2 * w == n + 1 and view.writers == (view.readers,) and me in view.readers
         match plan.kind:
             case "b" if can_skip_read and self._owners[me].is_complete:
@@ -156,7 +164,7 @@ class Run:
             case "c":
                 step = coordinator.swap(plan.expected, plan.value)
             case "r":
-                step = coordinator.read()
+                step, quorum = coordinator.read(), self._for_reads(quorum)
             case _:
                 step = coordinator.write(plan.value)
         slow = draw.choice((0, 0, 0.3, 0.7))
@@ -166,6 +174,10 @@ class Run:
         self.seen.append(running)
         self._live.append(running)
         self._send(running, next(step))
+
+    def _for_reads(self, quorum: Quorum) -> Quorum:
+        is_old_rule = isinstance(quorum, ExactQuorum) or (self._has_older and "older-readers-ignored" not in planted)
+        return quorum if is_old_rule else quorum._replace(w=quorum.holders)
 
     def _send(self, running: Running, message: Message) -> None:
         if running.replies.count(Refusal.OUTDATED):
@@ -201,10 +213,13 @@ class Run:
 
     def _settle(self, me: int) -> None:
         """Have a node decide which version stands, unless it does so already."""
-        if any(one.plan.kind == "s" and one.coordinator == me for one in self._live):
+        # With quorums of all owners, several would interrupt each other for ever: the model has no pauses.
+        if any(one.plan.kind == "s" and (one.coordinator == me or self._quorums) for one in self._live):
             return
         step = Coordinator(me, self._clocks).settle()
-        replies = Replies(self.profile.quorum, self._ring.view_of(me))
+        quorum = self.profile.quorum
+        least = ExactQuorum(quorum.n, quorum.n + 1 - quorum.holders, quorum.holders)
+        replies = Replies(quorum if self._has_older else least, self._ring.view_of(me))
         running = Running(Planned("s", 0, 0), step, me, self._clocks.now, 0, replies)
         self._live.append(running)
         self._send(running, next(step))
@@ -267,6 +282,17 @@ class Run:
     def _lose_message(self) -> None:
         if self._wire:
             self._wire.pop(self._draw.randrange(len(self._wire)))
+
+
+def _draw_quorums(draw: random.Random) -> list[Quorum]:
+    n = draw.choice((2, 3, 3, 3, 4, 5))
+    valid = [Quorum(n, r, w) for r in range(1, n + 1) for w in range(n + 1 - r, n + 1)]
+    used = [draw.choice(valid)]
+    if draw.random() < 0.25:
+        return [*used, ExactQuorum(*used[0])]
+    for _ in range(draw.randrange(3)):
+        used.append(draw.choice([one for one in valid if all(map(one.overlaps, used))] or used))
+    return used
 
 
 def _draw_profile(draw: random.Random, *, is_duel: bool) -> Profile:
