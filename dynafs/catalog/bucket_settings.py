@@ -186,6 +186,8 @@ class BucketSettings:
         version = (await self._records.read(FileName.of_bucket(bucket).key, self._policy)).newest
         if version is None or not version.is_file:
             raise NotFound("bucket", bucket)
+        # The node that changed the bucket's quorums may have crashed before it could announce that.
+        self._buckets.drop_if_changed(bucket, version)
         return version
 
     async def _fetch(self, bucket: str) -> Mapping[str, str]:

@@ -71,7 +71,7 @@ class BucketWrites:
 
     def on_ring_learned(self, before: RingState, after: RingState) -> None:
         """Drop what is cached of all buckets, unless this node was a member since it cached them and still is one. It
-        may have been none in a version that it missed."""
+        may have been none in a version that it missed. A state can also announce new quorums (`bucket_quorums`)."""
         me = self._cluster.me
         was_away = me in before.away or me in after.away
         if was_away:
@@ -79,7 +79,7 @@ class BucketWrites:
         is_late = was_away or me not in before.nodes or me not in after.nodes
         if is_late and before.store_keys != after.store_keys:
             self.missed_switches += 1
-        if was_away or me not in before.nodes or me not in after.nodes or after.version > before.version + 1:
+        if is_late or after.version > before.version + 1 or (after.has_wire_10 and after == before.with_wire_10()):
             self.buckets.drop_all()
 
     async def _close(self, bucket: str) -> Answer[Stored]:

@@ -1,8 +1,9 @@
 """Buckets: replicated records with a policy, created by the first PUT.
 
-A policy never changes while its bucket exists, so members of the ring cache it after one quorum read. `bucket_deletion`
-makes all of them drop it. Other nodes get no request then, so they read the policy each time. A bucket is created only
-if it does not exist, so of two clients that create it at the same time, one decides on its policy.
+Any earlier policy of a bucket is safe beside its present one, so members of the ring cache it after one quorum read.
+`bucket_deletion` and `bucket_quorums` make all of them drop it. Other nodes get no request then, so they read the
+policy each time. A bucket is created only if it does not exist, so of two clients that create it at the same time, one
+decides on its policy.
 
 How a bucket keeps history is cached with its policy; `versioning` makes all members drop it before a change.
 
@@ -105,7 +106,7 @@ class BucketState(NamedTuple):
 @lru_cache(maxsize=1000)
 def _overridden(policy: StoredPolicy, r: int | None, w: int | None, n: int) -> QuorumPolicy:
     """Return a bucket's quorum with the values of a request. n: of the ring. Raises PolicyRefused."""
-    return QuorumPolicy(policy.n, policy.r, policy.w, policy.is_available).override(r, w, n)
+    return QuorumPolicy(policy.n, policy.r, policy.w, policy.is_available, w_min=policy.w_min or 0).override(r, w, n)
 
 
 def _chosen_for(policy: BucketPolicy, n: int) -> StoredPolicy:
@@ -114,9 +115,8 @@ def _chosen_for(policy: BucketPolicy, n: int) -> StoredPolicy:
 
 def _in_effect(policy: StoredPolicy, n: int) -> BucketPolicy:
     quorum = QuorumPolicy(policy.n, policy.r, policy.w).at(n)
-    fields = {**msgspec.structs.asdict(policy), "r": quorum.r, "w": quorum.w}
-    del fields["n"]
-    return BucketPolicy(**fields)
+    fields = {name: getattr(policy, name) for name in BucketPolicy.__struct_fields__}
+    return BucketPolicy(**fields | {"r": quorum.r, "w": quorum.w})
 
 
 class Buckets:
@@ -269,6 +269,11 @@ class Buckets:
         policy = msgspec.json.decode(version.inline or b"", type=StoredPolicy)
         return BucketState(_chosen_for(policy, policy.n or self._founding.n), version)
 
+    def drop_if_changed(self, bucket: str, version: Version) -> None:
+        """Drop a cached policy that differs from the one in this version of the bucket's record."""
+        if bucket in self._known and self._known[bucket].policy != self.state_of(version).policy:
+            self.drop(bucket)
+
     def drop(self, bucket: str) -> None:
         """Drop what is cached of a bucket: the next request reads its state."""
         self.drops += 1
@@ -290,7 +295,7 @@ class Buckets:
             raise BucketClosing(bucket) from None
 
     async def _read(self, key: bytes) -> tuple[Record, ReadQuorumLost | None]:
-        """Read a policy at a quorum. If that fails, return the error with any single copy: a policy never changes."""
+        """Read a policy at a quorum. If that fails, return the error with any single copy, whose policy is safe."""
         try:
             return await self._records.read(key, self.own_quorum), None
         except ReadQuorumLost as lost:
@@ -339,7 +344,8 @@ class Buckets:
         n = max(found.n, wanted.n)
         if _in_effect(found, n) != _in_effect(wanted, n):
             raise BucketExists(
-                f"bucket {bucket} exists with other consistency settings or chunk size, which cannot be changed",
+                f"bucket {bucket} exists with other consistency settings or chunk size, which cannot be changed, "
+                f"except for r and w: see `dynafs quorum {bucket}`",
                 bucket=bucket,
                 policy=msgspec.structs.asdict(self.in_effect(found)),
             )

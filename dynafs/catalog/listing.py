@@ -6,7 +6,8 @@ first file.
 Rule: nodes return only files with contents. Any R owners include one with the latest acknowledged version, so a name
 that none of them lists does not exist. A name exists if R owners list it with the same newest version and W have it.
 For any other name, the owners that do not list it are asked for their rows, many names per request; if fewer than W
-have the newest version, the file is read with repair. Only rows from owners of the name's partition count.
+have the newest version, the file is read with repair. Only rows from owners of the name's partition count. R and W
+are those of a read (`coordinator.lesser_quorums`).
 
 While every node owns every file, all usually send the same bytes. Such a round is decided without a merge, and so
 is that of a node that is the only member, in eventually consistent buckets too.
@@ -29,6 +30,7 @@ from dynafs.catalog.listing_draft import GROWTH, Draft
 from dynafs.catalog.listing_draft import Listing as Listing  # noqa: PLC0414  a re-export
 from dynafs.catalog.page_round import Replies, fewest_owners
 from dynafs.catalog.row_pages import BEHIND, Page, RowSource, one_round_of, pages_in, same_rows
+from dynafs.coordinator.lesser_quorums import read_quorum
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.coordinator.ring_retry import with_current_ring
 from dynafs.errors import RemoteProtocolError
@@ -113,6 +115,7 @@ class ListingReader:
         """Return up to `limit` files and folded prefixes after a position. with_markers: tombstones with a delete
         marker or a note count as files. hears_all: wait for every node, so that writes that were never acknowledged
         are found, too. Raises ReadQuorumLost if fewer than R owners of any partition reply."""
+        policy = read_quorum(self._cluster, policy)
         draft = Draft(bucket, PathRange(prefix, delimiter, after, limit), limit + 1, with_markers=with_markers)
         rows_max = limit if limit == self.rows_max + LOOK_AHEAD_ROWS else self.rows_max
         while not draft.is_done:
@@ -128,6 +131,7 @@ class ListingReader:
         self, bucket: str, ranges: Sequence[PathRange], policy: QuorumPolicy, *, with_markers: bool = False
     ) -> list[Listing]:
         """Return a `page` for each range; they share their round trips. Needs wire version 5."""
+        policy = read_quorum(self._cluster, policy)
         drafts = [Draft(bucket, paths, paths.limit, with_markers=with_markers) for paths in ranges]
         while pending := [draft for draft in drafts if not draft.is_done]:
             wanted = one_round_of((draft.wanted(self.rows_max) for draft in pending), self._cluster.view)
@@ -315,7 +319,7 @@ def _nodes_to_ask(of: _Round, one: _Candidate, nodes: list[str]) -> list[str]:
 def _is_settled(of: _Round, one: _Candidate, newest: Version | None) -> bool:
     """Return whether the records of R owners are known, and W of them have the newest version or none has any."""
     readers = of.view.readers(one.place)
-    if sum(node in readers for node in one.known) < of.quorum.r:
+    if sum(node in readers for node in one.known) < of.quorum.readers:
         return False
     if newest is None:
         return True

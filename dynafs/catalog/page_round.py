@@ -156,7 +156,7 @@ class Replies:
     def check(self) -> None:
         """Raise ReadQuorumLost if fewer than r owners of any partition have replied."""
         ring, replied = self.view.reading_ring, self.answers.keys() - self.failures.keys()
-        r = self.policy.at(ring.n).r
+        r = self.policy.at(ring.n).readers
         if fewest_owners(ring.owner_sets, frozenset(replied)) < r:
             metrics.quorum_lost.labels("list").inc()
             raise ReadQuorumLost(r, sorted(replied), self.failures)

@@ -238,7 +238,7 @@ class Outcomes:
             return Receipt(attempt.result, attempt.stored_on)
         # Before the file is read: an attempt that has ended by now wrote nothing later.
         has_ended, policy = self._has_ended(kept), await self._quorum_of(attempt.name)
-        record = await self._records.read(attempt.name.key, policy)
+        record = await self._records.read_durable(attempt.name.key, policy)
         for version in record.versions:
             if version.upload_id == attempt.upload_id:
                 await self._announce(attempt, version, policy)

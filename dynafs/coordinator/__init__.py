@@ -6,8 +6,8 @@ owners is down, slow or faulty. There is no leader.
 Rule (strong mode): the node that receives a client's request coordinates it. A PUT cuts the body into chunks, stores
 each at W of its owners, and then commits the record: read the context from R owners, stamp the version above it, store
 it at W. Only an owner commits; any other node forwards the finished version to one. A GET merges the records of R
-owners, and before it replies, makes sure that W owners have the result. Chunks are immutable and named by their hash,
-so any verified copy will do.
+owners, and before it replies, makes sure that W owners have the result, or a majority if that is less. Chunks are
+immutable and named by their hash, so any verified copy will do.
 
 Rule (available mode): n live nodes of the preference list count like owners, and W of them suffice. A fallback that
 counts keeps its copy until it has handed it over. Of concurrent versions, the one with the greatest stamp wins, or all

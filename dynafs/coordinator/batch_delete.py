@@ -133,7 +133,7 @@ class BatchDeleter:
     async def _confirm(self, batch: DeleteBatch, request: ConfirmRecords, body: bytes) -> set[int] | None:
         """Return the numbers of the records that differ at the first R - 1 other owners to reply, None if fewer do.
         All are asked, which takes the place of hedging."""
-        cluster, needed = self._cluster, batch.policy.at(batch.view.n).r - 1
+        cluster, needed = self._cluster, batch.policy.at(batch.view.n).readers - 1
         others = [node for node in batch.view.owners(file_hash(batch.keys[0])) if node != cluster.me]
         ended: asyncio.Queue[asyncio.Future[Answer[Differing]]] = asyncio.Queue()
         for node in others:

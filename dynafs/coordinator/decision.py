@@ -119,7 +119,7 @@ class Decider:
             if not self._stamps.is_checked:
                 continue  # the clock has jumped ahead since
             standing = await self._prepare(goal, stamp, view)
-            if standing is not None and goal.policy.at(view.n).r > 1:
+            if standing is not None and goal.policy.at(view.n).readers > 1:
                 self._stamps.note_checked(offset_ms)
             if standing is not None and (decision := await self._settle(goal, stamp, standing, view)) is not None:
                 return decision
@@ -157,7 +157,7 @@ class Decider:
         """Have another owner check this node's clock before it makes a stamp: if it is far ahead, the others reject the
         stamp, and this node's promise of it would block the file until they have caught up."""
         offset_ms = self._stamps.offset_ms
-        what = ReadGoal(goal.key, goal.policy, self._stamps.wall_ms())
+        what = ReadGoal(goal.key, goal.policy.for_stamps, self._stamps.wall_ms())
         try:
             await QuorumReader(self._cluster, what, view, SLOW_S, None).run()
         except ReadQuorumLost as error:
@@ -173,7 +173,7 @@ class Decider:
         sets = view.writers(file_hash(goal.key))
         quorums = [goal.policy.at(len(owners)) for owners in sets]
         # A retry asks as many owners as must accept; else it might never learn which promise it has to exceed.
-        needed = [one.needed if goal.offered else one.r for one in quorums]
+        needed = [one.needed if goal.offered else one.readers for one in quorums]
         fold = WriteFold(max(needed), *sets, needed=needed)
         request = PrepareRecord(goal.key, stamp, view.version)
         promises = SparingRound(self._cluster, request, fold, self._latencies, is_retry=goal.is_contended)

@@ -26,7 +26,7 @@ from dynafs.wire.records import decode_context, decode_record
 
 def may_read_fast(cluster: Cluster, policy: QuorumPolicy) -> bool:
     """Return whether a read may end when R owners have the same record."""
-    return policy.r >= policy.w and has_one_owner_set(cluster, policy)
+    return policy.readers >= policy.w and has_one_owner_set(cluster, policy)
 
 
 def has_one_owner_set(cluster: Cluster, policy: QuorumPolicy) -> bool:

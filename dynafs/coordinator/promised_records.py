@@ -13,10 +13,12 @@ from collections.abc import Awaitable, Callable
 from dynafs.coordinator.commit import UNSTAMPED
 from dynafs.coordinator.decision import Decider
 from dynafs.coordinator.goal import Goal, keep
+from dynafs.coordinator.lesser_quorums import upkeep_quorum
 from dynafs.errors import DynafsError
 from dynafs.files import FileName, Version, VersionKind
 from dynafs.files.name import file_key
 from dynafs.jobs.tasks import BoundedTasks
+from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.quorum import ALL_OWNERS, QuorumPolicy
 
@@ -31,10 +33,11 @@ TASKS_MAX = 16
 class PromisedRecords:
     """Frees records of one node from promises that no write will use."""
 
-    def __init__(self, decider: Decider, quorum_of: QuorumOf, wait_s: float) -> None:
+    def __init__(self, cluster: Cluster, decider: Decider, quorum_of: QuorumOf, wait_s: float) -> None:
         """quorum_of: returns the quorum of a file's bucket. wait_s: after which a conditional write that is still
         under way would have ended."""
         self._decider, self._quorum_of, self._wait_s = decider, quorum_of, wait_s
+        self._cluster = cluster
         self._keys: set[bytes] = set()
         self.tasks = BoundedTasks("promised records", TASKS_MAX)
 
@@ -49,7 +52,8 @@ class PromisedRecords:
             await asyncio.sleep(self._wait_s)
             policy = await self._quorum_of(FileName.from_key(key))
             if not policy.is_available:
-                decision = await self._decider.decide(Goal(key, policy, keep, is_fresh=True))
+                least = upkeep_quorum(self._cluster, key, policy)
+                decision = await self._decider.decide(Goal(key, least, keep, is_fresh=True))
                 if decision.record.newest is None:
                     # Nothing was stored above the promise: the version is at another owner, or only at a fallback.
                     everywhere = policy.asking(r=ALL_OWNERS)

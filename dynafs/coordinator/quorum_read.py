@@ -39,8 +39,7 @@ class QuorumReader:
         self._version = 0 if policy.is_available else view.version
         place, next_owners = file_hash(key), list[str]()
         readers = view.readers(place)
-        quorum = policy.at(len(readers))
-        r = quorum.r
+        r = policy.at(len(readers)).readers
         if policy.is_available:
             # Readers first: a new owner may not have pulled yet, and a fallback only has versions that were written
             # while an owner was down.
@@ -51,9 +50,7 @@ class QuorumReader:
             r = max(r, min(policy.asked_r, len(live)))
         else:
             self._untried = list(cluster.by_read_preference(readers))
-            if wall_ms:
-                r = quorum.for_stamps.r
-            else:
+            if not wall_ms:
                 next_owners = [node for nodes in view.writers(place) if nodes != readers for node in nodes]
         self.fold = ReadFold(r, self._untried, next_owners, policy.at(len(next_owners)).w if next_owners else 0)
         #: nodes that get a request at once: during a ring change, the result must be stored by both sets of owners

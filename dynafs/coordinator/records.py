@@ -10,6 +10,7 @@ from dynafs.coordinator.bulk.shared_rounds import WAVE
 from dynafs.coordinator.decision import Decider
 from dynafs.coordinator.fast_read import FastRead, has_one_owner_set, may_read_fast
 from dynafs.coordinator.goal import Goal, keep
+from dynafs.coordinator.lesser_quorums import read_quorum
 from dynafs.coordinator.only_owner import read_alone
 from dynafs.coordinator.quorum_read import QuorumReader, ReadGoal
 from dynafs.coordinator.quorum_write import store_record_at
@@ -57,15 +58,21 @@ class ReplicatedRecords:
         self.repairs = BoundedTasks("repair of records", REPAIRS_MAX)
 
     async def read(self, key: bytes, policy: QuorumPolicy) -> Record:
-        """Return the newest record at R owners; W owners hold it when this returns. Raises ReadQuorumLost.
+        """Return the newest record at R owners, which every later read finds too. Raises ReadQuorumLost.
 
         An available read returns the newest record at R live nodes, and repairs afterwards.
         """
+        if 2 * policy.w > policy.n + 2:  # W is above a majority; the test saves all other reads a call
+            policy = read_quorum(self._cluster, policy)
+        return (await self.read_to_replace(key, policy, 0))[0]
+
+    async def read_durable(self, key: bytes, policy: QuorumPolicy) -> Record:
+        """Like `read`, but W owners hold the record when this returns, so that it can acknowledge a retried write."""
         return (await self.read_to_replace(key, policy, 0))[0]
 
     async def read_to_replace(self, key: bytes, policy: QuorumPolicy, wall_ms: int) -> tuple[Record, Context | None]:
-        """Return the record, as `read` does, and the context that a version stamped by this clock after the read must
-        exceed.
+        """Return the record, as `read_durable` does, and the context that a version stamped by this clock after the
+        read must exceed.
 
         The context is None unless R >= W owners hold the same record and have checked the clock; then call
         `read_context`. wall_ms: 0 when nothing will be stamped.
@@ -83,7 +90,7 @@ class ReplicatedRecords:
                     self._throttle.add("read", cluster.loop.time() - started_s)
                 return record, record.context if wall_ms else None
         elif may_read_fast(cluster, quorum := policy.at(view.n)):
-            fast = FastRead(cluster, key, quorum.r, self._latency.hedge_s)
+            fast = FastRead(cluster, key, quorum.readers, self._latency.hedge_s)
             record = await fast.read_record(wall_ms)
             if record is not None:
                 self._note_latency(started_s)
@@ -163,7 +170,7 @@ class ReplicatedRecords:
         """
         started_s, fast, context = self._cluster.loop.time(), None, None
         if has_one_owner_set(self._cluster, policy):
-            fast = FastRead(self._cluster, key, policy.at(self._cluster.view.n).for_stamps.r, self._latency.hedge_s)
+            fast = FastRead(self._cluster, key, policy.at(self._cluster.view.n).readers, self._latency.hedge_s)
             context = await fast.read_context(wall_ms)
         if context is None:
             context = await with_current_ring(self._cluster, partial(self._read_context_by, key, policy, wall_ms, fast))

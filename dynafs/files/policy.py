@@ -1,4 +1,4 @@
-"""Bucket policy: settings for all files of a bucket, fixed when the bucket is created."""
+"""Bucket policy: settings for all files of a bucket. Only r and w can change after the bucket is created."""
 
 from typing import Literal
 
@@ -44,6 +44,9 @@ class BucketPolicy(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
 
 class StoredPolicy(BucketPolicy, frozen=True, kw_only=True):
     """The policy of an existing bucket. n: the number of copies for which r and w were chosen; a record leaves it out
-    if that is the number with which the cluster was founded."""
+    if that is the number with which the cluster was founded. r_min, w_min: the lowest r and w that the bucket has had
+    with this n. They are unset until the first change, since nodes before wire version 10 reject them."""
 
     n: int = 0
+    r_min: int | msgspec.UnsetType = msgspec.UNSET
+    w_min: int | msgspec.UnsetType = msgspec.UNSET

@@ -186,7 +186,7 @@ class ReturnReview:
             record = merge_records(key, record, decode_record(answer.body))
         replied, failures = list(asked.replies), asked.codes
         others, readers = _Others(record, replied, failures), view.readers(file_hash(key))
-        r = self._services.buckets.own_quorum.at(len(readers)).r
+        r = self._services.buckets.own_quorum.at(len(readers)).readers
         # An owner that refills may be waiting for this node, but says nothing about what a silent one has.
         count = len(replied) if others.silent else len(replied) + len(failures)
         if self._cluster.me in readers:
@@ -325,7 +325,7 @@ class ReturnReview:
         """Return the record of a bucket, which may be a tombstone; None if too few owners know. Raises DynafsError
         while it is being changed."""
         key, services, view = FileName.of_bucket(name).key, self._services, self._cluster.view
-        others, r = await self._ask_others(key), services.buckets.own_quorum.at(view.n).r
+        others, r = await self._ask_others(key), services.buckets.own_quorum.at(view.n).readers
         record, count = others.record, len(others.replied)
         if count < r and self._cluster.me in view.readers(file_hash(key)):
             record = merge_records(key, record, stored_record(self._store.latest_record(key)))

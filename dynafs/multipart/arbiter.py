@@ -152,7 +152,7 @@ class Arbiter:
         if ids := {one.upload_id for one in session.attempts}:
             with suppress(NotFound, QuorumError):
                 policy = await self._quorum_of(session.name)
-                for version in (await self._files.read(session.name.key, policy)).versions:
+                for version in (await self._files.read_durable(session.name.key, policy)).versions:
                     if version.upload_id in ids:
                         return version, policy
         return None

@@ -87,6 +87,7 @@ CATALOGUE = {
     "bucket.made": "a bucket was created",
     "bucket.deleted": "an empty bucket was deleted",
     "bucket.private_files_public": "a client made a bucket public that ignores the ACLs of its objects",
+    "bucket.quorums_changed": "a bucket's R or W was changed",
     "bucket.versioning_changed": "a bucket's versioning mode or Object Lock configuration was changed",
     "bucket.switch_rolled_back": "a change of a bucket's versioning failed or took too long, and was rolled back",
     "bucket.left_closed": "a bucket was not deleted and could not be opened again; it takes objects again after 30 s",

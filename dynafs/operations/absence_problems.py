@@ -1,19 +1,17 @@
 """What `dynafs status` says about going on without a member: what waits for it, and what happens next."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from dynafs.api.operating.status import Problem
+from dynafs.operations.bucket_problems import needs_recovery, removal_of
 from dynafs.operations.node_health import NodeHealth, Survey
-from dynafs.operations.remedies import give_up
+from dynafs.operations.remedies import NAMED_BUCKETS_MAX, named_buckets
 from dynafs.operations.timetable import utc_minute
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring.absence import can_vacate, is_healing_change, why_needed
-from dynafs.ring.view import RingView
 
-#: Buckets that a problem names.
-NAMED_BUCKETS_MAX = 5
 TURN_ON = "run `dynafs ring healing on`"
 #: Wire version 7 has no `NodeHealth.blocked_rebuild`. These are the words of that release, whatever this one says.
 _BLOCKED_IN_WIRE_7 = re.compile("rebuilding the data of (.+?) is not safe now")
@@ -64,6 +62,9 @@ def _rebuild_problem(survey: Survey, nodes: list[str], rules: HealingRules) -> P
         return Problem("degraded", f"{data} is not rebuilt, since self-healing is off", TURN_ON)
     if any(_is_blocked(health, nodes) for health in survey.healths.values()):
         return None  # it is due, and that node says what stands in its way
+    if needs_recovery(survey) and survey.quorums:
+        at_risk = named_buckets(survey.quorums.at_risk(view.state.ring, survey.serving))
+        return Problem("degraded", f"{data} is not rebuilt: it may include the only copy of an object in {at_risk}")
     when = _about(survey.timetables.rebuild_at_ms()) if view.is_stable else " when the ring has finished its change"
     return Problem("degraded", f"{data} will be rebuilt on the others{when}")
 
@@ -81,9 +82,12 @@ def _is_blocked(health: NodeHealth, nodes: Sequence[str]) -> bool:
     return any(match and set(match[1].split(", ")) == set(nodes) for match in said)
 
 
-def hidden_problems(view: RingView, buckets: Mapping[str, QuorumPolicy], default: QuorumPolicy) -> list[Problem]:
-    """Return the buckets that still wait for members which are out. buckets: {name: its quorum}."""
-    names = sorted(name for name, quorum in buckets.items() if quorum.may_hide(default, view.n))
+def hidden_problems(survey: Survey) -> list[Problem]:
+    """Return the buckets that still wait for members which are out."""
+    view, quorums = survey.view, survey.quorums
+    if not view.out or quorums is None:
+        return []
+    names = sorted(name for name, quorum in quorums.buckets.items() if quorum.may_hide(quorums.default, view.n))
     if not names:
         return []
     named = ", ".join(names[:NAMED_BUCKETS_MAX]) + (" and more" if len(names) > NAMED_BUCKETS_MAX else "")
@@ -91,5 +95,5 @@ def hidden_problems(view: RingView, buckets: Mapping[str, QuorumPolicy], default
         f"{', '.join(sorted(view.out))} may have the only record of an object in {named}, which acknowledge writes at "
         "few nodes: these buckets cannot be deleted, and some of their space is not freed"
     )
-    removal = give_up(view.state, min(view.out))
+    removal = removal_of(survey, min(view.out))
     return [Problem("warning", text, removal and f"bring it back, or give it up: {removal}")]

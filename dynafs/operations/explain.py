@@ -138,8 +138,9 @@ def _next_steps(explanation: Explanation, policy: QuorumPolicy, files: int) -> l
     owners = [view for view in explanation.nodes if view.role == "owner"]
     steps = []
     answering = sum(view.state in ("current", "stale", "missing", "nothing") for view in owners)
-    if answering < policy.r and not policy.is_available:
-        steps.append(f"{answering} of {len(owners)} owners answer, but reads need {policy.r}: reads fail for now.")
+    if answering < policy.readers and not policy.is_available:
+        needed = f"reads need {policy.readers}"
+        steps.append(f"{answering} of {len(owners)} owners answer, but {needed}: reads fail for now.")
     for view in owners:
         holders = [one.node for one in explanation.nodes if view.node in one.keeps_for]
         if not view.is_up:

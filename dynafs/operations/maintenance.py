@@ -7,6 +7,7 @@ writes. A draining node still answers requests, but reports that it is not ready
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 
 from dynafs.errors import DynafsError, NotFound, NotSafe, RequestInvalid
 from dynafs.jobs.job import JobRegistry
@@ -15,8 +16,10 @@ from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.operations.copies import CopyInspector
 from dynafs.operations.node_status import NodeReport, StatusSurvey
+from dynafs.operations.remedies import named_buckets, recover_without
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer
+from dynafs.quorum import majority_of
 from dynafs.rebalance.policy_survey import PolicySurvey, QuorumsInUse
 from dynafs.replica.hints import HintBook
 from dynafs.ring.change import Change
@@ -24,8 +27,9 @@ from dynafs.ring.fragments import DATA_SLOTS
 from dynafs.ring.names import BYTES_PER_S_MAX, checked_node
 from dynafs.ring.plan import Plan
 from dynafs.ring.ring import Ring
-from dynafs.ring.safety import reason_of
+from dynafs.ring.safety import count_short, reason_of
 from dynafs.ring.transition import Step
+from dynafs.wire import features
 from dynafs.wire.messages.message import Stored
 from dynafs.wire.messages.operations import LimitJob, RestartNode, SetDraining
 
@@ -127,10 +131,13 @@ class Maintenance:
         view = self._cluster.view
         serving = {node for node, one in reports.items() if one.is_serving} - set(nodes)
         sets = [owners for p in range(view.partition_count) for owners in view.state.writers(p)]
-        for n in sorted({view.n, view.ring.n}):
+        for n, ring in {view.n: view.state.ring, view.ring.n: view.ring}.items():
             of_ring = [owners for owners in sets if len(owners) == n]
             if reason := reason_of(f"without {name}", of_ring, serving, quorums.needed(n), _away(reports, but=nodes)):
-                return reason
+                is_default = count_short(of_ring, serving, quorums.default.needed_at(n))[0]
+                if is_default or not (stopped := quorums.stopped(ring, serving)):
+                    return reason
+                return f"{reason}; that would stop {named_buckets(stopped)}: see `dynafs quorum {stopped[0]}`"
         return self._why_fragments_needed(name, nodes, reports)
 
     async def others_can_decode(self) -> bool:
@@ -184,8 +191,8 @@ class Maintenance:
         """Raise NotSafe if a change removes a node that is still needed.
 
         A node that is up remains a source until others have its data. If a node to be removed is down, the remaining
-        owners must be enough for writes, in the current ring and in the next one, and the remaining holders enough to
-        rebuild its fragments.
+        owners must have every acknowledged write, a majority of the next ones must be able to copy them, and the
+        remaining holders must be enough to rebuild its fragments.
         """
         going = [str(change) for change in changes if change.kind in ("leave", "replace")]
         if not going:
@@ -193,12 +200,29 @@ class Maintenance:
         reports, quorums = await self._surveyor.ask(), await self._policies.in_use_or_default()
         serving = {name for name, one in reports.items() if one.is_serving}
         newcomers = {member.node for member in plan.after.members} - set(reports)
-        away, needed = _away(reports), quorums.needed
-        present = reason_of("of the present ring,", plan.before.owners, serving, needed(plan.before.n), away)
-        coming = reason_of("of the next ring,", plan.after.owners, serving | newcomers, needed(plan.after.n), away)
+        present = self._lack_of_sources(plan.before, reports, quorums)
+        needed = majority_of(plan.after.n)
+        coming = reason_of("of the next ring,", plan.after.owners, serving | newcomers, needed, _away(reports))
         if coded := _lack_of_fragments("of the present ring,", plan.before, reports):
             coded += "; if nodes are gone for good, see `dynafs ring recover --help`"
         self._raise(", ".join(going), [present, coming, coded])
+
+    def _lack_of_sources(self, ring: Ring, reports: Mapping[str, NodeReport], quorums: QuorumsInUse) -> str:
+        """Return why a change could not copy all data of a ring, empty if it could."""
+        cluster, serving = self._cluster, {name for name, one in reports.items() if one.is_serving}
+        lack = partial(reason_of, "of the present ring,", ring.owners, serving, away=_away(reports))
+        if reason := lack(quorums.sources(ring.n)):
+            if not any(one.problem for one in reports.values()):
+                at_risk = quorums.at_risk(ring, serving)
+                return f"{reason}; the others may lack objects of {named_buckets(at_risk)}" if at_risk else reason
+            return f"{reason}; if nodes are gone for good, {recover_without(cluster.view.state, serving, quorums)}"
+        # They would wait for the full quorums of every bucket.
+        older = [node for node in cluster.lacking(features.MAJORITY_READS, unknown="new") if node in serving]
+        if older and (reason := lack(quorums.needed(ring.n))):
+            stopped = quorums.stopped(ring, serving)
+            because = f", because of {named_buckets(stopped)}" if stopped else ""
+            return f"{reason}; upgrade {', '.join(older)} first{because}"
+        return ""
 
     async def finish(self, timeout_s: float) -> None:
         """Before this node stops: mark it as draining, and send its hints to the nodes that are up, for `timeout_s` at

@@ -25,6 +25,8 @@ from dynafs.operations.node_status import NodeReport, StatusSurvey
 from dynafs.operations.timetable import Timetable, Timetables
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
+from dynafs.quorum import QuorumPolicy
+from dynafs.rebalance.policy_survey import QuorumsInUse
 from dynafs.ring.view import RingView
 from dynafs.space.meter import Waiting
 from dynafs.wire.messages.operations import ReadHealth, Report
@@ -99,13 +101,21 @@ class NodeHealth(msgspec.Struct, frozen=True):
 
 class Survey(NamedTuple):
     """All that the nodes have reported. healths: empty for one that is down or runs an earlier wire version.
-    hints: {node: how many wait for it}. cures: {node above a watermark: what frees most of its disk}."""
+    hints: {node: how many wait for it}. cures: {node above a watermark: what frees most of its disk}.
+    quorums: of the buckets, if some node fails and they can be read. older: {quorum: see `older_members`}."""
 
     view: RingView
     reports: Mapping[str, NodeReport]
     healths: Mapping[str, NodeHealth]
     hints: Counter[str]
     cures: Mapping[str, str] = {}
+    quorums: QuorumsInUse | None = None
+    older: Mapping[QuorumPolicy, Sequence[str]] = {}
+
+    @property
+    def serving(self) -> set[str]:
+        """The members that answer reads, even if they are being drained."""
+        return {node for node, one in self.reports.items() if not one.problem and one.status.is_whole}
 
     @property
     def silent(self) -> dict[str, str]:

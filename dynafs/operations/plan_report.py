@@ -4,11 +4,14 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from dynafs.api.operating.ring import PlannedLoss, PlannedNode, PlannedQuorum, PlannedTransfer, RingPlan
+from dynafs.membership.cluster import Cluster
 from dynafs.operations.code_plan import code_warnings, planned_code
 from dynafs.operations.data_sizes import PartitionSize
 from dynafs.operations.more_copies import copies_warnings
 from dynafs.operations.node_status import NodeReport
+from dynafs.operations.remedies import named_buckets
 from dynafs.operations.room import shortages
+from dynafs.rebalance.policy_survey import PolicySurvey
 from dynafs.ring.fragments import SLOTS
 from dynafs.ring.node_keys import fingerprint
 from dynafs.ring.plan import Plan, copies_without
@@ -25,11 +28,14 @@ def plan_report(
     w: int,
     size: PartitionSize,
     quorums: Sequence[PlannedQuorum] = (),
+    losses: Sequence[str] = (),
 ) -> RingPlan:
-    """Return what the staged changes would take. reports: of the nodes before and after the plan."""
+    """Return what the staged changes would take. reports: of the nodes before and after the plan.
+    losses: warnings about data that only a dead member may have."""
     nodes, coding = _planned_nodes(plan, size), planned_code(plan, reports) if plan.after.holders else None
     short = shortages(plan, reports)
     warnings = [
+        *losses,
         *copies_warnings(plan),
         *plan.warnings,
         *short,
@@ -59,6 +65,17 @@ def plan_report(
         coding,
         short,
     )
+
+
+async def loss_warnings(plan: Plan, cluster: Cluster, policies: PolicySurvey) -> list[str]:
+    """Return the available buckets that may lose writes with the dead members that a plan removes. A strong bucket
+    would have the plan refused."""
+    dead = [node for node in plan.before.zones if node not in plan.after.zones and not cluster.is_up(node)]
+    buckets = (await policies.in_use_or_default()).buckets if dead else {}
+    names = [name for name, one in buckets.items() if one.is_available and one.at(plan.before.n).holders <= len(dead)]
+    if not names:
+        return []
+    return [f"{', '.join(dead)} may have the only copy of the latest writes to {named_buckets(names)}"]
 
 
 def _planned_nodes(plan: Plan, size: PartitionSize) -> list[PlannedNode]:

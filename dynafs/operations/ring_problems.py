@@ -10,11 +10,12 @@ from dynafs.config import PeerSettings, split_address
 from dynafs.errors import PeerUnreachable
 from dynafs.errors.counts import counted
 from dynafs.membership.ring_register import KeyRefusal
+from dynafs.operations.bucket_problems import bucket_problems, removal_of, way_out
 from dynafs.operations.disk_status import disk_problems
 from dynafs.operations.link_problems import dialled
 from dynafs.operations.node_health import Directory, Survey
 from dynafs.operations.node_status import NodeReport
-from dynafs.operations.remedies import IF_MOVED, give_up
+from dynafs.operations.remedies import IF_MOVED
 from dynafs.operations.ring_report import has_voting_majority, unreadable_partitions
 from dynafs.operations.rollback_report import remount_or_replace
 from dynafs.replica.gains import stops_at_soft_mark
@@ -31,7 +32,9 @@ def ring_problems(survey: Survey, *, has_quorum: bool, clock_skew_ms_max: int) -
     found = [] if has_quorum else [_outage(view, reports)]
     found += _decision_problems(survey, has_quorum=has_quorum)
     found += _starts(survey)
-    found += _absences(survey, has_quorum=has_quorum)
+    stopped = list(bucket_problems(survey))
+    found += _absences(survey, has_quorum=has_quorum, stops_buckets=bool(stopped))
+    found += stopped
     answering = _answering(survey)
     found += _drained(view, answering)
     found += _waits_for_room(view, answering)
@@ -144,15 +147,17 @@ def _starts(survey: Survey) -> Iterator[Problem]:
         yield Problem("warning", text, action if is_held_up else f"wait for {machine}")
 
 
-def _absences(survey: Survey, *, has_quorum: bool) -> Iterator[Problem]:
+def _absences(survey: Survey, *, has_quorum: bool, stops_buckets: bool) -> Iterator[Problem]:
     """Yield the machines, disks and nodes that do not answer, each as a whole where it is gone as a whole."""
     view, reports, directories = survey.view, survey.reports, survey.directories
     down = {node for node, one in reports.items() if one.problem}
     left = down - set(view.state.lost)
+    working = "buckets with the default quorums work" if stops_buckets else "reads and writes go on"
 
     def absence(what: str, nodes: Sequence[str], action: str, cause: str = "") -> Problem:
         left.difference_update(nodes)
-        effects = ["reads and writes go on"] if has_quorum else []
+        effects = [working] if has_quorum else []
+        action += way_out(survey, nodes[0]) if stops_buckets or not has_quorum else ""
         if waiting := sum(survey.hints[node] for node in nodes):
             effects.append(f"{_changes(waiting)} {'waits' if waiting == 1 else 'wait'} for it")
         is_healed = view.vacated.issuperset(nodes)
@@ -190,7 +195,7 @@ def _exclusions(survey: Survey, nodes: Sequence[str]) -> Iterator[tuple[str, str
     """Yield (node, action, cause) for those of the absent nodes that the others refuse."""
     for node in nodes:
         if survey.view.state.keys.is_expelled(node):
-            yield node, give_up(survey.view.state, node), "was expelled"
+            yield node, removal_of(survey, node), "was expelled"
         elif node in survey.shut_out:
             # The nodes that refuse it report the remedy.
             yield node, "", "is shut out because of its key"

@@ -7,14 +7,14 @@ from dataclasses import replace
 from blake3 import blake3
 
 from dynafs.api.operating.ring_recovery import RecoveryPlan
-from dynafs.errors import ChangeRefused, NodesApart, PeerUnreachable, PlanOutdated, ReadQuorumLost, RingChanged
+from dynafs.errors import ChangeRefused, NodesApart, PeerUnreachable, PlanOutdated, RingChanged
 from dynafs.membership import DiskHistory, RingConsensus, RingRegister
 from dynafs.membership.cluster import Cluster
 from dynafs.operations.newcomers import Newcomers
 from dynafs.operations.node_status import CONNECT_PAUSE_S, NodeReport, StatusSurvey
 from dynafs.operations.node_trust import NodeTrust
 from dynafs.operations.ring_report import has_voting_majority
-from dynafs.rebalance.policy_survey import PolicySurvey
+from dynafs.rebalance.policy_survey import PolicySurvey, QuorumsInUse
 from dynafs.ring import Ring
 from dynafs.ring.change import Change
 from dynafs.ring.node_keys import fingerprint
@@ -70,27 +70,20 @@ class RingRecovery:
         before = self._consensus.state
         reports = await self._surveyor.ask(before.nodes)
         survivors = {node: one for node, one in reports.items() if not one.problem and node not in before.lost}
-        needed = await self._sources_needed()
+        quorums = await self._policies.in_use_or_default()
         if before.is_recovery and survivors.keys() >= set(before.voters):
             if others := sorted(nodes.keys() - survivors.keys()):
                 raise _refused(f"a recovery is under way; add {', '.join(others)} later with `dynafs ring stage join`")
-            return self._describe(before, before, survivors, needed), before
+            return self._describe(before, before, survivors, quorums), before
         self._check_source(survivors)
-        _check_needed(before, survivors, needed)
+        _check_needed(before, survivors, quorums)
         self._check_gone(reports, survivors)
         joins = await self._joins({node: address for node, address in nodes.items() if node not in survivors})
         self._check_members([*survivors, *(join.node for join in joins)])
         presented = self._trust.presented | {join.node: self._trust.key_of(join.node) for join in joins}
         state = recovered(before, survivors, joins, presented)
         self._check_versions(state)
-        return self._describe(before, state, survivors, needed), state
-
-    async def _sources_needed(self) -> Callable[[int], int]:
-        """Return how many owners of a partition are sure to include its latest write, by the number of copies."""
-        try:
-            return (await self._policies.in_use()).sources
-        except ReadQuorumLost:
-            return (await self._policies.in_use_or_default()).needed
+        return self._describe(before, state, survivors, quorums), state
 
     def _check_source(self, survivors: Mapping[str, NodeReport]) -> None:
         """Refuse to let the empty or expelled side of a cluster shut out the side that has the data."""
@@ -154,9 +147,10 @@ class RingRecovery:
             raise _refused(f"upgrade {', '.join(old)} first")
 
     def _describe(
-        self, before: RingState, state: RingState, survivors: Mapping[str, NodeReport], needed: Callable[[int], int]
+        self, before: RingState, state: RingState, survivors: Mapping[str, NodeReport], quorums: QuorumsInUse
     ) -> RecoveryPlan:
-        left, enough = _copies_left(state.ring, survivors), needed(state.ring.n)
+        left, enough = _copies_left(state.ring, survivors), quorums.sources(state.ring.n)
+        at_risk = quorums.at_risk(state.ring, [node for node, one in survivors.items() if one.status.is_whole])
         keys = {node: fingerprint(self._trust.key_of(node)) for node in state.voters if node not in survivors}
         lost = sorted(node for node in before.nodes if node not in survivors)
         contents = repr((state.version, state.newest.digest, lost, keys))
@@ -171,10 +165,14 @@ class RingRecovery:
             sum(0 < count < enough for count in left),
             is_under_way=state is before,
             partitions_undecodable=_undecodable(state.ring, survivors),
+            buckets_at_risk=at_risk,
         )
 
 
-def _check_needed(state: RingState, survivors: Mapping[str, NodeReport], needed: Callable[[int], int]) -> None:
+def _check_needed(state: RingState, survivors: Mapping[str, NodeReport], quorums: QuorumsInUse) -> None:
+    def needed(n: int) -> int:
+        return max(quorums.sources(n), quorums.default.needed_at(n))
+
     absent = [node for node in state.nodes if node not in survivors]
     if not absent:
         raise _refused("not needed: all members answer")

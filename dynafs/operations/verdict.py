@@ -25,7 +25,7 @@ from dynafs.operations.node_health import Directory, Survey, newest_census
 from dynafs.operations.overdue_jobs import overdue_problems
 from dynafs.operations.past_losses import aside_advice
 from dynafs.operations.paused_expiry import pause_problems
-from dynafs.operations.remedies import REVIEW_STAGED
+from dynafs.operations.remedies import REVIEW_STAGED, WAIT_FOR_RING, named_buckets
 from dynafs.operations.ring_problems import ring_blockers, ring_problems, room_problems
 from dynafs.operations.ring_report import unreadable_partitions
 from dynafs.operations.weights.advice import shrinking_cures, weight_advice, weight_problems
@@ -39,8 +39,6 @@ SUMMARIES = {
     "degraded": "Some data is less protected than it should be.",
 }
 RAISE_COPIES = "`dynafs ring stage copies {n}`, then `dynafs ring commit`"
-#: A commit is refused until then.
-WAIT_FOR_RING = "wait for the change of the ring with `dynafs ring transfers --wait`"
 
 
 class Standards(NamedTuple):
@@ -57,7 +55,7 @@ class Standards(NamedTuple):
 def has_quorum(survey: Survey, quorum: QuorumPolicy, without: Collection[str] = ()) -> bool:
     """Return whether enough owners of every partition serve, whichever node has asked."""
     view, reports = survey.view, survey.reports
-    up = {node for node, one in reports.items() if not one.problem and one.status.is_whole}.difference(without)
+    up = survey.serving.difference(without)
     is_enough = all(len(up & owners) >= quorum.at(len(owners)).needed for owners in view.owner_sets)
     return is_enough and not unreadable_partitions(view, reports)
 
@@ -196,15 +194,17 @@ def _replaced_disks(survey: Survey, standards: Standards) -> Iterator[Problem]:
     quorum, waits = standards.quorum, hybrid_time(standards.clock_skew_ms_max + 1)
     # A later time is that of a wrong clock: writes are stamped above it, and do not wait.
     nodes = [node for node, one in statuses.items() if 0 < one.lost_before - hybrid_time(one.wall_ms) <= waits]
-    if not nodes or not has_quorum(survey, quorum) or has_quorum(survey, quorum, without=nodes):
+    if not nodes or not has_quorum(survey, quorum):
         return
+    what = "conditional writes"
+    if has_quorum(survey, quorum, without=nodes):
+        others = survey.serving.difference(nodes)
+        if not (survey.quorums and (strict := survey.quorums.stopped(survey.view.ring, others))):
+            return
+        what += f" to {named_buckets(strict)}"
     left_ms = max(Stamp(statuses[node].lost_before, node).wall_ms - statuses[node].wall_ms for node in nodes)
-    # A read that asks fewer owners than a write needs must have the others confirm the version.
-    policy = quorum.at(survey.view.n)
-    fails_reads = policy.r < policy.w
-    what = "reads and conditional writes" if fails_reads else "conditional writes"
     text = f"the disk of {', '.join(nodes)} was just replaced: {what} can fail, for {left_ms // 1000 + 1} s more"
-    yield Problem("unavailable" if fails_reads else "warning", text, "wait: this ends by itself")
+    yield Problem("warning", text, "wait: this ends by itself")
 
 
 def _space_problems(survey: Survey, quorum: QuorumPolicy, *, is_serving: bool) -> Iterator[Problem]:

@@ -8,14 +8,15 @@ MET or LOST, and repairs are returned as data for the caller to execute. Each no
 replies.
 
 Strong mode is the multi-writer register of Attiya, Bar-Noy and Dolev (1995): R + W > N. A write takes a stamp above
-those that R owners hold, and a read returns only what W owners hold. While N is being raised, each set of owners is
-counted with its own R and W (`QuorumPolicy.at`).
+those that R owners hold, and a read returns only what the next read must find. R counts as at least a majority, so that
+is what W owners hold, or a majority if W is larger. While N is being raised, each set of owners is counted with its own
+R and W (`QuorumPolicy.at`).
 
 Tested exhaustively for every order of every outcome up to n = 5, against the definition.
 """
 
-from dynafs.quorum.policy import ALL_OWNERS, ANY_COPY, QuorumPolicy, Verdict
+from dynafs.quorum.policy import ALL_OWNERS, ANY_COPY, QuorumPolicy, Verdict, majority_of
 from dynafs.quorum.read import ReadFold
 from dynafs.quorum.write import WriteFold
 
-__all__ = ["ALL_OWNERS", "ANY_COPY", "QuorumPolicy", "ReadFold", "Verdict", "WriteFold"]
+__all__ = ["ALL_OWNERS", "ANY_COPY", "QuorumPolicy", "ReadFold", "Verdict", "WriteFold", "majority_of"]

@@ -10,6 +10,11 @@ from dynafs.errors import PolicyRefused
 ALL_OWNERS = 1000
 
 
+def majority_of(n: int) -> int:
+    """Return the smallest majority of n owners."""
+    return n // 2 + 1
+
+
 class Verdict(Enum):
     """PENDING: outstanding replies can still decide either way. MET: enough nodes replied. LOST: too many failed."""
 
@@ -24,6 +29,9 @@ class QuorumPolicy:
 
     is_available: fallbacks count like the owners that they replace, so a read can miss a confirmed write.
     asked_r, asked_w: a request's own numbers, 0 if it has none.
+    w_min: the lowest w that the bucket has had, 0 if it was never changed. is_exact: see `for_upkeep`.
+    readers: the owners that are asked wherever r is meant. In strong mode they are at least a majority, so that a read
+    need not make sure of more holders than a majority, however high w is.
 
     The ring's number of copies can change at any await. So pass the policy on as it is, and take r and w from `at`
     for the owners that are being counted.
@@ -35,6 +43,13 @@ class QuorumPolicy:
     is_available: bool = False
     asked_r: int = field(default=0, compare=False)
     asked_w: int = field(default=0, compare=False)
+    w_min: int = 0
+    is_exact: bool = False
+    readers: int = field(init=False, compare=False)
+
+    def __post_init__(self) -> None:
+        is_free = self.is_available or self.is_exact
+        object.__setattr__(self, "readers", self.r if is_free else max(self.r, majority_of(self.n)))
 
     def at(self, n: int) -> "QuorumPolicy":
         """Return the numbers for a ring with n copies. r and w apply to the n that they were chosen for. With any
@@ -56,6 +71,30 @@ class QuorumPolicy:
         """The number of owners that can serve both reads and writes."""
         return max(self.r, self.w)
 
+    @property
+    def holders(self) -> int:
+        """The fewest owners that may hold a version which was acknowledged or returned to a client."""
+        return min(self.w, self.w_min or self.w, majority_of(self.n))
+
+    @property
+    def sources(self) -> int:
+        """The fewest owners that are sure to have every such version among them."""
+        return self.n + 1 - self.holders
+
+    @property
+    def for_reads(self) -> "QuorumPolicy":
+        """The policy of a read, whose w is the number of owners that must hold what it returns."""
+        return replace(self, r=self.readers, w=min(self.w, majority_of(self.n)), asked_w=0)
+
+    def for_upkeep(self, staying: int) -> "QuorumPolicy":
+        """Return the least numbers that are safe for giving a version a new stamp, of which no client is told. Such a
+        decision must see every version that a client knows of, but may end at any number of owners.
+
+        staying: the owners that are not being removed for being dead.
+        """
+        r = max(self.sources, min(majority_of(self.n), staying))
+        return replace(self, r=r, w=max(min(self.w, staying), 1), is_exact=True)
+
     def needed_at(self, n: int) -> int:
         """Return the same for a ring with n copies."""
         return self.at(n).needed
@@ -63,7 +102,7 @@ class QuorumPolicy:
     def may_hide(self, default: "QuorumPolicy", n: int) -> bool:
         """Return whether an acknowledged write can be on members alone that are out. Those leave every partition the
         owners that the cluster's default quorums need."""
-        return self.is_available or self.at(n).w <= n - default.needed_at(n)
+        return self.is_available or self.at(n).holders <= n - default.needed_at(n)
 
     @property
     def is_least_majority(self) -> bool:
@@ -77,10 +116,10 @@ class QuorumPolicy:
 
     @property
     def for_stamps(self) -> "QuorumPolicy":
-        """The policy of a read before a write that needs a new stamp: if the write needs another owner, at least one of
-        them is read, too, and rejects the clock of this node if that is far ahead. Else this node would keep a version
-        that the others reject, and stamps never go back: it could write nothing until that time."""
-        return replace(self, r=max(self.r, min(self.w, 2)))
+        """The policy of a read that checks this node's clock: with several copies it asks another node, which rejects
+        a clock that is far ahead. Else this node would keep a version that the others reject, and stamps never go back:
+        it could write nothing until that time."""
+        return replace(self, r=2, is_available=True) if self.readers == 1 < self.n else self
 
     def check(self) -> None:
         """Raise PolicyRefused unless 1 <= r, w <= n and, in strong mode, r + w > n, so that read and write quorums
@@ -96,6 +135,28 @@ class QuorumPolicy:
                 n=self.n,
                 r=self.r,
                 w=self.w,
+            )
+
+    def check_change(self, r_min: int, w_min: int) -> None:
+        """Raise PolicyRefused unless a bucket can change to these numbers. r_min, w_min: the lowest that it has had."""
+        self.check()
+        if self.is_available:
+            return
+        earlier, n = QuorumPolicy(self.n, r_min, w_min), self.n
+        if self.readers < earlier.sources:
+            raise PolicyRefused(
+                "r",
+                f"objects were written with w={w_min}, which does not overlap with r={self.r} on {n} replicas, so a "
+                f"read could miss them; keep r at {earlier.sources} or more, or copy them into a new bucket",
+                n=n,
+            )
+        if earlier.readers < self.sources:
+            raise PolicyRefused(
+                "w",
+                f"the bucket has been read with r={r_min}, which does not overlap with w={self.w} on {n} replicas, so "
+                f"a request that began before the change could miss a write; keep w at {n + 1 - earlier.readers} or "
+                "more, or copy the objects into a new bucket",
+                n=n,
             )
 
     def override(self, r: int | None, w: int | None, n: int = 0) -> "QuorumPolicy":
@@ -127,5 +188,5 @@ ANY_COPY = QuorumPolicy(1, 1, 1, is_available=True).asking(1, 1)
 
 @lru_cache(maxsize=1000)
 def _majority(n: int, asked_r: int, asked_w: int, is_available: bool) -> QuorumPolicy:  # noqa: FBT001
-    w = n // 2 + 1
+    w = majority_of(n)
     return QuorumPolicy(n, n + 1 - w, w, is_available).asking(asked_r, asked_w)

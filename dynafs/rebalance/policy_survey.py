@@ -1,47 +1,73 @@
 """Policy survey: the quorums that buckets use, for operations that affect all buckets."""
 
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from typing import NamedTuple
 
 from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.listing import ListingReader
+from dynafs.catalog.page_round import fewest_owners
 from dynafs.errors import NotFound, ReadQuorumLost
+from dynafs.membership.cluster import Cluster
 from dynafs.quorum import QuorumPolicy
+from dynafs.ring import Ring
 
 PAGE_BUCKETS = 256
 
 
 class QuorumsInUse(NamedTuple):
-    """The quorums of the cluster's own records and of all strong buckets. n is that of the ring in question."""
+    """The quorums of the cluster's own records and of all buckets. The numbers are those of the strong ones, and n is
+    that of the ring in question."""
 
-    policies: list[QuorumPolicy]
+    default: QuorumPolicy
+    buckets: Mapping[str, QuorumPolicy]
 
-    def least_r(self, n: int) -> int:
-        """Return the smallest read quorum."""
-        return min(one.at(n).r for one in self.policies)
+    @property
+    def policies(self) -> list[QuorumPolicy]:
+        """The different strong quorums."""
+        return [one for one in dict.fromkeys((self.default, *self.buckets.values())) if not one.is_available]
 
     def sources(self, n: int) -> int:
-        """Return how many owners a pull must copy from."""
-        # The sources must meet every write quorum, and outnumber the r - 1 owners that may have missed the last pull.
-        return max(self.least_r(n), *(n - one.at(n).w + 1 for one in self.policies))
+        """Return how many owners a pull must copy from. They also meet the majority that has made the last pull."""
+        return max(one.at(n).sources for one in self.policies)
 
     def needed(self, n: int) -> int:
         """Return the most owners that any read or write needs."""
         return max(one.at(n).needed for one in self.policies)
 
+    def stopped(self, ring: Ring, serving: Collection[str]) -> list[str]:
+        """Return the strong buckets whose reads or writes need more than these nodes."""
+        left = fewest_owners(ring.owner_sets, frozenset(serving))
+        return [name for name, one in self.buckets.items() if not one.is_available and one.at(ring.n).needed > left]
+
+    def at_risk(self, ring: Ring, serving: Collection[str]) -> list[str]:
+        """Return the buckets in which these nodes may lack an acknowledged write."""
+        left = fewest_owners(ring.owner_sets, frozenset(serving))
+        return [name for name, one in self.buckets.items() if one.at(ring.n).sources > left]
+
 
 class PolicySurvey:
     """Reads the policies of all buckets."""
 
-    def __init__(self, lister: ListingReader, buckets: Buckets) -> None:
-        self._lister, self._buckets = lister, buckets
+    def __init__(self, cluster: Cluster, lister: ListingReader, buckets: Buckets) -> None:
+        self._cluster, self._lister, self._buckets = cluster, lister, buckets
         self.default = buckets.own_quorum
 
     async def by_bucket(self) -> dict[str, QuorumPolicy]:
         """Return the quorum of every bucket. Raises ReadQuorumLost."""
+        try:
+            return await self._by_bucket(self.default)
+        except ReadQuorumLost:
+            own = self.default.at(self._cluster.view.reading_ring.n)
+            if own.sources == own.needed:
+                raise
+            # The default quorums may need a dead member, whose removal needs this list. Fewer owners have all buckets.
+            return await self._by_bucket(QuorumPolicy(own.n, own.sources, 1, is_exact=True))
+
+    async def _by_bucket(self, quorum: QuorumPolicy) -> dict[str, QuorumPolicy]:
         found, after = {}, b""
         while True:
-            page = await self._lister.page("", "", "", after, PAGE_BUCKETS, self.default)
+            page = await self._lister.page("", "", "", after, PAGE_BUCKETS, quorum)
             for name, _ in page.files:
                 with suppress(NotFound):  # deleted since the page was read
                     found[name] = self._buckets.quorum(await self._buckets.find(name))
@@ -50,13 +76,12 @@ class PolicySurvey:
             after = page.after
 
     async def in_use(self) -> QuorumsInUse:
-        """Return the strong quorums. Raises ReadQuorumLost."""
-        strong = [one for one in (await self.by_bucket()).values() if not one.is_available]
-        return QuorumsInUse([self.default, *strong])
+        """Return all quorums. Raises ReadQuorumLost."""
+        return QuorumsInUse(self.default, await self.by_bucket())
 
     async def in_use_or_default(self) -> QuorumsInUse:
         """Return the same, or the cluster's default if buckets cannot be read: too few nodes are up for it then."""
         try:
             return await self.in_use()
         except ReadQuorumLost:
-            return QuorumsInUse([self.default])
+            return QuorumsInUse(self.default, {})

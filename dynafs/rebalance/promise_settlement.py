@@ -15,6 +15,7 @@ from collections.abc import Awaitable, Callable
 
 from dynafs.coordinator.decision import Decider
 from dynafs.coordinator.goal import Goal, keep
+from dynafs.coordinator.lesser_quorums import upkeep_quorum
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import NotFound
 from dynafs.files import FileName
@@ -78,6 +79,7 @@ class PromiseSettlement:
             return  # A deleted bucket: no request can reach the file any more.
         if policy.is_available:
             return
+        policy = upkeep_quorum(self._cluster, key, policy)
         # A former owner has kept the promise but not the version. A needless new stamp is harmful on restored disks:
         # it puts an outdated version above those that they have lost.
         newest = (await self._records.read(key, policy)).newest

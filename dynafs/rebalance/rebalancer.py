@@ -10,6 +10,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
+from dynafs.coordinator.lesser_quorums import older_members
 from dynafs.errors import DynafsError, RingChanged
 from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
 from dynafs.membership import RingConsensus, RingRegister
@@ -17,6 +18,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.membership.peer_keys import PeerKeys
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer
+from dynafs.quorum import majority_of
 from dynafs.rebalance.partition_pull import PartitionPull, packed, unpacked
 from dynafs.rebalance.policy_survey import PolicySurvey
 from dynafs.rebalance.promise_settlement import PromiseSettlement
@@ -154,13 +156,21 @@ class Rebalancer:
         return await self._pulled(view, needed)
 
     async def _quorums(self, state: RingState) -> tuple[int, int]:
-        """Return the smallest read quorum of the ring that the next step counts, and the sources that a pull needs."""
+        """Return the fewest owners that anyone asks in the ring that the next step counts, and the sources that a pull
+        needs."""
         if state.is_recovery:
             # The policies may be unreadable, so assume the most demanding ones.
             return 1, len(state.voters)
         quorums = await self._policies.in_use()
-        counted = state.newest if state.step is Step.MOVING else state.ring
-        return quorums.least_r(counted.n), quorums.sources(state.ring.n)
+        if state.step is Step.MOVING:
+            # A later pull may ask fewer owners than a read does.
+            n = state.newest.n
+            fewest = n + 1 - majority_of(n)
+        else:
+            n = state.ring.n
+            fewest = majority_of(n)
+        older = [one.at(n).r for one in quorums.policies if older_members(self._cluster, one.at(n))]
+        return min([fewest, *older]), quorums.sources(state.ring.n)
 
     async def _pulled(self, view: RingView, needed: int) -> dict[str, list[int]]:
         """Return {new owner: partitions that it has pulled completely}, without nodes that do not answer."""

@@ -123,9 +123,13 @@ class RingView:
         """Return the fallbacks for owners that are down. They may count as copies, so each is on a further disk."""
         if self._has_used_code and is_fragment(hash_bytes):
             return ()
-        owners = self.owners(hash_bytes)
+        return self.fallbacks_of(self.partition_of(hash_bytes))
+
+    def fallbacks_of(self, partition: int) -> tuple[str, ...]:
+        """Return the `fallbacks` of a partition's records and whole chunks."""
+        owners = self.owners_of(partition)
         taken, found = {self.disks[node] for node in owners}, []
-        for node in self.possible_holders(hash_bytes)[len(owners) :]:
+        for node in self.possible_holders_of(partition)[len(owners) :]:
             if self.disks[node] not in taken:
                 taken.add(self.disks[node])
                 found.append(node)

@@ -21,6 +21,7 @@ from dynafs.observe.failures import sendable
 from dynafs.observe.recent_entries import RecentEntries
 from dynafs.observe.request_tap import RequestTap
 from dynafs.operations.absence_problems import hidden_problems
+from dynafs.operations.bucket_problems import with_quorums
 from dynafs.operations.changes import Changes
 from dynafs.operations.date_confirmation import DateConfirmer
 from dynafs.operations.disk_status import obstacle_problems
@@ -30,7 +31,7 @@ from dynafs.operations.health_metrics import HealthMetrics
 from dynafs.operations.loss_watch import LossWatch
 from dynafs.operations.lost_objects import LossSearch
 from dynafs.operations.master_keys import MasterKeys, master_key_status
-from dynafs.operations.node_health import Directory, HealthSurvey, MoreNodes, OwnHealth, assertion_problems
+from dynafs.operations.node_health import Directory, HealthSurvey, MoreNodes, OwnHealth, Survey, assertion_problems
 from dynafs.operations.node_reports import ActivitySurvey, AuditSurvey, KeyUsage, NodeJobs
 from dynafs.operations.past_losses import PastLosses
 from dynafs.operations.restart_check import RestartChecks
@@ -229,14 +230,16 @@ class OperationServices(PlacementServices):
                 found.append(Problem("warning", reason, reason))
         return found
 
+    async def survey(self) -> Survey:
+        """Return the health of all nodes, with the quorums that it may affect."""
+        return await with_quorums(await self.health.take(), self.cluster, self.policies)
+
     async def verdict(self, *, with_space: bool = False) -> ClusterStatus:
         """Survey all nodes, and return whether the data is safe. with_space: also what takes space unseen."""
-        survey, refusal = await self.health.take(), self.register.refusal
+        survey, refusal = await self.survey(), self.register.refusal
         more = await self.access_problems(with_roles=True) if has_quorum(survey, self.own_quorum) else []
         more += MasterKeys(survey.reports, self.keyring.stored).problems()
-        if survey.view.out:
-            with suppress(QuorumError):
-                more += hidden_problems(survey.view, await self.policies.by_bucket(), self.own_quorum)
+        more += hidden_problems(survey)
         skew_ms = self.settings.cluster.max_clock_skew_ms
         too_old = self.cluster.lacking(features.SELF_HEALING, unknown="new")
         standards = Standards(self.own_quorum, skew_ms, self.absences.is_on, self.cluster.unmet, too_old)

@@ -46,7 +46,7 @@ class PlacementServices(HealingServices):
         self.explainer = Explainer(self.cluster, self.buckets, self.files, self.inspector)
         self._range_counter = RangeCounter(self.cluster, self.files, self.throttle)
         self.census = Census(self.cluster, self._range_counter, clock, jobs)
-        policies = self.policies = PolicySurvey(self.lister, self.buckets)
+        policies = self.policies = PolicySurvey(self.cluster, self.lister, self.buckets)
         puller = PartitionPull(jobs, self.cluster, store, self._merge, self._transfers, self._stream)
         promises = PromiseSettlement(
             self.cluster, store, self._promises, self._decider, self.records, self.buckets.quorum_of

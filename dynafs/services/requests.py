@@ -9,6 +9,7 @@ from dynafs.catalog.acls import BucketAcls
 from dynafs.catalog.blocked_encryption import BlockedEncryption
 from dynafs.catalog.bucket_access import BucketAccess
 from dynafs.catalog.bucket_deletion import BucketDeleter
+from dynafs.catalog.bucket_quorums import BucketQuorums
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.bucket_writes import BucketWrites
 from dynafs.catalog.buckets import Buckets
@@ -104,7 +105,8 @@ class RequestServices(GroundServices):
             self.cluster, self.records, self.committer, cluster.n, settings.bucket_policy, clock, self.disk
         )
         self.bucket_writes = BucketWrites(self.cluster, self.buckets, self.committer.gate)
-        self._promised = PromisedRecords(decider, self.buckets.quorum_of, settings.timeouts.request_s)
+        self.bucket_quorums = BucketQuorums(self.cluster, self.consensus, self.buckets, self.committer, clock)
+        self._promised = PromisedRecords(self.cluster, decider, self.buckets.quorum_of, settings.timeouts.request_s)
 
     def _compose_contents(self) -> None:
         """Create what turns the bodies of requests into files, and back."""

@@ -26,6 +26,7 @@ class RecoveryPlan(ResultWithKeys, frozen=True):
     left. partitions_at_risk: have one, but too few to be sure of the latest writes. is_under_way: a recovery with these
     nodes has already started, so committing changes nothing. partitions_undecodable: have too few fragments left, so
     their erasure-coded chunks are lost. ends_code: always false, since a recovery keeps the erasure code.
+    buckets_at_risk: those that may lose confirmed writes; empty if the survivors are too few to list the buckets.
     """
 
     seen_by: str
@@ -39,6 +40,7 @@ class RecoveryPlan(ResultWithKeys, frozen=True):
     is_under_way: bool
     partitions_undecodable: Count = 0
     ends_code: bool = False
+    buckets_at_risk: list[str] = []
 
 
 class RingChoice(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

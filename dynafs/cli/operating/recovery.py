@@ -49,6 +49,9 @@ def _consequences(plan: RecoveryPlan) -> list[str]:
             f"{plan.partitions_at_risk} of {plan.partitions} partitions may lose confirmed changes that the survivors "
             "missed: objects may be missing or older, and deleted objects and revoked keys may return."
         )
+    if plan.buckets_at_risk:
+        buckets = ", ".join(plan.buckets_at_risk)
+        lines.append(f"{', '.join(plan.lost)} may have the only copy of objects in these buckets: {buckets}.")
     if plan.partitions_undecodable:
         lines.append(
             f"{plan.partitions_undecodable} of {plan.partitions} partitions have too few fragments left. Every object "

@@ -178,7 +178,7 @@ class SharedRounds:
         """Send the digests of this node's records to R owners; return those records that all of them confirm."""
         held = [self._store.latest_record(key) for key in keys]
         body = msgspec.msgpack.encode(list(zip(keys, map(record_digest, held), strict=True)))
-        asked = SparingRound(self._cluster, request, WriteFold(owners.policy.r, owners.nodes), latencies, body)
+        asked = SparingRound(self._cluster, request, WriteFold(owners.policy.readers, owners.nodes), latencies, body)
         await asked.run()
         if asked.fold.verdict is not Verdict.MET:
             return asked, [None] * len(keys)

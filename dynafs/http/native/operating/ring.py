@@ -21,7 +21,7 @@ from dynafs.operations.code_status import code_status
 from dynafs.operations.data_sizes import partition_size
 from dynafs.operations.maintenance import nodes_of
 from dynafs.operations.more_copies import as_requested, planned_quorums
-from dynafs.operations.plan_report import plan_report
+from dynafs.operations.plan_report import loss_warnings, plan_report
 from dynafs.operations.ring_changes import plan_of
 from dynafs.ring.change import Change
 from dynafs.ring.history import Past
@@ -174,4 +174,5 @@ class RingRoutes:
         if newcomers := [node for node in plan.after.zones if node not in reports and services.cluster.is_up(node)]:
             reports |= await services.surveyor.ask(among=newcomers)
         size = partition_size(state.ring, reports, needs_forms=needs_forms)
-        return plan_report(state, plan, reports, seen_by=self._me, w=w, size=size, quorums=quorums)
+        losses = await loss_warnings(plan, services.cluster, services.policies)
+        return plan_report(state, plan, reports, seen_by=self._me, w=w, size=size, quorums=quorums, losses=losses)

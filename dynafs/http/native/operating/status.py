@@ -35,7 +35,7 @@ class StatusRoutes:
 
     async def members(self, _: PlainCall) -> web.StreamResponse:
         """Return the status of every member as it reports it, and the ring's problems."""
-        services, survey = self._services, await self._services.health.take()
+        services, survey = self._services, await self._services.survey()
         view, reports = survey.view, survey.reports
         can_serve = services.has_quorum(without=[node for node, one in reports.items() if not one.status.is_whole])
         can_serve = can_serve and not unreadable_partitions(view, reports)
