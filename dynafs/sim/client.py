@@ -315,6 +315,17 @@ class SimClient:
         self._history.was_empty(bucket, called, self._world.loop.time())
         return True
 
+    async def change_quorums(self, node: str, bucket: str, r: int | None, w: int | None) -> bool:
+        """Change R and W of a bucket."""
+        try:
+            await self.ask(node, lambda services: services.bucket_quorums.change(bucket, r, w))
+        except (DynafsError, TimeoutError) as error:
+            self._history.count(f"quorums {error.code if isinstance(error, DynafsError) else 'timeout'}")
+            self._world.trace.note(self._name, "quorums", f"{bucket} r={r} w={w} {error}")
+            return False
+        self._history.count("quorums changed")
+        return True
+
     async def ask(self, node: str, work: Callable[[Services], Awaitable[T]]) -> T:
         """Run a handler at a node.
 

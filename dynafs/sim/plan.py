@@ -13,7 +13,7 @@ from dynafs.quorum import QuorumPolicy
 from dynafs.sim.environment.options import WorldOptions, draw_options
 
 StepKind = Literal[
-    "put", "get", "part", "delete", "list", "upload", "copy", "drop", "expire",
+    "put", "get", "part", "delete", "list", "upload", "copy", "drop", "expire", "quorum",
     # Only in a versioned bucket:
     "move", "purge", "tag", "retain", "hold", "rewind", "restore", "enable", "suspend", "lock", "age",
 ]  # fmt: skip
@@ -37,13 +37,16 @@ PART_SIZES_BYTES = (700, 1024, 2048, 2500, 5000)
 #: The numbers of copies that a plan goes through, and the share of plans that raise it.
 RAISES = ((1, 2), (1, 3), (1, 3), (2, 3), (3, 4), (3, 5), (1, 2, 3), (3, 4, 5))
 RAISING_SHARE = 0.15
+#: {bucket: (r, w)}
+Numbers = dict[str, tuple[int, int]]
 
 
 class Step(msgspec.Struct, frozen=True, omit_defaults=True):
     """One step of a client, not before at_s. For a list, path is the prefix. is_swap: a put or delete only happens if
     the file is as the client last read it. part_size_bytes: of an upload in parts; abort_after_s: another client aborts
     it then. source: path that is copied. drop: deletes the bucket. expire: applies the rules of buckets. is_locked: the
-    new version gets a retention or a legal hold. others: further paths that the same request deletes."""
+    new version gets a retention or a legal hold. others: further paths that the same request deletes.
+    quorum: changes the bucket's quorums to r and w."""
 
     at_s: float
     kind: StepKind
@@ -125,12 +128,12 @@ def draw_plan(seed: int, *, raises_n: bool = False) -> Plan:
     return _draw_plan(options, raises, is_short=bool(raises))
 
 
-def draw_short_plan(options: WorldOptions) -> Plan:
-    """Draw an experiment with few clients for a given world."""
-    return _draw_plan(options, (), is_short=True)
+def draw_short_plan(options: WorldOptions, numbers: Numbers | None = None) -> Plan:
+    """Draw an experiment with few clients for a given world. numbers: of its buckets, if they are not to be drawn."""
+    return _draw_plan(options, (), numbers, is_short=True)
 
 
-def _draw_plan(options: WorldOptions, raises: Sequence[int], *, is_short: bool) -> Plan:
+def _draw_plan(options: WorldOptions, raises: Sequence[int], numbers: Numbers | None = None, *, is_short: bool) -> Plan:
     seed = options.seed
     rng = random.Random(f"{seed} plan")  # noqa: S311
     names = [f"n{i}" for i in range(1, options.nodes + 1)]
@@ -142,10 +145,11 @@ def _draw_plan(options: WorldOptions, raises: Sequence[int], *, is_short: bool) 
         available = {"loose": "last-writer-wins", "both": "keep-both"}
         buckets |= {name: rng.choice([(1, 2), (2, 2), (2, 3)]) for name in available}
     buckets = {name: (min(r, options.n), min(w, options.n)) for name, (r, w) in buckets.items()}
+    buckets = {name: numbers[name] for name in buckets} if numbers else buckets
     client_count = rng.randint(2, 4 if is_short else 6)
     drawn = [_draw_client(rng, options, names, buckets, duration_s) for _ in range(client_count)]
     clients = _draw_assemblies(seed, _draw_conditions(seed, drawn, available, is_certain=bool(raises)), available)
-    w_min = min(w for _, w in buckets.values())
+    w_min = min(options.w, *(w for _, w in buckets.values()))
     faults = _draw_rollbacks(seed, _draw_faults(rng, names, duration_s, w_min), names, duration_s, w_min)
     if any(fault.kind not in PASSING for fault in faults):
         clients = tuple(_without_single_copies(steps) for steps in clients)

@@ -243,10 +243,8 @@ async def _act(world: World, history: History, number: int, steps: tuple[Step, .
         match step.kind:
             case "put":
                 await client.put(step.node, target, f"c{number}.{index}", step.size_bytes, is_swap=step.is_swap)
-            case "get":
-                await client.get(step.node, target)
-            case "part":
-                await client.get(step.node, target, step.start, step.stop)
+            case "get" | "part":
+                await client.get(step.node, target, step.start, step.stop if step.kind == "part" else None)
             case "delete":
                 await delete_step(client, step, target)
             case "list":
@@ -267,6 +265,8 @@ async def _act(world: World, history: History, number: int, steps: tuple[Step, .
                 await copy(client, step.node, target, step.source, f"c{number}.{index}")
             case "drop":
                 await client.delete_bucket(step.node, step.bucket)
+            case "quorum":
+                await client.change_quorums(step.node, step.bucket, step.r, step.w)
             case "expire":
                 apply_rules(world, step.node)
 

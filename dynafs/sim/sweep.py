@@ -25,6 +25,7 @@ from dynafs.sim.events.workload import draw_event_plan
 from dynafs.sim.majorities.workload import run_random_fork
 from dynafs.sim.plan import Plan, draw_plan
 from dynafs.sim.planting import planted
+from dynafs.sim.quorums.plan import draw_quorum_plan, has_any_quorums
 from dynafs.sim.run import Outcome, run_plan
 from dynafs.sim.scenarios import run_scenario
 from dynafs.sim.vault import with_vault
@@ -47,6 +48,7 @@ class Workload(StrEnum):
     ABSENCES = " --absences"
     MAJORITIES = " --majorities"
     RECLAIMS = " --reclaims"
+    QUORUMS = " --quorums"
 
     @property
     def has_plans(self) -> bool:
@@ -66,6 +68,8 @@ class Workload(StrEnum):
         if self is Workload.RECLAIMS:
             draw = (draw_plan, draw_versioned_plan, draw_coded_plan, draw_absence_plan, draw_plan)[seed % 5]
             return msgspec.structs.replace(draw(seed), has_reclaims=True)
+        if self is Workload.QUORUMS or (self is Workload.FILES and has_any_quorums(seed)):
+            return draw_quorum_plan(seed)
         if self is Workload.ABSENCES:
             return draw_absence_plan(seed)
         if self is Workload.EVENTS:

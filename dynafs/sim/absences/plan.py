@@ -79,7 +79,7 @@ def _draw_base(rng: random.Random, seed: int) -> Plan:
 
 
 def _with_spare_owner(rng: random.Random, plan: Plan) -> Plan:
-    """Default quorums that need every owner keep all members in, and such a bucket prevents a rebuild."""
+    """Default quorums that need every owner keep all members in."""
     has_strict = rng.random() < 0.3
     buckets = {
         name: (r, w) if has_strict and name not in ("plain", BUCKET) else (min(r, 2), min(w, 2))

@@ -6,7 +6,7 @@ from dynafs.catalog.buckets import Buckets
 from dynafs.coordinator.only_owner import OwnWrite
 from dynafs.healing.tree_pull import TreePull
 from dynafs.membership import RingRegister
-from dynafs.quorum import QuorumPolicy
+from dynafs.quorum import QuorumPolicy, majority_of
 from dynafs.rebalance.rebalancer import Rebalancer
 from dynafs.ring.view import RingView
 
@@ -25,7 +25,7 @@ class _Fixed(QuorumPolicy):
 
 def _fix_at_start(self, *arguments, **options):
     """Keep the R and W of the ring in which a request began."""
-    return _Fixed(*astuple(_quorum(self, *arguments, **options).at(self._cluster.view.n)))
+    return _Fixed(*astuple(_quorum(self, *arguments, **options).at(self._cluster.view.n))[:-1])
 
 
 async def _sources_by_new_ring(self, state):
@@ -35,7 +35,7 @@ async def _sources_by_new_ring(self, state):
 
 async def _last_step_by_new_r(self, state):
     """Count the old owners that may still serve a read by the R of the new ring."""
-    return (await self._policies.in_use()).least_r(state.newest.n), (await _quorums(self, state))[1]
+    return majority_of(state.newest.n), (await _quorums(self, state))[1]
 
 
 async def _pull_files_only(self, node, entry, outcome):

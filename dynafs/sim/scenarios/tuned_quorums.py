@@ -1,0 +1,139 @@
+"""Narrow cases of buckets with other quorums than the default, and of changes to them."""
+
+import asyncio
+from contextlib import suppress
+from dataclasses import replace
+
+from dynafs.contents.outcomes import RequestKey
+from dynafs.errors import QuorumError
+from dynafs.files import BucketPolicy
+from dynafs.quorum import QuorumPolicy
+from dynafs.sim.client import Target
+from dynafs.sim.environment.options import WorldOptions
+from dynafs.sim.quorums.served import owned_by
+from dynafs.sim.scenarios.absence_stage import (
+    ABSENT,
+    ONE_SPARE,
+    REBUILD_AFTER_S,
+    cut_off,
+    gone_out,
+    make_bucket,
+    returned,
+)
+from dynafs.sim.scenarios.coded_stage import Obstacle
+from dynafs.sim.scenarios.stage import SMALL, Stage, expect, resume_jobs, scenario, stop_jobs
+from dynafs.wire.messages.records import StoreRecord
+
+WORLD = WorldOptions(partitions=8)
+FILE = Target("demo", "f")
+REPAIRS = ("anti-entropy", "handoff", "walk")
+
+
+async def _put_only_at(stage: Stage, nodes: list[str], value: str, target: Target = FILE) -> bool:
+    obstacle = Obstacle(stage, "fails", lambda node, request: node not in nodes and isinstance(request, StoreRecord))
+    is_done = await stage.client.put(nodes[0], target, value, SMALL)
+    await asyncio.sleep(0.5)
+    obstacle.lift()
+    return is_done
+
+
+async def _connect_again(stage: Stage) -> None:
+    stage.world.network.heal()
+    await stage.world.wait_connected()
+
+
+@scenario(WORLD)
+async def read_returns_what_only_a_majority_holds(stage: Stage) -> None:
+    """A write with W = 3 misses one owner, and is read. That owner must not answer alone, although R is 1."""
+    await make_bucket(stage, "demo", BucketPolicy(r=1, w=3))
+    stop_jobs(stage, *REPAIRS)
+    expect(not await _put_only_at(stage, ["n1", "n2"], "new"), "two owners acknowledge a write with W = 3")
+    cut_off(stage)
+    expect(await stage.get("n1", "f") and stage.last("f") == "new", "a read fails with two of three owners")
+    await stage.get(ABSENT, "f")
+    await _connect_again(stage)
+    await stage.client.put(ABSENT, Target("demo", "f"), "swapped", SMALL, is_swap=True)
+    resume_jobs(stage)
+
+
+@scenario(WORLD)
+async def older_release_reads_one_owner(stage: Stage) -> None:
+    """The same, but that owner runs a release that does answer alone. The others know that, or know nothing of it."""
+    world = stage.world
+    await make_bucket(stage, "demo", BucketPolicy(r=1, w=3))
+    stop_jobs(stage, *REPAIRS)
+    await _put_only_at(stage, ["n1", "n2"], "new")
+    cut_off(stage)
+    for name, version in (("n1", 9), ("n2", 0)):
+        peers = world.nodes[name].peers
+        peers.wire_versions = {**peers.wire_versions, ABSENT: version}
+        await stage.get(name, "f")
+        expect(not await stage.client.change_quorums(name, "demo", 2, 2), "quorums change beside an older release")
+    called, older = world.loop.time(), QuorumPolicy(3, 1, 3, is_exact=True)
+    with suppress(QuorumError):
+        record = await stage.client.ask(ABSENT, lambda services: services.records.read_durable(FILE.file.key, older))
+        value = record.newest.metadata["value"] if record.newest else None
+        stage.history.read(FILE.name, value, called, world.loop.time())
+    resume_jobs(stage)
+
+
+@scenario(WORLD)
+async def retry_is_acknowledged_by_w_owners(stage: Stage) -> None:
+    """A write with W = 3 has reached two owners. Its retry finds it, but must not report success without the third."""
+    await make_bucket(stage, "demo", BucketPolicy(r=2, w=3))
+    request = RequestKey("once", b"same")
+    stage.world.kill(ABSENT)
+    for _ in range(2):
+        is_done = await stage.client.put("n1", FILE, "v", SMALL, request=request)
+        expect(not is_done, "a write with W = 3 is acknowledged while an owner is dead")
+        await asyncio.sleep(1.0)
+    await returned(stage)
+    await stage.world.wait_connected()
+    expect(await stage.client.put("n1", FILE, "v", SMALL, request=request), "the retry fails with all owners")
+
+
+@scenario(WORLD)
+async def quorums_change_in_two_steps(stage: Stage) -> None:
+    """Each step from W = 1 to R = 2 overlaps with the one before, but an object from the start has only one copy."""
+    await make_bucket(stage, "demo", BucketPolicy(r=3, w=1))
+    stop_jobs(stage, *REPAIRS)
+    expect(await _put_only_at(stage, [ABSENT], "v"), "one owner is not enough for W = 1")
+    expect(await stage.client.change_quorums("n1", "demo", None, 2), "W cannot be raised")
+    await stage.client.change_quorums("n1", "demo", 2, None)
+    cut_off(stage)
+    await stage.get("n1", "f")
+    resume_jobs(stage)
+
+
+@scenario(ONE_SPARE)
+async def only_copy_is_not_rebuilt_around(stage: Stage) -> None:
+    """The only copy of an object, from when W was 1, is on a member that goes out. Nothing gives it up by itself."""
+    await make_bucket(stage, "demo", BucketPolicy(r=3, w=1))
+    target = owned_by(stage.world, "demo", ABSENT)
+    stop_jobs(stage, *REPAIRS)
+    expect(await _put_only_at(stage, [ABSENT], "v", target), "one owner is not enough for W = 1")
+    expect(await stage.client.change_quorums("n1", "demo", None, 2), "W cannot be raised")
+    stage.world.kill(ABSENT)
+    resume_jobs(stage)
+    await gone_out(stage)
+    await asyncio.sleep(3 * REBUILD_AFTER_S)
+    await stage.client.get("n1", target)
+    await returned(stage)
+
+
+@scenario(replace(WORLD, nodes=4))
+async def node_misses_a_change_of_quorums(stage: Stage) -> None:
+    """A node that only reads is cut off while R is lowered. Once it is back, it reads without a dead owner too. W
+    cannot be raised behind its back."""
+    await make_bucket(stage, "demo", BucketPolicy(r=3, w=3))
+    target = owned_by(stage.world, "demo", "n2")
+    expect(await stage.client.change_quorums("n1", "demo", None, 2), "W cannot be lowered")
+    expect(await stage.client.put("n1", target, "v", SMALL), "a write fails with all nodes up")
+    expect(await stage.client.get(ABSENT, target), "a read fails with all nodes up")
+    cut_off(stage)
+    expect(not await stage.client.change_quorums("n1", "demo", None, 3), "W is raised without a member")
+    expect(await stage.client.change_quorums("n1", "demo", 2, None), "R cannot be lowered without a member")
+    await _connect_again(stage)
+    await asyncio.sleep(3.0)
+    stage.world.kill("n2")
+    expect(await stage.client.get(ABSENT, target), "a node still reads by the old quorums")

@@ -1,0 +1,88 @@
+"""Bugs in buckets with other quorums than the default, and in changes of them."""
+
+from contextlib import suppress
+
+from dynafs.catalog.bucket_quorums import BucketQuorums
+from dynafs.coordinator import lesser_quorums
+from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.errors import NotSafe
+from dynafs.operations import ring_problems
+from dynafs.quorum import QuorumPolicy, majority_of
+from dynafs.rebalance.policy_survey import QuorumsInUse
+
+
+def _ask_r_owners(self):
+    """Ask only R owners, although a read may have returned what just a majority holds."""
+    return self.r
+
+
+def _wait_for_w(self):
+    """Make sure of W holders in every read."""
+    return self
+
+
+def _know_no_older(cluster, policy):
+    """Rely on a majority beside a release whose reads ask fewer owners."""
+    return []
+
+
+def _know_only_connected(cluster, policy):
+    """Take a member of an unknown release for an upgraded one."""
+    return cluster.lacking(lesser_quorums.features.MAJORITY_READS, unknown="new")
+
+
+async def _confirm_by_a_read(self, key, policy):
+    """Acknowledge a retried write because a read finds it."""
+    return await self.read(key, policy)
+
+
+def _settle_like_a_client(self, staying):
+    """Settle promises by the bucket's own quorums, which need the dead member."""
+    return self
+
+
+def _pull_from_a_quorum(self, n):
+    """Let a ring change wait for as many sources as any request needs."""
+    return self.needed(n)
+
+
+def _pull_from_a_majority(self, n):
+    """Rebuild around a member that may have the only copy."""
+    return majority_of(n)
+
+
+def _count_present_w(self):
+    """Forget that objects were written with a lower W."""
+    return min(self.w, majority_of(self.n))
+
+
+def _accept_any_change(self, r_min, w_min):
+    """Accept quorums that do not overlap with earlier ones."""
+    self.check()
+
+
+async def _tell_nobody_later(self, bucket):
+    """Announce new quorums only to the members that can be reached now."""
+    with suppress(NotSafe):
+        await self._tell_members(bucket)
+
+
+def _name_no_bucket(survey):
+    """Judge all buckets by the default quorums in the status."""
+    return []
+
+
+QUORUM_PLANTS = {
+    "minority-read": [(QuorumPolicy, "readers", property(_ask_r_owners, QuorumPolicy.readers.__set__))],
+    "read-waits-for-w": [(QuorumPolicy, "for_reads", property(_wait_for_w))],
+    "older-readers-ignored": [(lesser_quorums, "older_members", _know_no_older)],
+    "unknown-release-taken-for-new": [(lesser_quorums, "older_members", _know_only_connected)],
+    "retry-acked-by-a-majority": [(ReplicatedRecords, "read_durable", _confirm_by_a_read)],
+    "promises-wait-for-the-dead": [(QuorumPolicy, "for_upkeep", _settle_like_a_client)],
+    "bucket-blocks-the-rebuild": [(QuorumsInUse, "sources", _pull_from_a_quorum)],
+    "only-copy-rebuilt-around": [(QuorumsInUse, "sources", _pull_from_a_majority)],
+    "earlier-w-forgotten": [(QuorumPolicy, "holders", property(_count_present_w))],
+    "any-change-of-quorums": [(QuorumPolicy, "check_change", _accept_any_change)],
+    "new-quorums-not-announced": [(BucketQuorums, "_announce", _tell_nobody_later)],
+    "status-knows-only-defaults": [(ring_problems, "bucket_problems", _name_no_bucket)],
+}
