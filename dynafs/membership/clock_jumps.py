@@ -13,11 +13,14 @@ Alternatives: to wait for an operator would let the disks of an unattended node 
 Tested in the simulator (`sim.scenarios.wrong_clocks`), and with nodes in `tests/recovery`.
 """
 
+import asyncio
+
 import msgspec
 
 from dynafs.causality.clock import EARLIEST_MS
 from dynafs.membership.facts import put_fact_soon
 from dynafs.observe.events import get_logger
+from dynafs.observe.supervision import supervised
 from dynafs.ports import Clock, Store
 
 log = get_logger()
@@ -28,6 +31,8 @@ JUMP_MS_MAX = HOUR_MS
 #: A starting node doubts that it was off for longer.
 DOWNTIME_MS_MAX = 35 * 24 * HOUR_MS
 DOUBT_MS_MAX = 24 * HOUR_MS
+#: Pause between looks at a clock that has been in doubt since the start.
+WATCH_INTERVAL_S = 1.0
 JUMP_FACT = "clock_jump"
 
 
@@ -36,6 +41,8 @@ class _Jump(msgspec.Struct, frozen=True):
 
     from_ms: int
     to_ms: int
+    #: it includes the time for which the node was off
+    is_at_start: bool = False
 
     @property
     def size_ms(self) -> int:
@@ -59,7 +66,25 @@ class ClockJumps:
         self._last_run_ms = max([last_run_ms, *(one.to_ms for one in self._jumps)])
         #: the wall clock minus the uptime at the last look, None before the first at a clock that is set
         self._offset_ms: float | None = None
+        self._watching: asyncio.Task[None] | None = None
         self.doubted_ms()
+
+    def start(self) -> None:
+        """Watch for the correction of a clock that is in doubt. If an idle node missed it and then lost power, its next
+        boot with the same error would look like time that has passed."""
+        if self._jumps:
+            self._watching = supervised("watch for a corrected clock", self._watch)
+
+    async def _watch(self) -> None:
+        while self._jumps:
+            await asyncio.sleep(WATCH_INTERVAL_S)
+            self.doubted_ms()
+
+    async def close(self) -> None:
+        """Stop watching."""
+        if self._watching is not None:
+            self._watching.cancel()
+            await asyncio.gather(self._watching, return_exceptions=True)
 
     def steady_ms(self) -> int:
         """Return the wall clock without the jumps that are in doubt."""
@@ -83,9 +108,9 @@ class ClockJumps:
         gained_ms = 0 if before_ms is None else round(offset_ms - before_ms)
         jumps = _after_correction(self._jumps, now_ms, gained_ms) if self._jumps else []
         if before_ms is None:
-            found = self._new_jump(self._last_run_ms, now_ms, DOWNTIME_MS_MAX)
+            found = self._new_jump(self._last_run_ms, now_ms, is_at_start=True)
         else:
-            found = self._new_jump(now_ms - gained_ms, now_ms, JUMP_MS_MAX)
+            found = self._new_jump(now_ms - gained_ms, now_ms, is_at_start=False)
         if found is not None:
             log.warning("clock.jumped", ahead_ms=found.size_ms)
             # What a running clock gains is no time that has passed. Time in which the node was off counts, or one that
@@ -94,9 +119,10 @@ class ClockJumps:
         self._keep([one for one in jumps if now_ms < one.doubted_until_ms])
         return _size_ms(self._jumps)
 
-    def _new_jump(self, expected_ms: int, now_ms: int, allowed_ms: int) -> _Jump | None:
+    def _new_jump(self, expected_ms: int, now_ms: int, *, is_at_start: bool) -> _Jump | None:
         """Return the jump from the expected time, if there is one and the jump is too great."""
-        return _Jump(expected_ms, now_ms) if expected_ms and now_ms - expected_ms > allowed_ms else None
+        allowed_ms = DOWNTIME_MS_MAX if is_at_start else JUMP_MS_MAX
+        return _Jump(expected_ms, now_ms, is_at_start) if expected_ms and now_ms - expected_ms > allowed_ms else None
 
     def _keep(self, jumps: list[_Jump]) -> None:
         if jumps != self._jumps:
@@ -112,7 +138,9 @@ def _after_correction(jumps: list[_Jump], now_ms: int, gained_ms: int) -> list[_
     """Return what is left of some jumps if the clock was set back. gained_ms: since the last look of this run."""
     if gained_ms < -JUMP_MS_MAX:
         left_ms = _size_ms([one for one in jumps if now_ms - gained_ms < one.doubted_until_ms]) + gained_ms
-        return [_Jump(now_ms - left_ms, now_ms)] if left_ms > JUMP_MS_MAX else []
+        # Otherwise a node that always boots with a wrong clock would fall behind by all the time that it is off.
+        is_downtime = all(one.is_at_start for one in jumps) and left_ms <= min(DOWNTIME_MS_MAX, -gained_ms)
+        return [_Jump(now_ms - left_ms, now_ms)] if left_ms > JUMP_MS_MAX and not is_downtime else []
     if now_ms < jumps[-1].to_ms - JUMP_MS_MAX:
         # It was set back by an unknown amount, as during a restart.
         from_ms = jumps[-1].to_ms - _size_ms(jumps)

@@ -22,7 +22,7 @@ import msgspec
 from dynafs.causality.clock import CEILING_LEAD_MS, EARLIEST_MS
 from dynafs.causality.early_dates import EarlyDates, counted_ms, union
 from dynafs.files.history.times import INHERITED_MS_MAX
-from dynafs.membership.clock_jumps import ClockJumps
+from dynafs.membership.clock_jumps import JUMP_MS_MAX, ClockJumps
 from dynafs.membership.facts import put_fact_soon
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock, Store
@@ -60,10 +60,11 @@ def _read(store: Store) -> _Stored | None:
 
 
 def last_shown_ms(store: Store) -> int:
-    """Return what the wall clock showed when the time reached was last stored; 0 if unknown, or it was not set."""
+    """Return what the wall clock showed when the time reached was last stored, without a jump that was in doubt. If
+    the clock was not set, return the time reached; 0 if that is unknown."""
     stored = _read(store) or _Stored(0)
     shown_ms = stored.reached_ms - (stored.setback.behind_ms if stored.setback else 0)
-    return shown_ms if shown_ms >= EARLIEST_MS else 0
+    return next((one for one in (shown_ms, stored.reached_ms) if one >= EARLIEST_MS), 0)
 
 
 class LastRun:
@@ -81,6 +82,8 @@ class LastRun:
         self._looked_ms = self._stored.reached_ms
         self._offset_ms = self._looked_ms - self._uptime_ms()
         self.behind_ms()
+        if earlier_ms >= EARLIEST_MS and _read(store) is None:
+            self._put()  # this run may replace the dates that it was taken from
 
     def _uptime_ms(self) -> int:
         return round(1000 * self._clock.uptime_s())
@@ -136,7 +139,10 @@ class LastRun:
         clock that is ahead, or a jump that is in doubt, leaves no setback when it is corrected."""
         self.behind_ms()
         if (agreed_ms := min(shown_ms, self._jumps.steady_ms())) > self._looked_ms:
+            was_off = self._looked_ms >= EARLIEST_MS and agreed_ms - self._looked_ms > JUMP_MS_MAX
             self._offset_ms, self._looked_ms = agreed_ms - self._uptime_ms(), agreed_ms
+            if was_off:
+                self._put()  # or the nights of an idle node would add up to a jump
 
     def note(self, shown_ms: int) -> None:
         """Like `rise`, when the disk is at work anyway: also store the time reached."""

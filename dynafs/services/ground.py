@@ -125,14 +125,17 @@ class GroundServices:
 
     def _compose_clocks(self) -> None:
         store, clock, skew_ms = self._store, self.clock, self.settings.cluster.max_clock_skew_ms
-        # After a downgrade, the older release's date is the later one.
-        walked_ms = max(map(last_walk_ms, (self.jobs.logbook.entry("walk"), former_entries(store).get("walk"))))
-        ran_ms = max(Stamp(stored_ceiling(store), "").wall_ms, walked_ms, last_shown_ms(store))
+        ran_ms = last_shown_ms(store) or self._latest_date_ms()
         self.jumps = ClockJumps(clock, store, ran_ms)
         self.last_run = LastRun(clock, store, self.jumps, ran_ms, skew_ms)
         self.clocks = PeerClocks(self.cluster, clock, self.jumps, self.last_run, skew_ms)
         self.stamps = StampSource(self.cluster, self.disk, clock, store, self.clocks, self.jumps, skew_ms)
         self._serve(self.clocks)
+
+    def _latest_date_ms(self) -> int:
+        """Estimate the last run of a release that did not store it. These dates may come from a clock in doubt."""
+        walks = self.jobs.logbook.entry("walk"), former_entries(self._store).get("walk")
+        return max(Stamp(stored_ceiling(self._store), "").wall_ms, *map(last_walk_ms, walks))
 
     def _serve(self, *services: _PeerService) -> None:
         for service in services:

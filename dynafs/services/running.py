@@ -15,6 +15,7 @@ class Services(OperationServices):
         if self.cluster.view.reading_ring.n > 1:
             self.gate.hold_own_reads()
         self.clocks.note_run()
+        self.jumps.start()
         self.audit_logs.save_coverage()
         self.rollbacks.start()
         self.refill.start()
@@ -84,6 +85,7 @@ class Services(OperationServices):
     async def close(self) -> None:
         """Stop background work and wait for running repairs."""
         self.clocks.note_run()
+        await self.jumps.close()
         await self.secret_change.close()
         await self.target_sealing.close()
         await self.watch.close()

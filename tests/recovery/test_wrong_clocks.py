@@ -12,6 +12,7 @@ from dynafs.errors import BucketClosing, DynafsError
 from dynafs.files import FileName
 from dynafs.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.files.versioning import DefaultRetention, RetentionMode
+from dynafs.membership.last_run import LAST_RUN_FACT
 from dynafs.operations.date_confirmation import utc_date
 from tests.support.clocks import let_time_pass, set_wall_clocks
 from tests.support.waiting import until
@@ -245,3 +246,34 @@ async def test_restart_during_a_walk_neither_invents_nor_hides_a_jump(make_clust
     await cluster.start()
     async with DynafsClient(cluster.url()) as client:
         assert await is_named(client, "jumped") == jumps
+
+
+@pytest.mark.parametrize("history", ["walk", "write", "unset clock", "upgrade"])
+async def test_second_boot_with_a_wrong_clock_is_doubted_like_the_first(make_cluster, monkeypatch, history):
+    """Whatever the first one has dated by that clock."""
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+
+    async def boot(ahead_ms):
+        await cluster.stop()
+        set_wall_clocks(monkeypatch, ahead_ms)
+        await cluster.launch("n1")
+
+    await cluster.start()
+    async with DynafsClient(cluster.url()) as client:
+        await client.make_bucket("demo", NewBucket())
+        await client.set_versioning("demo", "enabled")
+        await client.set_object_lock("demo", DefaultRetention(RetentionMode.COMPLIANCE, days=90))
+        locked = await client.put("demo", "f", b"locked")
+        if history == "upgrade":
+            await cluster.nodes["n1"].store.put_fact(LAST_RUN_FACT, b"")
+        await boot(YEAR_MS)
+        await run_job(cluster, "walk")
+        if history == "write":
+            await client.put("demo", "ahead", b"")
+        set_wall_clocks(monkeypatch, 0)
+        if history == "unset clock":
+            await boot(DAY_MS - int(1000 * time.time()))
+        await boot(YEAR_MS)
+        with pytest.raises(DynafsError, match=r"(?i)compliance"):
+            await client.purge("demo", "f", locked.version_id)
+        assert await is_named(client, "the clock of n1 has jumped ahead by 365 days")

@@ -9,7 +9,7 @@ from typing import Literal
 from dynafs.files import BucketPolicy, FileName
 from dynafs.files.history.changes import Purge
 from dynafs.files.history.locks import Lock, Retention
-from dynafs.files.lifecycle import Lifecycle
+from dynafs.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.files.versioning import RetentionMode, VersioningMode
 from dynafs.sim.aging import apply_rules, set_rules
 from dynafs.sim.checks.checkers import Converged, TombstonesGone, holds, newest_of
@@ -237,16 +237,21 @@ async def versioning_begins_after_a_correction(stage: Stage) -> None:
     await catch_up(stage)
 
 
+async def _store_locked(stage: Stage, client: VersionClient) -> str:
+    """Write a version of locked/f that nobody may delete for 30 days, and return its id."""
+    await stage.client.ask("n1", lambda services: services.buckets.find_or_make("locked"))
+    expect(await client.set_mode("n1", VersioningMode.ENABLED) and await client.set_lock("n1"), "no Object Lock")
+    retention = Retention(RetentionMode.COMPLIANCE, round(1000 * stage.world.true_s()) + 30 * DAY_MS)
+    return await client.put("n1", "f", "kept", lock=Lock(retention))
+
+
 @scenario(SMALL_WORLD)
 async def all_clocks_jump_ahead(stage: Stage) -> None:
     """All clocks jump by a year, while the nodes run or at a restart, and are corrected some minutes later. No file has
     expired, no lock has ended, and no tombstone is gone."""
     world, locked = stage.world, VersionClient(stage.world, stage.history, "locked")
     await set_rules(world, stage.history, "demo")
-    await stage.client.ask("n1", lambda services: services.buckets.find_or_make("locked"))
-    expect(await locked.set_mode("n1", VersioningMode.ENABLED) and await locked.set_lock("n1"), "no Object Lock")
-    retention = Retention(RetentionMode.COMPLIANCE, round(1000 * world.true_s()) + 30 * DAY_MS)
-    kept = await locked.put("n1", "f", "kept", lock=Lock(retention))
+    kept = await _store_locked(stage, locked)
     for node in world.names:
         expect(await stage.put(node, node, "young"), "a write fails")
     expect(await stage.client.delete("n1", Target("demo", "n3")), "a delete fails")
@@ -263,5 +268,45 @@ async def all_clocks_jump_ahead(stage: Stage) -> None:
     await set_clocks(stage, world.names, 0)
     for path in ("n1", "n2"):
         expect(await stage.get("n3", path) and stage.last(path) == "young", "a young file has expired")
+    await stage.client.ask("n1", lambda services: services.lifecycle.set("demo", Lifecycle(())))
+    await catch_up(stage)
+
+
+def _expect_no_doubt(stage: Stage) -> None:
+    doubts_ms = [node.services.jumps.doubted_ms() for node in stage.world.nodes.values()]
+    expect(not any(doubts_ms), "a corrected clock is still in doubt")
+
+
+@scenario(SMALL_WORLD)
+async def every_boot_has_a_wrong_clock(stage: Stage) -> None:
+    """All machines boot a year ahead, are corrected soon after, and lose power while they are idle. They come back at
+    once or days later, as wrong as before. No file expires, and no lock ends."""
+    world, locked = stage.world, VersionClient(stage.world, stage.history, "locked")
+    await set_rules(world, stage.history, "demo", Lifecycle((LifecycleRule(id="all", expire_days=30),)))
+    kept = await _store_locked(stage, locked)
+    expect(await stage.put("n1", "young", "young"), "a write fails")
+    await asyncio.sleep(1.0)
+    off_days = 2 * (world.options.seed % 2)
+    for boot in range(3):
+        world.kill(*world.names)
+        world.sleep(off_days)
+        await set_clocks(stage, world.names, YEAR_MS)
+        world.start(*world.names)
+        await world.wait_connected()
+        for node in world.names:
+            if boot:
+                await locked.change(node, "f", Purge(kept))
+            apply_rules(world, node)
+            world.nodes[node].services.walker.job.run_now()
+        await asyncio.sleep(15.0)
+        # With default timers, none of them would run now.
+        stop_jobs(stage, *world.nodes["n1"].services.jobs.by_name)
+        await set_clocks(stage, world.names, 0)
+        await asyncio.sleep(5.0)
+        if not off_days:
+            _expect_no_doubt(stage)
+    resume_jobs(stage)
+    expect(await stage.get("n3", "young") and stage.last("young") == "young", "a young file has expired")
+    _expect_no_doubt(stage)
     await stage.client.ask("n1", lambda services: services.lifecycle.set("demo", Lifecycle(())))
     await catch_up(stage)

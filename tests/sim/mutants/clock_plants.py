@@ -12,6 +12,7 @@ from dynafs.membership.last_run import LastRun
 from dynafs.membership.peer_clocks import PeerClocks
 from dynafs.replica.promises import PromiseBook
 from dynafs.replica.stamps import StampSource
+from dynafs.services import ground
 from tests.sim.mutants.lock_plants import UNGUARDED_HEADS
 
 
@@ -43,13 +44,18 @@ def _skip_check(self, *_):
     """Leave out a check of promises."""
 
 
-def _find_no_jump(*_):
+def _find_no_jump(*_, **__):
     """Believe the clock."""
 
 
 def _forget_jumps(_store):
     """Believe the clock after a restart."""
     return []
+
+
+def _no_last_run(_store):
+    """Take the last run from the dates of walks and stamps, also from those that were in doubt."""
+    return 0
 
 
 def _no_wrong_time(self):
@@ -94,6 +100,8 @@ CLOCK_PLANTS = {
     "future-promise-lost-with-disk": [(StampSource, "check_not_forgotten", _skip_check)],
     "future-promise-never-lifted": [(Decider, "_exceed_future_promise", _skip_check)],
     "floor-below-wrong-stamps": [(StampSource, "wrong_time_max", property(_no_wrong_time)), UNGUARDED_HEADS],
+    "doubted-date-is-last-run": [(ground, "last_shown_ms", _no_last_run)],
+    "correction-unnoticed": [(ClockJumps, "_watch", _do_nothing)],
     "jump-believed": [(ClockJumps, "_new_jump", _find_no_jump)],
     "jump-forgotten-at-restart": [(clock_jumps, "_stored_jumps", _forget_jumps)],
 }
