@@ -31,10 +31,10 @@ def mirror_bucket(context: Context) -> None:
     source.inspect()
     context = context._replace(access_before=access_before_listing(source))
     has_target = _exists(target)
-    settings = BucketSettings(context, has_target=has_target)
     if has_target and not options.dry_run:
         check_distinct(source, target)
     with closing(Inventory()) as inventory:
+        settings = BucketSettings(context, inventory, has_target=has_target)
         for side in (source, target) if has_target else (source,):
             for page in side.pages():
                 inventory.add(page, is_target=side is target)
@@ -55,8 +55,8 @@ def mirror_bucket(context: Context) -> None:
         files, errors_before = _Files(context, settings, inventory), report.counts["errors"]
         files.run()
         check_listed(context, settings, inventory)
-    settings.has_surplus |= totals.surplus > 0 and not options.delete  # also counts files that failed
-    settings.after_files(expects_files=files.may_follow, has_failures=report.counts["errors"] > errors_before)
+        settings.has_surplus |= totals.surplus > 0 and not options.delete  # also counts files that failed
+        settings.after_files(expects_files=files.may_follow, has_failures=report.counts["errors"] > errors_before)
 
 
 def _checked_totals(context: Context, inventory: Inventory, settings: BucketSettings) -> Totals:

@@ -5,7 +5,7 @@ known to be complete.
 """
 
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import groupby
 from operator import itemgetter
 from typing import NamedTuple
@@ -39,9 +39,11 @@ class Inventory:
         rows = [(is_target, *entry) for entry in page]
         self._db.executemany("INSERT INTO entries VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", rows)
 
-    def forget_target(self) -> None:
-        """Make room for another listing of the target."""
+    def replace_target(self, pages: Iterable[list[Entry]]) -> None:
+        """Store another listing of the target."""
         self._db.execute("DELETE FROM entries WHERE is_target")
+        for page in pages:
+            self.add(page, is_target=True)
 
     def target_has(self, key: str, version_id: str | None = None) -> bool:
         """Return whether the target has listed a version, or any version of a key."""

@@ -16,9 +16,7 @@ def check_listed(context: Context, settings: BucketSettings, inventory: Inventor
     """
     if next(inventory.unlisted(), None) is None:
         return
-    inventory.forget_target()
-    for page in context.target.pages():
-        inventory.add(page, is_target=True)
+    inventory.replace_target(context.target.pages())
     for key, lacks_newest in inventory.unlisted():
         if not lacks_newest and settings.expires_versions(key):
             context.note(key, EXPIRED)

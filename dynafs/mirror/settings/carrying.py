@@ -4,12 +4,14 @@ from contextlib import suppress
 from typing import Any
 
 from dynafs.mirror.context import Context
+from dynafs.mirror.inventory import Inventory
 from dynafs.mirror.options import SettingName
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3 import lifecycle, notifications, policies
 from dynafs.mirror.s3.configuration import SETTINGS, UNPORTABLE, Hidden, Unsupported, read_document
 from dynafs.mirror.s3.documents import normalized
 from dynafs.mirror.s3.endpoint import RequestFailed
+from dynafs.mirror.settings.expiring import added_expiries, first_endangered
 from dynafs.mirror.settings.exposure import may_rely_on_unseen_acls, website_opens_all
 from dynafs.mirror.settings.protection import at_least, disables_acls, is_amazons_default, switches
 from dynafs.mirror.settings.writing import Outcome, Writer
@@ -31,7 +33,8 @@ def report_change(context: Context, action: str) -> None:
 class Carrier:
     """The settings of one bucket during one pass. has_target: False only in a dry run."""
 
-    def __init__(self, context: Context, *, has_target: bool) -> None:
+    def __init__(self, context: Context, inventory: Inventory, *, has_target: bool) -> None:
+        self._inventory = inventory
         self._context, self._source, self._target = context, context.source, context.target
         self._options, self._ledger, self._has_target = context.options, context.ledger, has_target
         self._settled: dict[SettingName, bool] = {}
@@ -173,8 +176,8 @@ class Carrier:
                 return f"not carried until the failed objects are: the setting {name}, which would lock them"
             if name is _POLICY and policies.may_deny_copying(ours):
                 return f"not carried until the failed objects are: the setting {name}, which may deny writing them"
-        if name is SettingName.LIFECYCLE and self._has_surplus:
-            return "not carried: lifecycle rules, which could delete what only the target has"
+        if name is SettingName.LIFECYCLE:
+            return self._reason_to_hold_rules(ours, theirs)
         if name is _POLICY and not self._options.delete and self._would_lift_deny(ours, theirs):
             return "kept: the target's policy, which has a Deny of its own; --delete replaces it"
         if is_amazons_default(name, ours) and any(map(self._stays_public, _SWITCHES)):
@@ -187,6 +190,21 @@ class Carrier:
             if not self.carry(limit):
                 return f"not carried until the {limit} is: the setting {name}, which would grant more without it"
         return ""
+
+    def _reason_to_hold_rules(self, ours: Any, theirs: Any) -> str:
+        if self._has_surplus:
+            return "not carried: lifecycle rules, which could delete what only the target has"
+        if self._options.force or not self._has_target or not (expiries := added_expiries(ours, theirs)):
+            return ""
+        if not self._options.dry_run:  # a copy that was replaced has a new date
+            self._inventory.replace_target(self._target.pages())
+        histories, now_s = self._inventory.histories(), self._context.now_s()
+        if (key := first_endangered(expiries, histories, now_s, may_delete=self._options.delete)) is None:
+            return ""
+        return (
+            f"not carried: lifecycle rules, which could delete the target's objects, such as {key!r}, at once or "
+            "sooner than the source's; if you want that, set the rules on the target"
+        )
 
     def _may_lack_acls(self, name: SettingName, ours: Any, theirs: Any) -> bool:
         """Return whether a public value could open the unmarked copy of a private file."""

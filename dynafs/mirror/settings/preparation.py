@@ -6,6 +6,7 @@ from functools import cached_property
 from threading import Lock
 
 from dynafs.mirror.context import Context
+from dynafs.mirror.inventory import Inventory
 from dynafs.mirror.options import SettingName
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3.configuration import BARE_LOCK, SETTINGS, Unsupported, read_document
@@ -25,7 +26,8 @@ _LACKS = "lacks {}"
 class BucketSettings:
     """The settings of one bucket during one pass. has_target: whether the target bucket exists."""
 
-    def __init__(self, context: Context, *, has_target: bool) -> None:
+    def __init__(self, context: Context, inventory: Inventory, *, has_target: bool) -> None:
+        self._inventory = inventory
         self._context, self._source, self._target = context, context.source, context.target
         self._options, self._lock, self.has_target = context.options, Lock(), has_target
         self._is_whole = not (self._source.prefix or self._target.prefix)
@@ -54,7 +56,7 @@ class BucketSettings:
 
     @cached_property
     def _carrier(self) -> Carrier:
-        return Carrier(self._context, has_target=self.has_target)
+        return Carrier(self._context, self._inventory, has_target=self.has_target)
 
     @cached_property
     def plain_copies(self) -> PlainCopies:
