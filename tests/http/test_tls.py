@@ -3,6 +3,7 @@
 import asyncio
 import os
 import shutil
+import socket
 import ssl
 from asyncio.subprocess import PIPE
 from contextlib import asynccontextmanager, suppress
@@ -252,3 +253,24 @@ def test_unusable_files_are_named(files: CertificateFiles, tmp_path: Path) -> No
     ):
         with pytest.raises(ConfigError, match=problem):
             ServerCertificate(certificate, key)
+
+
+@pytest.mark.parametrize("ending", ["stop", "newcomer"])
+async def test_refused_upload_can_go_on_until_its_place_is_needed(make_cluster, files, monkeypatch, ending) -> None:
+    """Many clients read the response only when they have sent the whole body."""
+    monkeypatch.setattr("dynafs.http.connections.listener.LINGER_S", 0.01)
+    monkeypatch.setattr("dynafs.http.connections.tls.transport.LINGER_S", 3600, raising=False)
+    http = {"tls_certificate": str(files.certificate), "tls_key": str(files.key), "token": TOKEN, "connections_max": 1}
+    cluster = make_cluster(count=1, n=1, r=1, w=1, http=http)
+    await cluster.launch("n1")
+    port, context = cluster.http_ports["n1"], ssl.create_default_context(cafile=files.authority)
+    with context.wrap_socket(socket.socket(), server_hostname="localhost") as tls:
+        tls.settimeout(WAIT_S_MAX)
+        await asyncio.to_thread(tls.connect, ("127.0.0.1", port))
+        tls.sendall(b"PUT /v1/files/demo/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99999999\r\n\r\n")
+        with tls.makefile("rb") as response:
+            assert (await asyncio.to_thread(response.read)).startswith(b"HTTP/1.1 401")
+        await asyncio.to_thread(tls.sendall, bytes(8 << 20))
+        await (cluster.stop() if ending == "stop" else served_certificate(port))
+        with pytest.raises((ConnectionError, ssl.SSLError)):
+            await asyncio.to_thread(tls.sendall, bytes(8 << 20))

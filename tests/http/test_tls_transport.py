@@ -237,3 +237,24 @@ async def test_closed_connection_keeps_no_buffers_while_something_refers_to_it(e
     ends.transport.abort()
     await until(lambda: "lost" in ends.calls)
     assert tls() is None
+
+
+@pytest.mark.parametrize("is_paused", [False, True])
+@connected
+async def test_a_client_that_sends_after_the_close_gets_the_whole_response(ends, is_paused):
+    if is_paused:
+        ends.transport.pause_reading()
+    ends.transport.write(response := b"refused" if is_paused else DATA)
+    ends.transport.close()
+    await asyncio.to_thread(ends.socket.sendall, ends.records(DATA))
+    assert await ends.read_to_end() == (response, True)
+    assert not ends.received
+    ends.socket.close()
+    await until(lambda: "lost" in ends.calls)
+
+
+@connected
+async def test_a_client_that_never_closes_is_not_awaited_for_ever(ends, monkeypatch):
+    monkeypatch.setattr("dynafs.http.connections.tls.transport.LINGER_S", 0.01)
+    ends.transport.close()
+    await until(lambda: "lost" in ends.calls)

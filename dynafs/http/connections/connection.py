@@ -21,6 +21,7 @@ from dynafs.http.connections.connection_limits import ConnectionLimits
 from dynafs.http.connections.intake import Intake
 from dynafs.http.connections.reading_watch import UNSENT_SIZE_BYTES_MAX, ReadingWatch, limit_unsent
 from dynafs.http.connections.rejections import Rejections
+from dynafs.http.connections.tls.transport import TlsTransport
 from dynafs.http.overload import count_overload
 from dynafs.observe import metrics
 
@@ -319,6 +320,8 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         aiohttp ignores all further data once its own shutdown has begun, so it could never finish an upload.
         """
         self.is_ending, deadline_s = True, self.loop.time() + (timeout or 0.0)
+        if isinstance(self._socket, TlsTransport):
+            self._socket.stop_lingering()
         while self._has_work and self.loop.time() < deadline_s:  # noqa: ASYNC110  no event for an empty buffer
             await asyncio.sleep(FINISH_CHECK_S)
         self.close()

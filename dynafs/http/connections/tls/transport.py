@@ -6,6 +6,7 @@ its source paused, and a close waits. So there is no lock, and records keep thei
 
 import asyncio
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from functools import partial
 from typing import Any, TypeVar
 
@@ -14,6 +15,10 @@ from dynafs.http.connections.tls.session import BATCH_SIZE_BYTES, Session
 from dynafs.threads.sockets import Lender, lend
 
 T = TypeVar("T")
+
+#: After close_notify, input is discarded for at most this long. A closed socket would answer it with a reset, and the
+#: client would lose the response (RFC 9112 section 9.6).
+LINGER_S = 30.0
 
 _NOBODY = asyncio.Protocol()
 
@@ -30,6 +35,8 @@ class TlsTransport(Lender, asyncio.Transport, asyncio.Protocol):
         self._is_lent = self._is_closing = False
         self._is_reading_paused = self._is_writing_paused = self._is_tcp_full = False
         self._has_tcp_ended = self._has_reported_end = False
+        self._may_linger = True
+        self._linger_timer: asyncio.TimerHandle | None = None
 
     def start(self) -> None:
         """Take over the TCP transport, and pass on what came with the end of the handshake."""
@@ -48,7 +55,7 @@ class TlsTransport(Lender, asyncio.Transport, asyncio.Protocol):
         if self._is_lent:
             self._held_input += data
             self._tcp.pause_reading()
-        else:
+        elif not self._is_closing:
             self._session.feed(data)
             self._deliver()
 
@@ -56,7 +63,7 @@ class TlsTransport(Lender, asyncio.Transport, asyncio.Protocol):
         """Treat the end of the stream like close_notify: a truncated request is known by its framing."""
         self._has_tcp_ended = True
         self._deliver()
-        return True
+        return self._linger_timer is None
 
     def _deliver(self) -> None:
         """Give the protocol all that has arrived, if it reads."""
@@ -203,10 +210,23 @@ class TlsTransport(Lender, asyncio.Transport, asyncio.Protocol):
         return self._is_closing or self._tcp.is_closing()
 
     def close(self) -> None:
-        """Send all that was written and close_notify, then close."""
+        """Send all that was written and close_notify; close when the client has ended its side too."""
         self._is_closing = True
-        if not self._is_lent and not self._tcp.is_closing():
-            self._send(self._session.close())
+        if self._is_lent or self._linger_timer is not None or self._tcp.is_closing():
+            return
+        self._send(self._session.close())
+        if not self._may_linger or self._has_tcp_ended or self._session.has_ended or self._tcp.is_closing():
+            self._tcp.close()
+            return
+        self._linger_timer = asyncio.get_running_loop().call_later(LINGER_S, self._tcp.close)
+        self._tcp.resume_reading()
+        with suppress(OSError):  # the client is gone, as the next read will show
+            self._tcp.write_eof()
+
+    def stop_lingering(self) -> None:
+        """Let no close wait for the client, including one that has begun."""
+        self._may_linger = False
+        if self._linger_timer is not None:
             self._tcp.close()
 
     def abort(self) -> None:
@@ -218,6 +238,8 @@ class TlsTransport(Lender, asyncio.Transport, asyncio.Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         """Tell the protocol, and let go of it: it refers to this transport."""
         self._is_closing = True
+        if self._linger_timer is not None:
+            self._linger_timer.cancel()
         protocol, self._protocol = self._protocol, _NOBODY
         if not self._is_lent:
             self._discard()
