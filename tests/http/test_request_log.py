@@ -49,3 +49,13 @@ def test_series_by_bucket_are_limited():
     traffic.keep_only(["b0", "new"])
     traffic.add("new", "GET", 200, 0, 5, exists=True)
     assert sent() == {"b0": 1, "new": 5, "_other": 3}
+
+
+@pytest.mark.parametrize("separator", [r"\u0026", "%5Cu0026", r"\\u0026", "u0026", r"\x26", "&amp;", ",", "%20", ""])
+def test_signed_url_with_mangled_separators_shows_no_secret(separator):
+    """Go and .NET write \\u0026 in JSON, and a shell drops the backslash."""
+    for name in ("X-Amz-Signature", "X-Amz-Security-Token", "X-Amz-Credential", "signature", "key"):
+        for equals in ("=", "%3D", r"\u003d"):
+            assert "S3CR3T" not in redacted(f"/b/k?expires=1{separator}{name}{equals}S3CR3T")
+            if "26" in separator or name.startswith("X-Amz"):
+                assert "S3CR3T" not in redacted(f"/b/k%3Fexpires=1{separator}{name}{equals}S3CR3T")

@@ -21,12 +21,16 @@ _HARMLESS = frozenset({
 })  # fmt: skip
 #: Short words. Anything else in the place of a name may be a value that has lost its own.
 _NAME = re.compile(r"(?:[a-z]{1,18}[-_]){0,8}(?:[a-z]{1,18}|md5|sha256)|", re.IGNORECASE)
+#: What precedes the code of a character in a URL, in JSON or in a string literal. A shell may drop the backslash.
+_ESCAPE = r"(?:%(?:25){0,3}|(?:\\{0,4}|%(?:25){0,3}5C)(?:u00|x))"
+_SEPARATOR, _EQUALS = rf"(?:[?&;#]|{_ESCAPE}(?:3F|26|3B|23))", rf"(?:=|{_ESCAPE}3D)"
+_SENSITIVE = "(?:signature|token|password|secret|credential|keyid|customer-key(?:-md5)?)"
 #: A client that encodes a signed URL once too often sends its query as a part of the path, or of another value.
 _STRAY_FIELD = re.compile(
-    r"(?:[?&;#]|%(?:25){0,3}(?:3F|26|3B|23))(?:[a-z_-]{0,50}"
-    r"(?:signature|token|password|secret|credential|keyid|customer-key(?:-md5)?)|key|code)(?:=|%(?:25){0,3}3D)",
-    re.IGNORECASE,
+    rf"(?:(?:{_SEPARATOR}|x-amz-)[a-z_-]{{0,50}}{_SENSITIVE}|{_SEPARATOR}(?:key|code)){_EQUALS}", re.IGNORECASE
 )
+#: Within a value, anything may have replaced the separator. Paths keep more, since token=1 is a usual name of a folder.
+_FIELD_IN_VALUE = re.compile(rf"(?:{_SENSITIVE}|key|{_SEPARATOR}code){_EQUALS}", re.IGNORECASE)
 #: A name means the same with percent-encoded letters, digits or dashes.
 _NEEDLESS_ESCAPE = re.compile("%(2D|5F|3[0-9]|[46][1-9A-F]|[57][0-9A])", re.IGNORECASE)
 _USER = re.compile(r"^([a-z]+://)[^/]*@", re.IGNORECASE)
@@ -44,13 +48,17 @@ def redacted(target: str) -> str:
 def _redacted_field(field: str) -> str:
     name, mark, value = field.partition("=")
     if name.lower() in _HARMLESS:
-        return name + mark + without_stray_query(value)
+        return name + mark + _cut_after(_FIELD_IN_VALUE, value)
     return name + mark + (value and HIDDEN) if _NAME.fullmatch(name) else HIDDEN
 
 
 def without_stray_query(text: str) -> str:
     """Return a path or value up to the first secret field of a query that has slipped into it."""
-    found = _STRAY_FIELD.search(text)
+    return _cut_after(_STRAY_FIELD, text)
+
+
+def _cut_after(field: re.Pattern[str], text: str) -> str:
+    found = field.search(text)
     return text if found is None else text[: found.end()] + HIDDEN
 
 
