@@ -3,7 +3,7 @@
 Every request with a method that can change something gets a line, whatever its outcome, and so does every request that
 was refused for its key, its origin or a limit. Query strings are left out, because they can hold signatures, and so are
 the fields of JSON bodies that hold secrets. Other reads get a line only with `audit.reads`, in a log of their own, so
-that they displace no change.
+that they displace no change. For the same reason, lines are paced that anybody can cause, or that clients repeat.
 """
 
 import asyncio
@@ -37,7 +37,11 @@ SUBJECT = web.RequestKey("subject", Subject)
 NOTE_READ = web.RequestKey[Callable[[web.BaseRequest, FileName, Version, int], None]]("note_read")
 
 READ_METHODS = ("GET", "HEAD", "OPTIONS")
-PATH_SIZE_MAX = 4096
+#: They succeed for anybody, and only concern the client's browser.
+_COOKIE_OPERATIONS = ("DELETE /v1/session", "POST /v1/login/{provider}")
+#: Of each name in a line, and in that of a request which has neither a key nor an effect.
+PATH_SIZE_MAX, KEYLESS_PATH_SIZE_MAX = 4096, 256
+KEYLESS_DETAILS_SIZE_MAX = 1024
 #: Refusals of an address within a minute that have a line each; after that, one line a second stands for all.
 REFUSAL_LINES_MAX = 100
 #: Wrong keys of an address within a minute that are refused at once, and the delay of each further one.
@@ -51,6 +55,18 @@ def subject_of(request: web.BaseRequest) -> Subject:
     return subject
 
 
+class _LinePace:
+    """Limits the lines of each address in one log."""
+
+    def __init__(self) -> None:
+        self._count, self._pace = RefusalCount(), EventPace()
+
+    def admit(self, address: str) -> int | None:
+        """Return how many requests before this one have got no line, or None if it gets none either."""
+        now_s = time.monotonic()
+        return self._pace.admit(address, now_s) if self._count.add(address, now_s) > REFUSAL_LINES_MAX else 0
+
+
 class AuditLog:
     """The audit log of one node, and the pace of clients that guess keys."""
 
@@ -59,25 +75,22 @@ class AuditLog:
         self._http, self._latest = settings.http, latest
         self._changes, self._reads = logs.changes, logs.reads
         self.has_reads, self._read_buckets = logs.reads is not None, frozenset(settings.audit.read_buckets)
-        self._refusals, self._wrong_keys, self._pace = RefusalCount(), RefusalCount(), EventPace()
+        self._wrong_keys, self._changes_pace, self._reads_pace = RefusalCount(), _LinePace(), _LinePace()
 
     def add(self, record: RequestRecord) -> None:
         """Add the line of a change or a refusal, unless its client was refused too often."""
         if self._changes is None:
             return
-        address, suppressed = client_address(self._http, record.peer.address, record.headers), 0
-        # A form can be refused, by a quota, after some of its files were stored.
-        has_stored = isinstance(record.details, list) and bool(record.details)
+        address, caller = client_address(self._http, record.peer.address, record.headers), record.caller
         is_refused = record.status >= 400 and is_refusal(record.status, record.error)
-        if is_refused and not has_stored:
-            now_s = time.monotonic()
-            if self._refusals.add(address, now_s) > REFUSAL_LINES_MAX:
-                admitted = self._pace.admit(address, now_s)
-                if admitted is None:
-                    return
-                suppressed = admitted
-        entry = _entry_of(record, address)
+        is_keyless = (caller is None or not caller.is_known) and _is_futile(record)
+        is_paced = is_keyless or ((is_refused or record.status == 507) and _is_futile(record))
+        if (suppressed := self._changes_pace.admit(address) if is_paced else 0) is None:
+            return
+        entry = _entry_of(record, address, KEYLESS_PATH_SIZE_MAX if is_keyless else PATH_SIZE_MAX)
         entry.suppressed = suppressed
+        if is_keyless and len(msgspec.json.encode(entry.details)) > KEYLESS_DETAILS_SIZE_MAX:
+            entry.details = None
         self._changes.add(entry)
         if is_refused or not record.subject.is_inquiry:
             self._latest.add(entry)
@@ -90,7 +103,12 @@ class AuditLog:
         is_wanted = bucket in self._read_buckets if self._read_buckets else bool(bucket)
         # A chunk may belong to any bucket.
         if is_wanted or record.subject.operation == "GetChunk":
-            entry = _entry_of(record, client_address(self._http, record.peer.address, record.headers))
+            address, caller = client_address(self._http, record.peer.address, record.headers), record.caller
+            is_keyless = (caller is None or not caller.is_known) and _is_futile(record)
+            if (suppressed := self._reads_pace.admit(address) if is_keyless else 0) is None:
+                return
+            entry = _entry_of(record, address, KEYLESS_PATH_SIZE_MAX if is_keyless else PATH_SIZE_MAX)
+            entry.suppressed = suppressed
             entry.error, entry.sent_bytes = entry.error or record.cut, record.sent_bytes
             entry.range = bounded(record.headers.get("Range", ""), FIELD_SIZE_MAX)
             self._reads.add(entry)
@@ -102,7 +120,20 @@ class AuditLog:
             await asyncio.sleep(WRONG_KEY_DELAY_S)
 
 
-def _entry_of(record: RequestRecord, address: str) -> AuditEntry:
+def _is_futile(record: RequestRecord) -> bool:
+    """Return whether a request has left no trace in the store. A form or a bulk delete can fail after it has."""
+    subject, details = record.subject, record.details
+    if (
+        subject.deleted
+        or (isinstance(details, list) and details)
+        or (isinstance(details, dict) and "purged" in details)
+    ):
+        return False
+    has_failed = not 0 < record.status < 400 or record.part_error is not None
+    return has_failed or subject.operation in _COOKIE_OPERATIONS
+
+
+def _entry_of(record: RequestRecord, address: str, size_max: int) -> AuditEntry:
     subject, key = record.subject, None if record.caller is None else record.caller.key
     path = record.target.partition("?")[0]
     is_plain = 200 <= record.status < 300 and path.startswith("/") and path.isascii()
@@ -112,7 +143,7 @@ def _entry_of(record: RequestRecord, address: str) -> AuditEntry:
         "" if key is None else key.id,
         address,
         record.method,
-        path[:PATH_SIZE_MAX] if is_plain else bounded(redacted(path), PATH_SIZE_MAX),
+        path[:size_max] if is_plain else bounded(redacted(path), size_max),
         record.status,
         record.received_bytes,
         error="" if record.error is None else record.error.code,
@@ -122,7 +153,7 @@ def _entry_of(record: RequestRecord, address: str) -> AuditEntry:
         version="" if subject.version is None else subject.version.version_id,
         key_name="" if key is None else key.name,
     )
-    entry.bucket, entry.file, entry.source = record.names(PATH_SIZE_MAX)
+    entry.bucket, entry.file, entry.source = record.names(size_max)
     if record.error is not None or record.part_error is not None:
         entry.denied_by, entry.claimed_key = record.denied_by, record.claimed_key
     if isinstance(key, SessionKey):
