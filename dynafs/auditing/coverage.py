@@ -16,6 +16,7 @@ class Coverage(msgspec.Struct):
 
     began_ms: when it was first turned on. first_ms: of the first line since then. is_on, buckets: what it records since
     `set_ms`; no buckets means all. opened_ms: start of the node's run, 0 once that has ended with all lines written.
+    files_max: the setting that was last applied, 0 for the default.
     """
 
     began_ms: int
@@ -25,6 +26,7 @@ class Coverage(msgspec.Struct):
     set_ms: int = 0
     opened_ms: int = 0
     gaps: list[AuditGap] = []
+    files_max: int = 0
 
     def begin_run(self, now_ms: int, written_ms: int, buckets: list[str], *, is_on: bool) -> None:
         """Note how the last run has ended, and what this one records. written_ms: when a line last reached a file."""

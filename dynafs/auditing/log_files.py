@@ -9,7 +9,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import NamedTuple
 
-from dynafs.observe.audit_file import PENDING_SIZE_BYTES_MAX, numbered
+from dynafs.observe.audit_file import PENDING_SIZE_BYTES_MAX, numbered, rotated_numbers
 
 #: How every line begins.
 LINE_START = b'{"time":"'
@@ -68,7 +68,7 @@ def _opened(path: Path, number: int) -> Iterator[tuple[LogFile, int]]:
         try:
             descriptor = os.open(numbered(path, number), os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
         except FileNotFoundError:
-            if number > _highest_number(path):
+            if number > max(rotated_numbers(path), default=0):
                 return
         else:
             try:
@@ -82,8 +82,3 @@ def _described(descriptor: int, number: int) -> LogFile:
     status, head = os.fstat(descriptor), os.pread(descriptor, _HEAD_SIZE_BYTES, 0)
     file_id = zlib.crc32(b"%d %s" % (status.st_ino, head[:_ID_SIZE_BYTES]))
     return LogFile(file_id, number, status.st_size, first_time_ms(head), status.st_mtime_ns // 1_000_000)
-
-
-def _highest_number(path: Path) -> int:
-    pattern = re.compile(re.escape(path.name) + r"\.([0-9]{1,3})")
-    return max((int(found[1]) for one in path.parent.iterdir() if (found := pattern.fullmatch(one.name))), default=0)

@@ -1,19 +1,20 @@
 """The audit logs of one node, for those who write them."""
 
-import shutil
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import msgspec
 
 from dynafs.api.operating.audit import CHANGES, EXPIRY, READS, AuditEntry, AuditGap
 from dynafs.auditing.coverage import Coverage
+from dynafs.auditing.disk_share import file_size_bytes, room_bytes
 from dynafs.config import AuditSettings, Settings
 from dynafs.errors import StoreError
 from dynafs.jobs.tasks import note_failure
-from dynafs.observe.audit_file import AuditFile
-from dynafs.ports import Clock, Facts
+from dynafs.observe.audit_file import AuditFile, numbered, rotated_numbers
+from dynafs.ports import Clock, Store
 from dynafs.storage.directory import IDENTITY_FILE
 
 COVERAGE_FACT = "audit coverage"
@@ -21,8 +22,6 @@ COVERAGE_FACT = "audit coverage"
 SUFFIXES = {CHANGES: "", READS: ".reads", EXPIRY: ".expiry"}
 #: Dropped lines that are closer together belong to one gap.
 GAP_PAUSE_MS = 60_000
-#: Of the disk, for reads and for expiries each. Both go on when the node is full, and must fit below its reserve mark.
-DISK_SHARE = 0.01
 
 _encode = msgspec.json.Encoder().encode
 
@@ -57,11 +56,13 @@ class AuditLogs:
     """changes: what clients change, and refusals. reads: their other requests. expiry: the store's own deletes. Each is
     None while it is off."""
 
-    def __init__(self, settings: Settings, facts: Facts, clock: Clock, *, has_files: bool) -> None:
+    def __init__(self, settings: Settings, store: Store, clock: Clock, *, has_files: bool) -> None:
         """has_files: false for a simulated node."""
-        self._facts, self._clock, self._settings = facts, clock, settings.audit
+        self._facts, self._clock, self._settings = store, clock, settings.audit
         audit = settings.audit
-        path = Path(audit.path or Path(settings.node.data_dir) / "audit.log")
+        self._data_dir = Path(settings.node.data_dir)
+        path = Path(audit.path or self._data_dir / "audit.log")
+        self._room_bytes = partial(room_bytes, path.parent, self._data_dir, store)
         self._witness = None if audit.path else path.with_name(IDENTITY_FILE)
         self.paths = {name: Path(f"{path}{suffix}") for name, suffix in SUFFIXES.items() if has_files}
         #: of the logs that have ever been on
@@ -84,21 +85,24 @@ class AuditLogs:
         now_ms = self._clock.wall_ms()
         coverage = self.coverage.setdefault(name, Coverage(now_ms))
         coverage.begin_run(now_ms, max(map(_written_ms, self.paths.values())), buckets, is_on=is_on)
+        path, files_max = self.paths[name], self._settings.files_max
+        self._delete_surplus(path, coverage)
         if not is_on:
             return None
-        size_bytes_max = self._file_size_bytes(name)
-        self.files[name] = AuditFile(self.paths[name], size_bytes_max, self._settings.files_max, self._witness)
+        size_bytes_max = file_size_bytes(self._settings, self._data_dir)
+        self.files[name] = AuditFile(path, size_bytes_max, files_max, self._witness, self._room_bytes)
         return Log(self.files[name], coverage, self.save_coverage)
 
-    def _file_size_bytes(self, name: str) -> int:
-        """Return the size at which a log rotates. A small disk lowers it, unless the operator has chosen otherwise."""
-        audit, usual = self._settings, AuditSettings()
-        is_chosen = audit.path or (audit.size_bytes_max, audit.files_max) != (usual.size_bytes_max, usual.files_max)
-        if name != CHANGES and not is_chosen:
-            with suppress(OSError):
-                if disk_bytes := shutil.disk_usage(self.paths[name].parent).total:
-                    return min(audit.size_bytes_max, int(DISK_SHARE * disk_bytes) // audit.files_max)
-        return audit.size_bytes_max
+    def _delete_surplus(self, path: Path, coverage: Coverage) -> None:
+        """Apply a changed `files_max`. Without a change, higher numbers are the work of a program such as logrotate."""
+        files_max = self._settings.files_max
+        if files_max == (coverage.files_max or AuditSettings().files_max):
+            return
+        with suppress(OSError):  # the next start tries again
+            for number in rotated_numbers(path):
+                if number >= files_max:
+                    numbered(path, number).unlink()
+            coverage.files_max = files_max
 
     def save_coverage(self) -> None:
         """Store it in the background. A node does so when it starts, so that its next run can tell a crash."""

@@ -5,9 +5,15 @@ those of this time. While the disk is full or fails, lines are kept in memory up
 """
 
 import asyncio
+import errno
+import math
 import os
+import re
 import time
+from bisect import bisect_right
+from collections.abc import Callable
 from contextlib import suppress
+from itertools import accumulate
 from pathlib import Path
 
 from dynafs.config.path_checks import exists
@@ -29,13 +35,27 @@ def numbered(path: Path, number: int) -> Path:
     return path.with_name(f"{path.name}.{number}") if number else path
 
 
+def rotated_numbers(path: Path) -> list[int]:
+    """Return the numbers of a log's earlier files. Raises OSError."""
+    pattern = re.compile(re.escape(path.name) + r"\.([1-9][0-9]{0,2})")
+    return [int(found[1]) for one in path.parent.iterdir() if (found := pattern.fullmatch(one.name))]
+
+
 class AuditFile:
     """One log file and its predecessors: `audit.log`, `audit.log.1` and so on."""
 
-    def __init__(self, path: Path, size_bytes_max: int, files_max: int, witness: Path | None = None) -> None:
+    def __init__(
+        self,
+        path: Path,
+        size_bytes_max: int,
+        files_max: int,
+        witness: Path | None = None,
+        room_bytes: Callable[[], float] = lambda: math.inf,
+    ) -> None:
         """size_bytes_max: of one file. files_max: files kept, with the current one. witness: a file on the same disk.
-        Nothing is written while it is missing, so that the mount point of an unmounted disk stays empty."""
-        self._witness = witness
+        Nothing is written while it is missing, so that the mount point of an unmounted disk stays empty.
+        room_bytes: called in a thread; returns how much of the disk's free space may be taken."""
+        self._witness, self._room_bytes = witness, room_bytes
         self._path, self._size_bytes_max, self._files_max = path, size_bytes_max, files_max
         self.pending: list[bytes] = []
         self._pending_size_bytes = 0
@@ -84,8 +104,17 @@ class AuditFile:
         self._writer = None
 
     async def _flush(self) -> bool:
-        """Write the pending lines; return whether that succeeded."""
-        lines = self.pending.copy()
+        """Write the pending lines, no more at a time than a file may have; return whether that succeeded."""
+        offsets, start = [0, *accumulate(map(len, self.pending))], 0
+        while start < len(offsets) - 1:
+            end = max(bisect_right(offsets, offsets[start] + self._size_bytes_max) - 1, start + 1)
+            if not await self._write_first(end - start):
+                return False
+            start = end
+        return True
+
+    async def _write_first(self, count: int) -> bool:
+        lines = self.pending[:count]
         work = f"write its audit log {self._path}"
         try:
             await asyncio.to_thread(self._append, b"".join(lines))
@@ -96,7 +125,7 @@ class AuditFile:
                     "audit.failed",
                     path=str(self._path),
                     reason=error.strerror,
-                    pending=len(lines),
+                    pending=len(self.pending),
                     suppressed=suppressed,
                 )
             return False
@@ -113,6 +142,8 @@ class AuditFile:
         size_bytes = self._path.stat().st_size if exists(self._path) else 0
         if size_bytes and size_bytes + len(data) > self._size_bytes_max:
             self._rotate()
+        if len(data) > self._room_bytes():  # only now, since a rotation frees space
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         # Opened each time, so that other programs may move the file away.
         flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW | os.O_CLOEXEC
         with os.fdopen(os.open(self._path, flags, 0o600), "ab", buffering=0) as file:

@@ -484,6 +484,10 @@ class Store(Records, Hints, Facts, Chunks, References, Segments, Trees, Protocol
         """Return whether the disk takes no new contents, or has just refused some."""
         ...
 
+    def is_using_ballast(self) -> bool:
+        """Return whether the disk's free space is what the node has released to delete and compact. Thread-safe."""
+        ...
+
     def watch_dead(self, callback: Callable[[], None]) -> None:
         """Call a function when chunks or records have left dead space, and when the disk reaches a watermark."""
         ...

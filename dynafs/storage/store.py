@@ -185,6 +185,10 @@ class LocalStore:
         """Return the highest watermark that the disk has reached, empty if none."""
         return self.marks.level
 
+    def is_using_ballast(self) -> bool:
+        """Return whether the disk's free space is what the node has released to delete and compact. Thread-safe."""
+        return self._disk.is_exhausted
+
     def is_full(self) -> bool:
         """Return whether the disk takes no new contents, or has just refused some."""
         return self.marks.is_full

@@ -120,9 +120,9 @@ async def test_reads_do_not_fill_a_small_disk(make_cluster, monkeypatch, tmp_pat
     cluster, path = make_cluster(count=1, n=1, r=1, w=1, audit={"reads": True}), "x" * 300
     await cluster.start()
     async with DynafsClient(cluster.url()) as client:
+        await client.put("docs", path, b"")
         for _ in range(15):
-            await client.put("docs", path, b"")
             await client.get("docs", path)
             found = await client.audit("docs", path)
     assert sum(one.stat().st_size for one in cluster.path.glob("n1/audit.log.reads*")) in range(5000, 10_000)
-    assert sum(one.operation == "PutObject" for one in found.matches) == 15
+    assert sum(one.operation == "PutObject" for one in found.matches) == 1
