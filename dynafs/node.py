@@ -204,6 +204,7 @@ class Node:
         checkpointer = Checkpointer(writer, register, self.store, self.clock)
         checkpointer.schedule(self.services.jobs, storage.checkpoint_interval_s)
         self.services.compactor.index.copy = checkpointer
+        self.services.reclaimer.checkpoints.checkpointer = checkpointer
 
     def _credentials(self, ring_digest: bytes, identity: Identity | None, judge: Judge = lambda *_: "") -> Credentials:
         """Return what this node proves itself with. ring_digest: empty while it has yet to learn the ring, or to ask

@@ -280,6 +280,10 @@ class OperatorCalls(Connection):
         """Take one step of the search for versions whose contents no node has intact. after: of the previous step."""
         return await self.json("GET", "/v1/lost", LostObjects, query={"after": after, "limit": str(limit)})
 
+    async def accept_lost_objects(self, *, after: str = "", limit: int = 1000) -> LostObjects:
+        """Like `lost_objects`, and end the report of the versions that it finds. They keep their metadata and locks."""
+        return await self.json("POST", "/v1/lost/accept", LostObjects, query={"after": after, "limit": str(limit)})
+
     async def hints(self) -> Hints:
         """Return the hints that all nodes store for others."""
         return await self.json("GET", "/v1/hints", Hints)

@@ -45,6 +45,8 @@ class Checkpointer:
         #: size of the latest checkpoint if it is renewed regularly, and the dead bytes that have left the index since
         self._size_bytes = self._dropped_bytes = 0
         self._is_taking = self._must_give_way = self._is_hurried = self._lacks_room = False
+        #: how often `renew` was called: in all, before the last run that has ended, and before the last good one
+        self._renewals = self._tried_renewals = self._done_renewals = 0
 
     def schedule(self, jobs: JobRegistry, interval_s: float) -> None:
         """Add the job if the node needs it. interval_s: 0 to run only on request."""
@@ -68,6 +70,21 @@ class Checkpointer:
                 due_s = 0
         self._job.run_soon(min(due_s, interval_s))
 
+    def renew(self) -> None:
+        """Replace the regular checkpoint at once, because chunks that it lists are about to be removed."""
+        if self._interval_s and (self._size_bytes or self._is_taking):
+            self._renewals += 1
+            self._job.run_soon()
+
+    @property
+    def is_renewing(self) -> bool:
+        """Whether the first attempt at that is under way. If it fails, each compaction is followed by another."""
+        return self._tried_renewals < self._renewals and not self._job.status.is_paused
+
+    @property
+    def _is_outdated(self) -> bool:
+        return self._done_renewals < self._renewals
+
     async def give_way(self) -> None:
         """See `IndexCopy`. Raises StoreFailed if the job is paused halfway."""
         self._must_give_way = True
@@ -81,6 +98,8 @@ class Checkpointer:
     async def follow(self, job: Job, dead_bytes: int) -> int:
         """See `IndexCopy`."""
         self._dropped_bytes += dead_bytes
+        if self._is_outdated:
+            self._job.run_soon()
         before_bytes, is_filling = self._size_bytes, bool(self._store.reached_mark())
         excess_bytes = before_bytes - self._store.index_size_bytes()
         # One that would not shrink may not fit, and frees nothing.
@@ -126,6 +145,7 @@ class Checkpointer:
             job.run_soon(FIRST_AFTER_S)
             return
         self._is_taking, self._lacks_room = True, False
+        renewals = self._renewals
         try:
             self._progress.check_in_place()
             if job.is_requested or not await self._is_current():
@@ -134,6 +154,7 @@ class Checkpointer:
                 # An alert on the age of the checkpoint must not fire on an idle node.
                 metrics.index_checkpoint.set(self._clock.wall_ms() / 1000)
             end_failures(_WORK)
+            self._done_renewals = renewals
         except _GaveWay:
             job.run_soon(FIRST_AFTER_S)
             raise StoreFull("the checkpoint is postponed while compaction frees space", mark="hard") from None
@@ -145,7 +166,7 @@ class Checkpointer:
             count_failure(_WORK, error.message, LASTING, cure)
             raise
         finally:
-            self._is_taking = False
+            self._is_taking, self._tried_renewals = False, renewals
             if self._interval_s:
                 job.run_soon(self._interval_s)
 
@@ -157,7 +178,7 @@ class Checkpointer:
     async def _take(self, job: Job) -> None:
         loop, now_ms = asyncio.get_running_loop(), self._clock.wall_ms()
         position, self._position = self._progress.position, None
-        steps, dropped_bytes = self._writer.take(now_ms), self._dropped_bytes
+        steps, dropped_bytes = self._writer.take(now_ms, is_urgent=self._is_outdated), self._dropped_bytes
         # It is copied, except for the tables of the previous checkpoint, and then verified.
         job.progress.begin("index", 2 * self._store.index_size_bytes())
         # One thread, so that the cleanup after a cancellation waits for the running step.
@@ -179,6 +200,6 @@ class Checkpointer:
     async def _step(self, job: Job, size_bytes: int) -> None:
         if self._must_give_way:
             raise _GaveWay
-        if self._is_hurried:
+        if is_hurried := self._is_hurried or self._is_outdated:
             job.note_repair()
-        await job.step(job.pace_s(size_bytes, HURRIED_BYTES_PER_S_MAX if self._is_hurried else RATE_BYTES_PER_S_MAX))
+        await job.step(job.pace_s(size_bytes, HURRIED_BYTES_PER_S_MAX if is_hurried else RATE_BYTES_PER_S_MAX))

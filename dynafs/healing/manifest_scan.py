@@ -162,7 +162,7 @@ class ManifestScan:
                 yield [Use(key, upload_id, manifest.ids)]
                 for page_id in manifest.listed() if manifest.paged else ():
                     await self._job.step()
-                    yield [Use(key, upload_id, await self._reader.read_page(key, page_id))]
+                    yield [Use(key, upload_id, await self._reader.read_page(key, page_id, [upload_id]))]
             after = answer.message.after
 
     async def _ask_all(self, requests: Mapping[str, Question[R]], body: bytes = b"") -> dict[str, Answer[R]]:

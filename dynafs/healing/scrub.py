@@ -21,6 +21,7 @@ import msgspec
 
 from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.errors import ChunkCorrupt, ChunkMissing, DynafsError
+from dynafs.healing.accepted_losses import is_accepted
 from dynafs.healing.disk_order import DiskOrder
 from dynafs.healing.segment_usage import segment_usage
 from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
@@ -154,7 +155,8 @@ class Scrubber:
                 chunk_id, reference.upload_id, reference.key, body, is_verified=True, keeps_release=True
             )
         except DynafsError as error:
-            job.note(error)
+            if not is_accepted(self._store, reference.upload_id):
+                job.note(error)
             return
         job.status.mended += 1
         metrics.chunks_repaired.inc()

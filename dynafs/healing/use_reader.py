@@ -6,8 +6,10 @@ from functools import partial
 from typing import TypeVar
 
 from dynafs.coordinator.chunk_reads import HedgedChunkRead
-from dynafs.coordinator.chunks import ReplicatedChunks
+from dynafs.coordinator.chunks import ChunkUse, ReplicatedChunks
 from dynafs.errors import ChunkCorrupt, ChunkUnavailable, DynafsError
+from dynafs.files.name import file_key
+from dynafs.healing.accepted_losses import is_accepted
 from dynafs.healing.cold_rows import load_rows
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
@@ -57,27 +59,32 @@ class UseReader:
         yield Cursor(END_KEY), []
 
     async def _uses_in_page(self, page_id: bytes, rows: Sequence[ManifestRow]) -> list[Use]:
-        ids = await self.read_page(rows[0].key, page_id)
+        ids = await self.read_page(rows[0].key, page_id, [one.upload_id for one in rows])
         return [Use(one.key, one.upload_id, ids) for one in rows]
 
-    async def read_page(self, key: bytes, page_id: bytes) -> bytes:
+    async def read_page(self, key: bytes, page_id: bytes, upload_ids: Sequence[bytes]) -> bytes:
         """Return the ids in a manifest page of a file. A page of which no copy is left has none: one lost file must not
         stop collection for ever. Raises DynafsError if a node that may have it does not answer, and ChunkCorrupt if one
-        has it in quarantine: the read error may pass."""
+        has it in quarantine: the read error may pass, unless an operator has accepted the loss of all these uploads.
+        Their references then keep the chunks that are left."""
         try:
             return bytes(await _retried(partial(self._chunks.read_without_repair, page_id)))
         except ChunkUnavailable as error:
             holders = self._cluster.possible_holders(page_id)
             if not all(error.failures.get(node) in HedgedChunkRead.LACKING for node in holders):
                 raise
+        if not (awaited := [one for one in upload_ids if not is_accepted(self._store, one)]):
+            return b""
         for node in holders:
             # To a read, a quarantined copy is missing too.
             answer = await _retried(partial(self._cluster.call, node, StatChunks(page_id)))
             if answer.message.states != ["missing"]:
+                self._chunks.on_lost(ChunkUse(page_id, awaited[0], file_key(key)))
                 name = key.replace(b"\0", b"/").decode(errors="replace")
                 raise ChunkCorrupt(
                     f"collection waits until {node} can read the list of chunks of {name!r}; if the damage lasts, "
-                    "upload the same contents again, or delete the version that `dynafs lost` lists",
+                    "upload the same contents again, delete the version that `dynafs lost` lists, or run "
+                    "`dynafs lost --accept`",
                     chunk=page_id.hex(),
                 )
         return b""

@@ -54,6 +54,11 @@ class Census:
         self._is_next_deep = self._is_next_deep or is_deep
         self.job.run_now()
 
+    def forget_losses(self) -> None:
+        """Drop the latest census if it has found lost chunks, which an operator has accepted since."""
+        if self.report is not None and self.report.chunks.get(0):
+            self.report = None
+
     def result(self) -> api.Census | None:
         """Return this node's latest census as clients get it."""
         if (report := self.report) is None:

@@ -7,7 +7,7 @@ or a later one. A chunk with missing copies is left out if its version was repla
 """
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 
@@ -69,8 +69,16 @@ class _Unsettled:
 class CopyCount:
     """Counts copies for one step of a census. imperfect: {partition: owners with missing copies}."""
 
-    def __init__(self, cluster: Cluster, files: FileReader, report: CensusReport, paused_s: float = 0.0) -> None:
-        """paused_s: how much of PAUSES_MAX_S the census has used up."""
+    def __init__(
+        self,
+        cluster: Cluster,
+        files: FileReader,
+        report: CensusReport,
+        paused_s: float = 0.0,
+        is_accepted: Callable[[bytes], bool] = lambda _: False,
+    ) -> None:
+        """paused_s: how much of PAUSES_MAX_S the census has used up. is_accepted: the loss of an upload."""
+        self._is_accepted = is_accepted
         self._cluster, self._files, self._report = cluster, files, report
         self._unsettled: list[_Unsettled] = []
         self._reads = asyncio.Semaphore(READS_MAX)
@@ -173,6 +181,9 @@ class CopyCount:
 
     def _count(self, entry: _Unsettled) -> None:
         report, bad, chunk = self._report, entry.bad, entry.chunk
+        is_lost = chunk is None or not chunk.copy_count
+        if is_lost and entry.version is not None and self._is_accepted(entry.version.upload_id):
+            return
         if entry.what == "manifest":
             add(report.chunks, 0)
             report.name(MissingCopy(shown(entry.key), "manifest", 0, entry.states))

@@ -3,6 +3,7 @@
 from dynafs.api.operating.status import Problem
 from dynafs.errors import StoreError
 from dynafs.observe.failures import sendable
+from dynafs.operations.remedies import RESTORE_LOST
 from dynafs.ports import Store
 from dynafs.wire.messages.ring import DiskStatus
 
@@ -14,7 +15,8 @@ def disk_status(store: Store, dead_bytes: int | None) -> DiskStatus:
     """Return the status of this node's disk."""
     sizes = store.space(), store.saved_bytes(), store.chunk_forms()
     try:
-        quarantined = len(store.scan_quarantine(b"", QUARANTINED_MAX))
+        # The read also shows whether the index works.
+        quarantined = min(store.damaged_chunks(), QUARANTINED_MAX) if store.scan_quarantine(b"", 1) else 0
     except StoreError:
         return DiskStatus(dead_bytes, 0, store.index_state() or "failing", *sizes)
     return DiskStatus(dead_bytes, quarantined, store.index_state(), *sizes)
@@ -47,6 +49,6 @@ def disk_problems(node: str, disk: DiskStatus) -> list[Problem]:
         count = f"{disk.quarantined}{' or more' if disk.quarantined >= QUARANTINED_MAX else ''}"
         retry = f"`dynafs jobs --node {node} --start scrub`"
         text = f"{node} has damaged chunks ({count}): {retry} retries them, `dynafs lost` lists lost objects"
-        rest = "if some stay damaged, upload again or delete the objects that `dynafs lost` lists"
+        rest = f"if some stay damaged, {RESTORE_LOST}"
         found.append(Problem("degraded", text, f"run {retry}, and check the disk of {node}; {rest}"))
     return found

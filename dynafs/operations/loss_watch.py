@@ -8,13 +8,17 @@ been read, or when no node has its version any more. When the last one goes, or 
 short, the node searches all records (`lost_objects`) until it has new witnesses or reaches the end. The status is not
 healthy until then. The job removes no data, and without a loss it runs only to compare the files with the index.
 
+A version that can be neither repaired nor deleted would stay for as long as its lock, so an operator can *accept* its
+loss. It is then no witness. Once a search has found no other, the quarantined chunks that no node has leave the status.
+
 Alternatives: a list of all lost objects could have millions of entries, and would have to follow every delete.
 
-Tested in `tests/recovery/test_lost_files.py`.
+Tested in `tests/recovery/test_lost_files.py` and `test_accepted_losses.py`.
 """
 
+import asyncio
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 import msgspec
@@ -22,23 +26,31 @@ import msgspec
 from dynafs.api.operating.status import Problem
 from dynafs.coordinator.chunks import ChunkUse, ReplicatedChunks
 from dynafs.errors import ChunkUnavailable, DynafsError, PeerUnreachable, StoreError
+from dynafs.healing.accepted_losses import is_accepted, note_accepted
 from dynafs.healing.upload_lookup import UploadLookup
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership.cluster import Cluster
-from dynafs.operations.lost_objects import LossSearch
+from dynafs.operations.lost_objects import TURN_RECORDS, LossSearch
+from dynafs.operations.node_reports import decode_report
 from dynafs.operations.record_scans import estimated_keys
-from dynafs.ports import Store
+from dynafs.operations.remedies import RESTORE_LOST
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer, Store
 from dynafs.ports.rows import RECOUNT_FACT, LostFile
+from dynafs.wire.messages.operations import Report
+from dynafs.wire.messages.reclaim import AcceptLosses
 
 WITNESSES_FACT = "losses_witnesses"
 WITNESSES_MAX = 8
+#: Set from an acceptance until it has reached the quarantine.
+ACCEPTING_FACT = "losses_accepting"
+#: Quarantined chunks that are accepted with one sync.
+PAGE_CHUNKS = 256
 #: Between two runs while a loss is open. A request for the status starts the next one sooner.
 RECHECK_S = 30.0
 #: Unless an operator starts it, the job rests at least for this long, and for this many times as long as it ran.
 REST_S_MIN, REST_FACTOR = 0.2, 4
 NAMED_FILES_MAX = 3
-
-_RESTORE = "upload again or delete the objects that `dynafs lost` lists"
 
 
 class _Witnesses(msgspec.Struct):
@@ -72,9 +84,30 @@ class LossWatch:
         #: whether a suspect was left out for lack of room
         self._has_more = False
         self._rests_until_s = -math.inf
+        self._is_accepting = bool(store.fact(ACCEPTING_FACT))
+        self.on_accepted: Callable[[], None] = lambda: None
         chunks.on_lost = self._suspect
         store.watch_damage(self.check_soon)
         self.wake()
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Answer the node at which an operator accepts losses."""
+        dispatcher.register(AcceptLosses, lambda _, _request, body: self._accept(decode_report(body, list[bytes])))
+
+    async def _accept(self, upload_ids: list[bytes]) -> Answer[Report]:
+        await note_accepted(self._store, upload_ids)
+        if self._store.damaged_chunks():
+            self._is_accepting = True
+            self._begin_search()
+            await self._save()
+        self.on_accepted()
+        self.job.run_soon()
+        return Answer(Report())
+
+    @property
+    def has_losses(self) -> bool:
+        """Whether objects are known to be lost."""
+        return bool(self._known.lost)
 
     def check_soon(self) -> None:
         """Compare the segment files with the index, and go through what is open."""
@@ -86,15 +119,20 @@ class LossWatch:
             self.check_soon()
 
     def _is_open(self) -> bool:
-        return bool(self._is_search_due or self._known.uses or self._lost_files())
+        return bool(self._is_search_due or self._is_accepting or self._known.uses or self._lost_files())
 
     def _lost_files(self) -> list[LostFile]:
         with suppress(StoreError):  # a failing index is a problem of its own
             return self._store.lost_files()
         return []
 
+    def _is_accepted(self, use: ChunkUse) -> bool:
+        with suppress(StoreError):
+            return is_accepted(self._store, use.upload_id)
+        return False
+
     def _suspect(self, use: ChunkUse) -> None:
-        if use in (uses := self._known.uses):
+        if use in (uses := self._known.uses) or self._is_accepted(use):
             return
         if len(uses) < WITNESSES_MAX:
             self._known.suspected.append(use)
@@ -106,7 +144,8 @@ class LossWatch:
     async def _run(self, job: Job) -> None:
         began_s = self._cluster.loop.time()
         try:
-            for step in (self._save, self._check_files, self._check_witnesses, self._search_on, self._save):
+            steps = self._check_files, self._check_witnesses, self._search_on, self._accept_damage
+            for step in (self._save, *steps, self._save):
                 # A full disk must not keep a loss open whose objects were deleted.
                 try:
                     await step()
@@ -125,6 +164,7 @@ class LossWatch:
         if is_due:
             await self._put(RECOUNT_FACT, b"1")
         await self._put(WITNESSES_FACT, witnesses)
+        await self._put(ACCEPTING_FACT, b"1" if self._is_accepting else b"")
         if not is_due:
             await self._put(RECOUNT_FACT, b"")
 
@@ -150,7 +190,8 @@ class LossWatch:
             await self.job.step()
             upload = use.key, use.upload_id
             is_held = bool(found.holders[upload])
-            error = await self._read_error(use) if is_held or upload in found.unsure else None
+            is_needed = (is_held or upload in found.unsure) and not self._is_accepted(use)
+            error = await self._read_error(use.chunk_id) if is_needed else None
             if error is None:
                 if use in known.lost or self._has_more:
                     self._begin_search()
@@ -159,9 +200,9 @@ class LossWatch:
                 known.suspected.remove(use)
                 known.lost.append(use)
 
-    async def _read_error(self, use: ChunkUse) -> ChunkUnavailable | None:
+    async def _read_error(self, chunk_id: bytes) -> ChunkUnavailable | None:
         try:
-            await self._chunks.read_without_repair(use.chunk_id)
+            await self._chunks.read_without_repair(chunk_id)
         except ChunkUnavailable as error:
             return error
         return None
@@ -174,15 +215,31 @@ class LossWatch:
         self._require([node for node in cluster.view.required if not cluster.is_up(node)])
         job.progress.begin("records", await estimated_keys(cluster))
         while self._is_search_due and not known.lost:
-            step = await self._search.step(self._after, WITNESSES_MAX, job.step)
+            step = await self._search.step(self._after, TURN_RECORDS, job.step)
             job.status.items += step.checked
             job.progress.advance(step.checked)
-            if step.losses:
-                known.lost = list(dict.fromkeys(one.use for one in step.losses))[:WITNESSES_MAX]
+            if lost := [one.use for one in step.losses if not self._is_accepted(one.use)]:
+                known.lost = list(dict.fromkeys(lost))[:WITNESSES_MAX]
                 known.suspected = []
             else:
                 self._require([node for node in step.silent if node not in cluster.view.out])
                 self._is_search_due, self._after = step.after is not None, step.after or b""
+
+    async def _accept_damage(self) -> None:
+        """Take the chunks that no node has out of the status, now that only accepted versions can need them."""
+        if not self._is_accepting or self._is_search_due or self._known.uses:
+            return
+        after = b""
+        while page := self._store.scan_quarantine(after, PAGE_CHUNKS):
+            lost, after = list[bytes](), page[-1]
+            for chunk_id in page:
+                await self.job.step()
+                if (error := await self._read_error(chunk_id)) is not None:
+                    self._require(sorted(self._chunks.unanswered(error).keys() - self._cluster.view.out))
+                    lost.append(chunk_id)
+            await asyncio.gather(*map(self._store.accept_damage, lost))
+        # Another acceptance may have arrived meanwhile.
+        self._is_accepting = self._is_search_due
 
     def _require(self, absent: Sequence[str]) -> None:
         if absent:
@@ -198,7 +255,7 @@ class LossWatch:
             found.append(Problem("degraded", _files_in_words(me, files), action))
         if self._known.lost:
             text = "some objects are lost: no node has all their contents intact"
-            action = f"copy back any segment file that a node lacks; otherwise {_RESTORE}"
+            action = f"copy back any segment file that a node lacks; otherwise {RESTORE_LOST}"
             found.append(Problem("unavailable", text, action))
         elif is_unsure:
             text = f"objects may be lost: the job losses on {me} has yet to check them"
@@ -208,8 +265,8 @@ class LossWatch:
     def _file_action(self, *, is_needed: bool) -> str:
         me = self._cluster.me
         if is_needed:
-            into = f"into the data directory of {me}, which may keep running"
-            return f"copy those files from the old disk or a backup {into}; if they are gone, {_RESTORE}"
+            into = f"into the data directory of {me}, which may keep running, and replace no others"
+            return f"copy those files from the old disk or a backup {into}; if they are gone, {RESTORE_LOST}"
         deleted = "the chunks of deleted objects stay in this report until the job collection frees them"
         if self._cluster.view.n == 1:
             return f"no object needs those files any more; {deleted}"

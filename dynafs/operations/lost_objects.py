@@ -15,22 +15,27 @@ from dataclasses import dataclass, field
 from functools import reduce
 from typing import NamedTuple
 
+import msgspec
+
 from dynafs.api.operating.losses import LostObject, LostObjects
 from dynafs.contents.files import FileReader
 from dynafs.contents.references import all_chunk_ids
 from dynafs.coordinator.chunks import ChunkUse, ReplicatedChunks
 from dynafs.coordinator.stripes.presence import ask_holders, ask_places
-from dynafs.errors import ChunkUnavailable, NotFound, RequestInvalid
+from dynafs.errors import ChunkUnavailable, NotFound, NotSafe, PeerOutdated, RequestInvalid
 from dynafs.files import FileName, Record, Version
 from dynafs.files.manifest import PAGE_CHUNKS
 from dynafs.files.name import UPLOADS_BUCKET, file_key
+from dynafs.healing.accepted_losses import is_accepted
 from dynafs.jobs.tasks import gather_bounded
 from dynafs.membership.cluster import Cluster
 from dynafs.multipart.upload_sessions import UploadSessions
 from dynafs.operations.copy_count import Held
 from dynafs.operations.record_scans import KeyRange, held_records
+from dynafs.ports import Facts
 from dynafs.ring.fragments import Place
 from dynafs.wire.messages.chunks import StatChunks
+from dynafs.wire.messages.reclaim import AcceptLosses
 
 #: After this time, a step ends with its current turn.
 STEP_S = 2.0
@@ -68,20 +73,38 @@ class Step:
 class LossSearch:
     """Takes the steps of a search."""
 
-    def __init__(self, cluster: Cluster, files: FileReader, chunks: ReplicatedChunks, uploads: UploadSessions) -> None:
+    def __init__(
+        self, cluster: Cluster, files: FileReader, chunks: ReplicatedChunks, uploads: UploadSessions, facts: Facts
+    ) -> None:
+        self._facts = facts
         self._cluster, self._files, self._chunks, self._uploads = cluster, files, chunks, uploads
 
-    async def page(self, after: str, limit: int) -> LostObjects:
-        """Take a step for a client. Raises RequestInvalid, DynafsError."""
+    async def page(self, after: str, limit: int, *, accepts: bool = False) -> LostObjects:
+        """Take a step for a client. accepts: the losses that it finds. Raises RequestInvalid, DynafsError."""
         try:
             key = bytes.fromhex(after)
         except ValueError:
             raise RequestInvalid("after", "use the value that the previous step has returned") from None
         step = await self.step(key, limit, lambda: asyncio.sleep(0))
+        if accepts:
+            await self._accept(step)
         for loss in step.losses:
             self._chunks.on_lost(loss.use)
         objects = [await self._described(loss) for loss in step.losses]
         return LostObjects(objects, step.checked, None if step.after is None else step.after.hex(), step.silent)
+
+    async def _accept(self, step: Step) -> None:
+        cluster, work = self._cluster, "accepting a loss"
+        if absent := sorted(step.silent.keys() - cluster.view.out):
+            raise NotSafe(work, [f"{node} does not answer, and may have the contents" for node in absent])
+        if older := cluster.lacking(AcceptLosses, unknown="new"):
+            raise PeerOutdated(older[0], work)
+        if not step.losses:
+            return
+        body = msgspec.msgpack.encode([one.version.upload_id for one in step.losses])
+        asked = await cluster.ask_all(sorted({cluster.me, *cluster.view.required}), AcceptLosses(), body)
+        if asked.failures:
+            raise next(iter(asked.failures.values()))
 
     async def step(self, after: bytes, limit: int, give_way: Callable[[], Awaitable[None]]) -> Step:
         """Search the records after a key. Only concurrent versions of the last one exceed the limit. give_way: awaited
@@ -165,5 +188,7 @@ class LossSearch:
             with suppress(NotFound):  # the part is a leftover, and will expire
                 session = await self._uploads.find(upload_id)
                 name = FileName(session.bucket, session.path)
-        file = name.file
-        return LostObject(file.bucket, file.path, version.version_id, not name.is_row, version.size_bytes, upload_id)
+        file, accepted = name.file, is_accepted(self._facts, version.upload_id)
+        return LostObject(
+            file.bucket, file.path, version.version_id, not name.is_row, version.size_bytes, upload_id, accepted
+        )

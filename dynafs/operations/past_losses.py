@@ -47,5 +47,5 @@ def aside_advice(survey: Survey) -> str:
     for node, health in survey.healths.items():
         if health.aside:
             rescue = "if objects are missing, see `dynafs storage export --help`"
-            return f"{node} has set old data aside in {health.aside}; {rescue}; otherwise delete that folder"
+            return f"{node} has set old data aside in {health.aside}; {rescue}; otherwise delete that folder for good"
     return ""

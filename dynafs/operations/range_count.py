@@ -2,11 +2,13 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from functools import partial
 
 import msgspec
 
 from dynafs.contents.files import FileReader
 from dynafs.errors import Overloaded, RemoteProtocolError, RingChanged
+from dynafs.healing.accepted_losses import is_accepted
 from dynafs.jobs.job import REQUESTED_SHARE_MIN, STEP_PAUSE_S_MAX
 from dynafs.jobs.throttle import Throttle
 from dynafs.membership.cluster import Cluster
@@ -14,7 +16,7 @@ from dynafs.operations.census_report import CensusReport
 from dynafs.operations.copy_count import CopyCount
 from dynafs.operations.record_scans import KeyRange, held_records
 from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer
+from dynafs.ports import Answer, Facts
 from dynafs.wire.messages.operations import CountCopies, Report
 
 #: Records counted before the event loop serves other tasks; fewer if all their chunks are read.
@@ -44,7 +46,8 @@ _decoder = msgspec.msgpack.Decoder(Counted)
 class RangeCounter:
     """Takes steps here, and requests them from peers."""
 
-    def __init__(self, cluster: Cluster, files: FileReader, throttle: Throttle) -> None:
+    def __init__(self, cluster: Cluster, files: FileReader, throttle: Throttle, facts: Facts) -> None:
+        self._is_accepted = partial(is_accepted, facts)
         self._cluster, self._files, self._throttle = cluster, files, throttle
         self._served = asyncio.Semaphore(SERVED_MAX)
 
@@ -55,7 +58,7 @@ class RangeCounter:
     async def count(self, request: CountCopies, give_way: Callable[[], Awaitable[None]]) -> Counted:
         """Take a step. give_way: awaited before each turn."""
         report = CensusReport(self._cluster.ring.n, request.is_deep, silent=dict(request.silent))
-        count = CopyCount(self._cluster, self._files, report, request.paused_s)
+        count = CopyCount(self._cluster, self._files, report, request.paused_s, self._is_accepted)
         counted = Counted(report, count.imperfect)
         until_s = self._cluster.loop.time() + STEP_S
         turn_records = DEEP_TURN_RECORDS if request.is_deep else TURN_RECORDS

@@ -15,6 +15,9 @@ REVIEW_STAGED = (
 )
 #: A node that has moved calls its peers by itself, unless they have moved, too.
 IF_MOVED = "if addresses have changed, restart it with a running node's new address in cluster.seeds"
+RESTORE_LOST = (
+    "upload again or delete the objects that `dynafs lost` lists; if a lock forbids that, run `dynafs lost --accept`"
+)
 
 
 def named_buckets(names: Sequence[str]) -> str:

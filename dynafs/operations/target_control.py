@@ -59,7 +59,10 @@ class TargetControl:
             status = await self.status(name)
             if status.buckets:
                 named = ", ".join(status.buckets[:BUCKETS_NAMED_MAX])
-                raise RequestInvalid("target", f"rules of {named} use {name}; remove them first, or use --force")
+                raise RequestInvalid(
+                    "target",
+                    f"rules of {named} use {name}; remove them first, or use --force to drop its events for good",
+                )
             if status.backlog:
-                raise RequestInvalid("target", f"events still wait for {name}; --force discards them")
+                raise RequestInvalid("target", f"events still wait for {name}; --force discards them for good")
         await self._targets.remove(name)

@@ -25,7 +25,7 @@ from dynafs.operations.node_health import Directory, Survey, newest_census
 from dynafs.operations.overdue_jobs import overdue_problems
 from dynafs.operations.past_losses import aside_advice
 from dynafs.operations.paused_expiry import pause_problems
-from dynafs.operations.remedies import REVIEW_STAGED, WAIT_FOR_RING, named_buckets
+from dynafs.operations.remedies import RESTORE_LOST, REVIEW_STAGED, WAIT_FOR_RING, named_buckets
 from dynafs.operations.ring_problems import ring_blockers, ring_problems, room_problems
 from dynafs.operations.ring_report import unreadable_partitions
 from dynafs.operations.weights.advice import shrinking_cures, weight_advice, weight_problems
@@ -242,7 +242,7 @@ def _census_problem(census: Census) -> Problem:
     if lost := census.files.get(0, 0) + census.chunks.get(0, 0):
         action = (
             "run `dynafs census`, and cure any error that it shows for a node, such as store_failed; only if all "
-            "replicas are missing or damaged, upload again or delete the objects that it names"
+            f"replicas are missing or damaged, {RESTORE_LOST}"
         )
         return Problem("unavailable", f"the latest census found no good replica of {lost} objects or chunks", action)
     short = sum(count for one in (census.files, census.chunks) for copies, count in one.items() if copies < census.n)

@@ -272,6 +272,14 @@ class Chunks(Protocol):
         """Return up to `limit` ids of quarantined chunks after an id."""
         ...
 
+    def damaged_chunks(self) -> int:
+        """Return how many chunks are in quarantine, without the accepted ones. Raises StoreError."""
+        ...
+
+    def accept_damage(self, chunk_id: bytes) -> Future[None]:
+        """Leave a quarantined chunk out of `damaged_chunks` and `lost_files`, until it is damaged anew."""
+        ...
+
     def watch_damage(self, callback: Callable[[], None]) -> None:
         """Call a function when a read has quarantined a chunk, or a segment file was changed from outside."""
         ...

@@ -1,18 +1,18 @@
 """The job that frees one node's deleted data now: first checks, the confirmation, collection, compaction."""
 
 import math
-from collections.abc import Iterator
+from collections.abc import Awaitable, Iterator
 from contextlib import contextmanager
 
 from dynafs.api.operating.reclaim import NodeReclaim
 from dynafs.errors import DynafsError, NotSafe
 from dynafs.healing.compaction import Compactor
 from dynafs.healing.garbage_collection import GarbageCollector
-from dynafs.healing.grace import Clearance
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.ports import Store
+from dynafs.reclaim.checkpoint_renewal import CheckpointRenewal
 from dynafs.reclaim.confirmation import Confirmation, Unconfirmed
 
 log = get_logger()
@@ -35,6 +35,7 @@ class Reclaimer:
     ) -> None:
         self._cluster, self._store, self._confirmation = cluster, store, confirmation
         self._collector, self._compactor = collector, compactor
+        self.checkpoints = CheckpointRenewal(cluster)
         self.job = jobs.add("reclaim", self._reclaim, None)
         #: see `NodeReclaim`
         self._state, self._progress, self._freed_bytes = "none", 0.0, 0
@@ -42,7 +43,7 @@ class Reclaimer:
         self._step_began_s, self._is_automatic = 0.0, False
         #: whether the next run counts as one with the last
         self._is_repeated = False
-        #: of the latest reclaim: the time of its checks and its scan, and the loop time of its end
+        #: of the latest reclaim: the time of its checks, checkpoints and scan, and the loop time of its end
         self.worked_s, self.ended_s = 0.0, -math.inf
 
     @property
@@ -85,19 +86,20 @@ class Reclaimer:
         self._begin("checking")
         await self._confirmation.wait_for_releases()
         with self._noting():
-            await self._run_collector(None)
+            await self._work(self._collector.run_at_once())
         if self._collector.job.status.is_paused or not await self._store.scan_queue(b"", 1):
             return
         self._begin("confirming")
         clearance = await self._confirmation.clear(self._collector.grace.now_s())
         log.info("reclaim.confirmed", deleted_bytes=self._collector.backlog.size_bytes)
+        await self._work(self.checkpoints.renew_all())
         self._begin("collecting")
-        await self._run_collector(clearance)
+        await self._work(self._collector.run_at_once(clearance))
 
-    async def _run_collector(self, clearance: Clearance | None) -> None:
+    async def _work(self, work: Awaitable[None]) -> None:
         began_s = self._cluster.loop.time()
         try:
-            await self._collector.run_at_once(clearance)
+            await work
         finally:
             self.worked_s += self._cluster.loop.time() - began_s
 

@@ -116,8 +116,10 @@ class OperationServices(PlacementServices):
         #: set by whoever has started the node, and knows its machine
         self.more_nodes: MoreNodes | None = None
         self._past_losses = PastLosses(self.cluster, self.disk, self._ground.remains)
-        self.loss_search = LossSearch(self.cluster, self.files, self.chunks, self.uploads)
+        self.loss_search = LossSearch(self.cluster, self.files, self.chunks, self.uploads, self._store)
         self._losses = LossWatch(self.cluster, self._store, self.chunks, self.loss_search, self.jobs)
+        self._losses.on_accepted = self.census.forget_losses
+        self._serve(self._losses)
         # These wake the disk anyway, and would not miss a removed file that is still open.
         self.scrubber.job.on_begin = self.walker.job.on_begin = self._losses.check_soon
         own = OwnHealth(
@@ -162,7 +164,9 @@ class OperationServices(PlacementServices):
         self.space_meter = SpaceMeter(
             self._store, self._ground.directories, self._hints, self._waiting, self.clock, inline_limit_bytes
         )
-        self.space = SpaceSurvey(self.cluster, self.usage, self.upload_usage, self.bucket_settings, self.clock)
+        self.space = SpaceSurvey(
+            self.cluster, self.usage, self.upload_usage, self.bucket_settings, self.clock, self.settings.healing
+        )
         self._serve(self.space_meter)
 
     def _compose_inspection(self) -> None:
@@ -173,8 +177,8 @@ class OperationServices(PlacementServices):
         self._serve(self.settings_survey, self.log_survey)
 
     def _waiting(self) -> Waiting:
-        backlog = self.collector.backlog
-        return Waiting(backlog.size_bytes, backlog.left_s, sorted(backlog.awaited), backlog.is_reclaiming)
+        backlog, has_losses = self.collector.backlog, self._losses.has_losses
+        return Waiting(backlog.size_bytes, backlog.left_s, sorted(backlog.awaited), backlog.is_reclaiming, has_losses)
 
     def _compose_reclaim(self) -> None:
         """Create what frees deleted data without its grace."""
@@ -185,7 +189,7 @@ class OperationServices(PlacementServices):
         self.backlogs = BacklogWatch(
             cluster, store, collector.backlog, compactor, self.reclaimer, self.settings.healing
         )
-        self._serve(confirmation, self.reclaims)
+        self._serve(confirmation, self.reclaims, self.reclaimer.checkpoints)
 
     def own_problems(self) -> list[Problem]:
         """Return the problems that only this node may know of."""

@@ -44,7 +44,7 @@ class PlacementServices(HealingServices):
         store, clock, jobs = self._store, self.clock, self.jobs
         self.inspector = CopyInspector(self.cluster)
         self.explainer = Explainer(self.cluster, self.buckets, self.files, self.inspector)
-        self._range_counter = RangeCounter(self.cluster, self.files, self.throttle)
+        self._range_counter = RangeCounter(self.cluster, self.files, self.throttle, self._store)
         self.census = Census(self.cluster, self._range_counter, clock, jobs)
         policies = self.policies = PolicySurvey(self.cluster, self.lister, self.buckets)
         puller = PartitionPull(jobs, self.cluster, store, self._merge, self._transfers, self._stream)

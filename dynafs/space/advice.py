@@ -1,19 +1,31 @@
-"""What frees each part, and what to do first about a disk that is full."""
+"""What frees each part, and what to do first about a disk that is full.
+
+Operators paste this advice in a hurry, so a command that removes data only counts or asks, and says "for good".
+"""
 
 import math
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from operator import attrgetter
 
 from dynafs.api.operating.space import BucketSpace, DeletedData, Space
 from dynafs.api.sizes import human_size
+from dynafs.errors.counts import counted
 from dynafs.space.meter import NodeSpace
-from dynafs.space.parts import OBJECT_PARTS, TITLES, deleted_data
+from dynafs.space.parts import OBJECT_PARTS, TITLES, deleted_data, stray_share
 
 RECLAIM = "`dynafs space reclaim`"
 #: Freeing less than this share of a disk is not worth an operator's while, and compaction may leave so much.
 WORTHWHILE_SHARE = 0.02
 #: Garbage of this share gives a full disk room again, so nobody should delete more before it has gone.
 ENOUGH_SHARE = 0.05
+#: Less than this may be the file system's own reservations, which XFS counts as used.
+OTHER_PROGRAMS_SHARE = 0.05
+#: Less than this, of contents without an object, may be the error of the estimate.
+STRAY_SHARE = 0.05
+#: One file with this share of a node's audit logs is named: keeping fewer files would not free it.
+LARGE_LOG_SHARE = 0.25
+#: The longest history that the advice proposes.
+KEPT_DAYS = 7
 NAMED_MAX = 3
 #: {part: the files that hold it}, which matters with a separate index device.
 _HELD_IN = {"deleted": "segments", "dead": "segments", "dead_index": "index", "aside": "aside", "logs": "logs"}
@@ -24,41 +36,66 @@ def remedies(
     deleted: DeletedData,
     nodes: Mapping[str, NodeSpace],
     now_ms: int,
-    unruled: Collection[str] = (),
+    kept_days: int | None = None,
 ) -> dict[str, str]:
     """Return {part: what frees it}. A command names the bucket that has most of the part.
 
-    unruled: buckets known to have no lifecycle rule for all objects. A change would be merged into it, and enable it.
+    kept_days: for how long a rule keeps the old versions of that bucket.
     """
 
     def largest(field: str) -> str:
         having = [one for one in buckets if getattr(one, field)]
-        return max(having, key=attrgetter(field)).bucket if having else "BUCKET"
+        return max(having, key=attrgetter(field)).bucket if having else ""
 
-    if (bucket := largest("versions_bytes")) in unruled:
-        versions = f"`dynafs lifecycle {bucket} --keep-noncurrent 1`, or with --noncurrent-days"
-    else:
-        versions = f"review the rules that `dynafs lifecycle {bucket}` shows"
     folders = [f"{path} on {node}" for node, one in nodes.items() for path in one.files.aside]
     return {
-        "current": "`dynafs rm -r BUCKET/FOLDER`",
-        "versions": versions,
-        "uploads": f"`dynafs uploads {largest('uploads_bytes')} --abort`",
+        "current": "`dynafs rm -r BUCKET/FOLDER --all-versions --dry-run` lists what would go for good",
+        "versions": _versions_remedy(largest("versions_bytes"), kept_days),
+        "uploads": _uploads_remedy(largest("uploads_bytes")),
         "redundancy": "goes with the objects",
         "deleted": wait_in_words(deleted, now_ms),
         "dead": RECLAIM,
         "dead_index": RECLAIM,
         "checkpoints": "shrink with the index",
         "hints": "start the nodes that `dynafs hints status` names",
-        "logs": "lower audit.files_max",
-        "aside": f"if no objects are missing, delete {_some(folders)}",
+        "logs": _logs_remedy(nodes),
+        "aside": f"if no objects are missing, delete {_some(folders)} for good",
     }
+
+
+def _versions_remedy(bucket: str, kept_days: int | None) -> str:
+    """By age, since a count lets a broken client push out all good versions. `--keep` changes no other rule."""
+    if kept_days == 1:
+        return f"the rules of {bucket} keep them for one day only; unless they are locked, they go by themselves"
+    days = KEPT_DAYS if kept_days is None else min(kept_days // 2, KEPT_DAYS)
+    return (
+        f"`dynafs versioning {bucket} --keep {days}d --dry-run` counts those replaced over {counted(days, 'day')} ago; "
+        "with --now instead of --dry-run they go for good. Locked ones and those of the last day stay at any setting"
+    )
+
+
+def _uploads_remedy(bucket: str) -> str:
+    if not bucket:
+        return "they expire within 7 days"
+    return f"`dynafs uploads {bucket} --abort` asks, then deletes for good those that have been idle for an hour"
+
+
+def _logs_remedy(nodes: Mapping[str, NodeSpace]) -> str:
+    if not nodes:
+        return ""
+    node = max(nodes, key=lambda name: nodes[name].parts["logs"])
+    size_bytes, path = nodes[node].files.largest_log
+    if size_bytes > LARGE_LOG_SHARE * nodes[node].parts["logs"]:
+        return f"move {path} ({human_size(size_bytes)}) on {node} to another disk"
+    return f"lower audit.files_max and restart {node}, which deletes the oldest files for good"
 
 
 def wait_in_words(deleted: DeletedData, now_ms: int) -> str:
     """Return when deleted data is freed, and how to have that sooner."""
     if deleted.awaited:
         return f"held up by {_some(deleted.awaited)}; start what is down, then run {RECLAIM}"
+    if deleted.has_losses:
+        return f"lost objects can hold it up; deal with those that `dynafs lost` lists, then run {RECLAIM}"
     if deleted.is_reclaiming:
         return f"being freed now; {RECLAIM} shows how far"
     if deleted.until_unix_ms is None:
@@ -73,12 +110,15 @@ def hidden_in_words(deleted: DeletedData, uploads: Mapping[str, int], now_ms: in
         lines.append(f"{human_size(deleted.size_bytes)} of deleted data: {wait_in_words(deleted, now_ms)}")
     if buckets := sorted(filter(None, uploads), key=lambda one: -uploads[one]):
         sizes = _some([f"{human_size(uploads[one])} in {one}" for one in buckets])
-        lines.append(f"incomplete uploads take {sizes}: `dynafs uploads` lists and aborts them")
+        lines.append(f"incomplete uploads take {sizes}: `dynafs uploads` lists them")
     return lines
 
 
-def cure_of(node: str, space: Space, nodes: Mapping[str, NodeSpace], now_ms: int) -> str:
-    """Return what to do about the fullest file system of a node, empty if it was not measured."""
+def cure_of(node: str, space: Space, nodes: Mapping[str, NodeSpace], now_ms: int, stray_cause: str) -> str:
+    """Return what to do about the fullest file system of a node, empty if it was not measured.
+
+    stray_cause: why nodes hold contents that no object accounts for.
+    """
     disks = [one for one in space.file_systems if node in one.nodes and one.size_bytes]
     if not disks:
         return ""
@@ -99,17 +139,18 @@ def cure_of(node: str, space: Space, nodes: Mapping[str, NodeSpace], now_ms: int
     if garbage_bytes >= ENOUGH_SHARE * disk.size_bytes:
         return coming
     # Objects spread evenly, so each kind has the same share of every disk.
-    scale = held("contents") / max(sum(space.part(part).size_bytes for part in OBJECT_PARTS), 1)
+    stray_bytes = round(held("contents") * stray_share(space.parts, nodes))
+    scale = (held("contents") - stray_bytes) / max(sum(space.part(part).size_bytes for part in OBJECT_PARTS), 1)
     sizes = {part: round(scale * space.part(part).size_bytes) for part in ("versions", "uploads")}
     sizes |= {part: held(part) for part in ("aside", "hints", "logs")}
-    steps = [
-        (size, f"free {human_size(size)} of {TITLES[part]} on {where}: {how[part]}") for part, size in sizes.items()
-    ]
+    steps = [(size, f"{TITLES[part]} take {human_size(size)} of {where}: {how[part]}") for part, size in sizes.items()]
     steps.append((garbage_bytes, coming))
-    others = "other programs, or nodes that were not measured," if space.missing else "other programs"
-    steps.append(
-        (disk.other_bytes, f"{others} take {human_size(disk.other_bytes)} of {where}: free space there, or add a disk")
-    )
+    if stray_bytes >= STRAY_SHARE * disk.size_bytes:
+        steps.append((stray_bytes, f"no object accounts for {human_size(stray_bytes)} of {where}: {stray_cause}"))
+    if disk.other_bytes >= OTHER_PROGRAMS_SHARE * disk.size_bytes:
+        others = "other programs, or nodes that were not measured," if space.missing else "other programs"
+        size = human_size(disk.other_bytes)
+        steps.append((disk.other_bytes, f"{others} take {size} of {where}: free space there, or add a disk"))
     size_bytes, step = max(steps)
     if size_bytes >= WORTHWHILE_SHARE * disk.size_bytes:
         return step

@@ -42,11 +42,12 @@ class Device(msgspec.Struct):
 
 
 class Measured(msgspec.Struct, frozen=True):
-    """uses: {use: bytes}. aside: the paths of set-aside folders."""
+    """uses: {use: bytes}. aside: the paths of set-aside folders. largest_log: the size and path of that file."""
 
     uses: dict[str, int] = {}
     devices: list[Device] = []
     aside: list[str] = []
+    largest_log: tuple[int, str] = (0, "")
 
 
 class Directories:
@@ -60,6 +61,7 @@ class Directories:
         """Look at every file. Blocks, and raises OSError."""
         uses, devices, seen = Counter[str](), dict[int, Device](), set[tuple[int, int]]()
         entries = sorted(self._entries(), key=lambda entry: list(_USES).index(entry[0]))
+        largest_log = 0, ""
         for use, entry in entries:
             for path, status in _walk(entry, follows_link=use != "files"):
                 if (status.st_dev, status.st_ino) in seen:
@@ -74,8 +76,10 @@ class Directories:
                 ahead_bytes = max(size_bytes - status.st_size, 0) if use in ("segments", "index") else 0
                 uses[use] += size_bytes - ahead_bytes
                 uses["reserved"] += ahead_bytes
+                if use == "logs":
+                    largest_log = max(largest_log, (size_bytes, sendable(str(path))))
         aside = [sendable(str(path)) for use, path in entries if use == "aside"]
-        return Measured(dict(uses), [*devices.values()], aside)
+        return Measured(dict(uses), [*devices.values()], aside, largest_log)
 
     def _entries(self) -> Iterator[tuple[str, Path]]:
         for home in self._homes:

@@ -36,6 +36,7 @@ class Waiting(msgspec.Struct, frozen=True):
     left_s: float | None = None
     awaited: list[str] = []
     is_reclaiming: bool = False
+    has_losses: bool = False
 
 
 class NodeSpace(msgspec.Struct, frozen=True):

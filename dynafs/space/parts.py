@@ -3,7 +3,7 @@
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
 
-from dynafs.api.operating.space import BucketSpace, DeletedData, FileSystemSpace
+from dynafs.api.operating.space import BucketSpace, DeletedData, FileSystemSpace, SpacePart
 from dynafs.ring.fragments import DATA_SLOTS
 from dynafs.ring.ring import Ring
 from dynafs.space.directories import Device
@@ -59,6 +59,14 @@ def part_sizes(ring: Ring, nodes: Mapping[str, NodeSpace], objects: Mapping[str,
     return sizes
 
 
+def stray_share(parts: Iterable[SpacePart], nodes: Mapping[str, NodeSpace]) -> float:
+    """Return the share of the stored contents that no object, version or multipart upload accounts for."""
+    explaining = (*OBJECT_PARTS, "deduplication", "redundancy", "compression")
+    explained_bytes = sum(one.size_bytes for one in parts if one.name in explaining)
+    stored_bytes = sum(one.parts["contents"] for one in nodes.values())
+    return max(stored_bytes - explained_bytes, 0) / max(stored_bytes, 1)
+
+
 def _overhead(ring: Ring, nodes: Mapping[str, NodeSpace], share: float) -> float:
     """Return how many bytes these nodes store for a byte of contents, before compression."""
     partitions = max(len(ring.owners) * share, 1)
@@ -73,13 +81,15 @@ def _overhead(ring: Ring, nodes: Mapping[str, NodeSpace], share: float) -> float
 
 def deleted_data(of_nodes: Iterable[Waiting], now_ms: int) -> DeletedData:
     """Return what waits on some nodes together."""
-    waiting = [one for one in of_nodes if one.size_bytes]
-    known_s = [one.left_s for one in waiting if one.left_s is not None]
+    nodes = list(of_nodes)
+    waiting, has_losses = [one for one in nodes if one.size_bytes], any(one.has_losses for one in nodes)
+    known_s = [one.left_s for one in waiting if one.left_s is not None and not has_losses]
     return DeletedData(
         sum(one.size_bytes for one in waiting),
         now_ms + round(1000 * max(known_s)) if waiting and len(known_s) == len(waiting) else None,
         sorted({node for one in waiting for node in one.awaited}),
         bool(waiting) and all(one.is_reclaiming for one in waiting),
+        has_losses,
     )
 
 

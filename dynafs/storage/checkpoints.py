@@ -39,6 +39,8 @@ SUPERSEDED_FILE = "superseded"
 STEP_SIZE_BYTES = 1 << 20
 #: What a row counts for besides its value, so that small rows are paced too.
 ROW_COST_BYTES = 256
+#: Share of the disk by which an urgent checkpoint may outgrow the previous one above the soft mark.
+URGENT_GROWTH_SHARE = 0.005
 _NO_ROOM = "no room for a checkpoint below storage.soft_mark; free some space"
 
 
@@ -120,7 +122,7 @@ class CheckpointWriter:
         index = self._links.with_name("index")
         return [table for table in _tables(self.latest()) if _is_same(table, index / table.name)]
 
-    def take(self, now_ms: int) -> Generator[int, None, None]:
+    def take(self, now_ms: int, *, is_urgent: bool = False) -> Generator[int, None, None]:
         """Take a checkpoint, yielding the bytes of each step. Raises StoreError."""
         generation, previous = self._directory.identity.generation, self.latest()
         try:
@@ -134,12 +136,12 @@ class CheckpointWriter:
             make_durably(self._links)
             self._snapshot(self._links / "index")
             try:
-                yield from self._write_draft(previous, may_reuse=True)
+                yield from self._write_draft(previous, may_reuse=True, is_urgent=is_urgent)
             except StoreCorrupt:
                 if previous is None:
                     raise
                 # The damage may be in a table of the previous checkpoint.
-                yield from self._write_draft(previous, may_reuse=False)
+                yield from self._write_draft(previous, may_reuse=False, is_urgent=is_urgent)
             time = f"{datetime.fromtimestamp(now_ms // 1000, UTC):%Y%m%dT%H%M%S}.{now_ms % 1000:03}Z"
             path = self._draft.rename(self._draft.with_name(f"{time}-{generation}"))
             sync_directory(path.parent)
@@ -154,14 +156,14 @@ class CheckpointWriter:
             self.is_separating = False
             self._remove_drafts()
 
-    def _write_draft(self, previous: Checkpoint | None, *, may_reuse: bool) -> Iterator[int]:
+    def _write_draft(self, previous: Checkpoint | None, *, may_reuse: bool, is_urgent: bool) -> Iterator[int]:
         shutil.rmtree(self._draft, ignore_errors=True)
         target = self._draft / "index"
         for folder in (self._draft.parent, self._draft, target):
             make_durably(folder)
         files = (self._links / "index").iterdir()
         new = [one for one in files if not (may_reuse and previous and _reuse(one, previous, target))]
-        is_tight = self._check_room(new, previous)
+        is_tight = self._check_room(new, previous, is_urgent=is_urgent)
         for file in new:
             if is_tight and file.suffix == ".sst":
                 _share(file, target / file.name)
@@ -177,13 +179,14 @@ class CheckpointWriter:
         usage = shutil.disk_usage(self._data)
         return 1 - (usage.free - added_bytes) / max(usage.total, 1)
 
-    def _check_room(self, new: list[Path], previous: Checkpoint | None) -> bool:
+    def _check_room(self, new: list[Path], previous: Checkpoint | None, *, is_urgent: bool) -> bool:
         """Return whether new files fit only instead of the previous checkpoint's. Raises StoreFull if not even so."""
         settings, sizes = self._settings, {file: file.stat().st_size for file in new}
         growth_bytes = sum(sizes[file] for file in new if file.suffix == ".sst") - sum(
             map(_own_bytes, _tables(previous))
         )
-        if growth_bytes > 0 and self._usage(growth_bytes) > settings.soft_mark:
+        allowed_bytes = URGENT_GROWTH_SHARE * shutil.disk_usage(self._data).total if is_urgent else 0
+        if growth_bytes > allowed_bytes and self._usage(growth_bytes) > settings.soft_mark:
             raise StoreFull(_NO_ROOM)
         # Not even for a while may the copy stop writes that the disk takes now.
         next_mark = settings.hard_mark if self._usage(0) < settings.hard_mark else settings.reserve_mark

@@ -94,6 +94,11 @@ class Quarantine(ChunkWrite):
 
 
 @dataclass(slots=True)
+class AcceptDamage(ChunkWrite):
+    """Stop reporting a quarantined copy. It keeps its bytes, and can still be repaired."""
+
+
+@dataclass(slots=True)
 class Adopt(ChunkWrite):
     """Index verified entries of a file that has returned, unless their chunks are here. This ends a quarantine."""
 
@@ -223,6 +228,7 @@ class ChunkBatch:
         self.closed: list[int] = []
         #: {chunk id: its place in quarantine, None if it is not there any more}
         self.quarantined: dict[bytes, ChunkPlace | None] = {}
+        self.accepted: set[bytes] = set()
         #: the chunks that lose an unreleased reference, and the stored ones that gain one
         self.released: set[bytes] = set()
         self.renewed: set[bytes] = set()
@@ -277,6 +283,8 @@ class ChunkBatch:
                 self.removed.append(write)
             case TruncateSegment():
                 self.truncated.append(write)
+            case AcceptDamage():
+                self._accept_damage(write.chunk_id)
             case Adopt():
                 self._adopted |= {one.header.chunk_id: one for one in write.entries}
             case NoteEnd():
@@ -392,6 +400,12 @@ class ChunkBatch:
         self.quarantined[write.chunk_id] = write.place
         self._gone.add(write.chunk_id)
         self.must_sync = True
+
+    def _accept_damage(self, chunk_id: bytes) -> None:
+        if chunk_id not in self.quarantined and (place := self._index.quarantined(chunk_id)) is not None:
+            self.writes.put("quarantine", chunk_id, encode_quarantined(place, self._wall_ms(), is_accepted=True))
+            self.accepted.add(chunk_id)
+            self.must_sync = True
 
     def _refer(self, chunk_id: bytes, upload_id: bytes, key: bytes, since_ms: int) -> None:
         value = encode_reference(key, since_ms)

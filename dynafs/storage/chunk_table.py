@@ -36,10 +36,11 @@ from dynafs.storage.index.merkle import SUMS_MAX
 from dynafs.storage.index.reference_queue import scan_queue
 from dynafs.storage.index.row_codecs import decode_reference, encode_reference, reference_in
 from dynafs.storage.index.scans import references_to, scan_chunks, scan_references
+from dynafs.storage.lost_files.at_start import last_used_segment
 from dynafs.storage.lost_files.while_open import FileCheck
 from dynafs.storage.prefetch import ChunkLoader
 from dynafs.storage.progress import DiskProgress
-from dynafs.storage.recovery import LAST_SEGMENT_KEY, indexed_key, last_segment
+from dynafs.storage.recovery import LAST_SEGMENT_KEY, indexed_key
 from dynafs.storage.row_loader import RowLoader
 from dynafs.storage.segment_samples import Sample
 from dynafs.storage.segment_table import SegmentTable
@@ -72,7 +73,7 @@ class ChunkTable:
         self._progress = progress
         self._loop = asyncio.get_running_loop()
         self._segments = SegmentFiles(
-            disk.segments, segment_size_bytes_max, last_segment(disk.index), disk.root.reserve_segments
+            disk.segments, segment_size_bytes_max, last_used_segment(disk), disk.root.reserve_segments
         )
         marks.preallocated_bytes = self._segments.new.unused_bytes
         self._sums = CachedRows[int](disk.index, SUMS_MAX)
@@ -243,6 +244,7 @@ class ChunkTable:
         with (
             self._deleted.following(batch.released, batch.renewed | displaced),
             self.segments.quarantine.changing(batch.quarantined),
+            self.segments.damage.changing(dict.fromkeys(batch.accepted) | batch.quarantined),
         ):
             self._index.apply(batch.writes)
         self.segments.follow(changed, batch)

@@ -72,9 +72,15 @@ def decode_quarantined(packed: bytes) -> ChunkPlace:
     return decode_stored("quarantine", lambda row: ChunkPlace(*msgspec.msgpack.decode(row)["place"]), packed)
 
 
-def encode_quarantined(place: ChunkPlace, found_unix_ms: int) -> bytes:
+def is_accepted_row(packed: bytes) -> bool:
+    """Return whether an operator has accepted the loss in a row of the quarantine. Raises StoreCorrupt."""
+    return decode_stored("quarantine", lambda row: "is_accepted" in msgspec.msgpack.decode(row), packed)
+
+
+def encode_quarantined(place: ChunkPlace, found_unix_ms: int, *, is_accepted: bool = False) -> bytes:
     """Return a row of the quarantine."""
-    return msgspec.msgpack.encode({"place": place.row, "found_unix_ms": found_unix_ms})
+    mark = {"is_accepted": True} if is_accepted else {}
+    return msgspec.msgpack.encode({"place": place.row, "found_unix_ms": found_unix_ms, **mark})
 
 
 def segment_name(number: int) -> str:

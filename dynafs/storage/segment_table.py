@@ -56,6 +56,8 @@ class SegmentTable:
         self._loop = asyncio.get_running_loop()
         self._ledger = SegmentLedger(disk.index)
         self.quarantine = QuarantineCounts(disk.index)
+        #: the part of it that the status reports
+        self.damage = QuarantineCounts(disk.index, counts_accepted=False)
         #: the segments that have gained live chunks since those were last listed
         self._returned: set[int] = set()
         #: {open segment: its size after the last commit}

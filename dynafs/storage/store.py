@@ -133,6 +133,7 @@ class LocalStore:
         self.scan_quarantine = chunks.scan_quarantine
         self.watch_damage = chunks.watch_damage
         self.lost_files, self.check_files = chunks.files.lost_files, chunks.files.check_files
+        self.damaged_chunks, self.accept_damage = chunks.files.damaged_chunks, chunks.files.accept_damage
 
     def _bind_segments(self, segments: SegmentTable) -> None:
         """Bind the table's methods for the port Segments."""

@@ -119,7 +119,7 @@ WITHOUT_FILES = {
 }  # fmt: skip
 #: They take a right in the cluster, which policies neither give nor take.
 FOR_OPERATORS = {
-    "GET /v1/nodes/{node}/census", "GET /v1/lost",
+    "GET /v1/nodes/{node}/census", "GET /v1/lost", "POST /v1/lost/accept",
     "GET /v1/providers", "DELETE /v1/providers/{provider}", "POST /v1/providers/{provider}/revoke", "GET /v1/status",
     "PUT /v1/buckets/{bucket}/quota", "GET /v1/ring/locate/{bucket}/{path}", "GET /v1/ring", "GET /v1/ring/status",
     "GET /v1/ring/history", "GET /v1/ring/plan", "GET /v1/ring/transfers", "POST /v1/ring/stage", "POST /v1/ring/clear",

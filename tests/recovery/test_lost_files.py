@@ -13,6 +13,7 @@ from dynafs.storage.recovery import indexed_key
 from tests.cli.in_process import dynafs
 from tests.operations.test_next_steps import follow
 from tests.support import coding
+from tests.support.live_files import copy_live
 from tests.support.lost_nodes import request, run
 from tests.support.stored_files import flip
 from tests.support.waiting import until
@@ -142,6 +143,27 @@ async def test_completing_a_copy_keeps_what_was_uploaded_meanwhile(alone, tmp_pa
     await assert_readable(alone, FILES | new)
     assert f"{named(last)} is missing" in before
     await until_status(alone, "healthy")
+
+
+@pytest.mark.parametrize("is_live", [True, False])
+async def test_a_copy_and_its_original_never_write_files_of_the_same_name(alone, tmp_path, is_live):
+    data, new = alone.path / "n1", {"new": os.urandom(100_000)}
+    if is_live:
+        copy_live(data, tmp_path / "copy")
+    else:
+        await alone.stop()
+        shutil.copytree(data, tmp_path / "copy")
+        await alone.start()
+    await put(alone, {"later": os.urandom(100_000)})
+    await alone.stop()
+    data.rename(tmp_path / "old")
+    (tmp_path / "copy").rename(data)
+    await alone.start()
+    await put(alone, new)
+    await alone.stop()
+    shutil.copytree(tmp_path / "old/segments", data / "segments", dirs_exist_ok=True)
+    await alone.start()
+    await assert_readable(alone, FILES | new)
 
 
 async def test_a_short_file_in_the_middle_is_reported_until_its_objects_are_deleted(alone):

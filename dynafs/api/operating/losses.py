@@ -6,7 +6,8 @@ from dynafs.api.scalars import Count
 
 class LostObject(Result, frozen=True):
     """A version that cannot be read in full. version_id: empty if it was written without versioning. is_current: false
-    for a noncurrent version. upload_id: of the unfinished multipart upload of which this is a part, else empty."""
+    for a noncurrent version. upload_id: of the unfinished multipart upload of which this is a part, else empty.
+    is_accepted: by an operator, so the status no longer reports it."""
 
     bucket: str
     path: str
@@ -14,6 +15,7 @@ class LostObject(Result, frozen=True):
     is_current: bool
     size_bytes: Count
     upload_id: str = ""
+    is_accepted: bool = False
 
 
 class LostObjects(Result, frozen=True):

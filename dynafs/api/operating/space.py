@@ -35,13 +35,14 @@ class DeletedData(Result, frozen=True):
     """Deleted data that waits for garbage collection, with all its replicas.
 
     until_unix_ms: when its wait ends, null if that is unknown. awaited: the members without which it cannot be freed.
-    is_reclaiming: it is being freed ahead of that time.
+    is_reclaiming: it is being freed ahead of that time. has_losses: objects are lost, which can stop collection.
     """
 
     size_bytes: Count = 0
     until_unix_ms: UnixMs | None = None
     awaited: list[str] = []
     is_reclaiming: bool = False
+    has_losses: bool = False
 
 
 class FileSystemSpace(Result, frozen=True):

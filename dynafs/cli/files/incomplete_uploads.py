@@ -50,10 +50,10 @@ def uploads(
         fail("--force goes with --abort, and not with --older-than", EXIT_USAGE)
     found = connection.talk(partial(_find, target, upload_id))
     found = [one for one in found if one.idle_s >= (older_than_s or 0)]
-    if not abort:
-        connection.show(found, _print_uploads)
-        return
     idle_s = 0 if force else older_than_s or ACTIVE_S
+    if not abort:
+        connection.show(found, partial(_print_uploads, idle_s=idle_s))
+        return
     kept = _abort(connection, found, idle_s, yes=yes)
     if kept and upload_id:
         raise typer.Exit(EXIT_REFUSED)
@@ -91,7 +91,8 @@ def _abort(
     due = {f"{one.bucket}/{one.path} ({one.id})": one for one in found if one.idle_s >= idle_s}
     kept = [one for one in found if one.idle_s < idle_s]
     if kept:
-        err.warn(f"keeping {_amount(kept)} that may be in progress: active in the last hour; --force aborts all")
+        why = "active in the last hour; --force aborts all, for good"
+        err.warn(f"keeping {_amount(kept)} that may be in progress: {why}")
     if due and not yes:
         confirm(_question(list(due.values())))
 
@@ -122,7 +123,7 @@ def _amount(some: Sequence[IncompleteUpload]) -> str:
     return f"{counted(len(some), 'incomplete upload')} ({human_size(sum(one.size_bytes for one in some))})"
 
 
-def _print_uploads(found: Sequence[IncompleteUpload]) -> None:
+def _print_uploads(found: Sequence[IncompleteUpload], idle_s: int) -> None:
     if not found:
         out.say("no incomplete uploads")
         return
@@ -130,4 +131,13 @@ def _print_uploads(found: Sequence[IncompleteUpload]) -> None:
     for one in found:
         times = duration_in_words(one.age_s), duration_in_words(one.idle_s)
         out.say(_ROW.format(one.id, *times, one.parts, human_size(one.size_bytes), f"{one.bucket}/{one.path}"))
-    out.say(f"{_amount(found)}; add --abort to free the space")
+    out.say(f"{_amount(found)}; {_abort_advice(found, idle_s)}")
+
+
+def _abort_advice(found: Sequence[IncompleteUpload], idle_s: int) -> str:
+    due = [one for one in found if one.idle_s >= idle_s]
+    if len(due) == len(found):
+        return "add --abort to delete the parts for good; it asks first"
+    if due:
+        return f"add --abort to delete {_amount(due)} for good; it asks first, and keeps those active in the last hour"
+    return "active in the last hour, so perhaps in progress. --abort --force asks, then deletes the parts for good"

@@ -7,7 +7,8 @@ import typer
 
 from dynafs.api.operating.losses import LostObject, LostObjects
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.output import EXIT_REFUSED
+from dynafs.cli.options import YesOption
+from dynafs.cli.output import EXIT_REFUSED, confirm
 from dynafs.cli.terminal import marked, out, waiting_bar
 from dynafs.client import DynafsClient
 from dynafs.errors.counts import counted
@@ -21,20 +22,34 @@ def lost(
     connection: Connection,
     limit: Annotated[int, typer.Option("--limit", min=1, help="Stop after this many objects.")] = 10_000,
     after: Annotated[str, typer.Option("--after", metavar="POSITION", help="Continue where a list has stopped.")] = "",
+    *,
+    accept: Annotated[bool, typer.Option("--accept", help="Stop reporting them in the status; asks first.")] = False,
+    yes: YesOption = False,
 ) -> None:
-    """List the objects and versions whose contents no node has intact. Exit code 1 if there are any, or a node does not
-    answer. It reads all metadata, but finds no damage that only a scrub would find."""
-    found = connection.talk(partial(_search, limit=limit, after=after))
+    """List the objects and versions whose contents no node has intact. Exit code 1 if there are any that were not
+    accepted, or a node does not answer. It reads all metadata, but finds no damage that only a scrub would find.
+
+    --accept is for versions that you can neither upload again nor delete. They keep their metadata and locks.
+    """
+    search = partial(_search, limit=limit, after=after)
+    found = connection.talk(partial(search, accepts=accept and yes))
+    if accept and not yes and found.objects:
+        if not connection.as_json:
+            _print_list(found)
+        amount = counted(len(found.objects), "object")
+        confirm(f"Accept the loss of {amount} for good? Metadata and locks stay, and reads keep failing.")
+        found = connection.talk(partial(search, accepts=True))
     connection.show(found, _print_list)
-    if found.objects or found.silent:
+    if found.silent or found.after is not None or not all(one.is_accepted for one in found.objects):
         raise typer.Exit(EXIT_REFUSED)
 
 
-async def _search(client: DynafsClient, *, limit: int, after: str | None) -> LostObjects:
+async def _search(client: DynafsClient, *, limit: int, after: str | None, accepts: bool) -> LostObjects:
+    take_step = client.accept_lost_objects if accepts else client.lost_objects
     objects, checked, silent = list[LostObject](), 0, dict[str, str]()
     with waiting_bar("searching") as update:
         while after is not None and len(objects) < limit:
-            step = await client.lost_objects(after=after, limit=min(limit - len(objects), STEP_OBJECTS_MAX))
+            step = await take_step(after=after, limit=min(limit - len(objects), STEP_OBJECTS_MAX))
             objects += step.objects
             checked, after, silent = checked + step.checked, step.after, silent | step.silent
             update(f"searching: {len(objects):,} lost among {checked:,} records", None)
@@ -46,6 +61,7 @@ def _print_list(found: LostObjects) -> None:
         remarks = [f"version {one.version_id}"] if one.version_id else []
         remarks += [] if one.is_current else ["noncurrent"]
         remarks += [f"part of the upload {one.upload_id}"] if one.upload_id else []
+        remarks += ["accepted"] if one.is_accepted else []
         out.say("  ".join([f"{one.bucket}/{one.path}", *remarks]))
     for node, code in found.silent.items():
         text = f"{node} does not answer ({code}), so this list is not final: bring it back before you delete anything"

@@ -436,6 +436,8 @@ JOBS = Resource(JobRoutes, (
           Census, 200, node_name),
     Route("GET", "/v1/lost", Action.OPERATE, JobRoutes.lost, "List objects whose contents no node has intact",
           LostObjects, query=queries.LostQuery),
+    Route("POST", "/v1/lost/accept", Action.OPERATE, JobRoutes.accept_lost, "Accept the loss of objects",
+          LostObjects, query=queries.LostQuery),
     Route("GET", "/v1/hints", Action.INSPECT, JobRoutes.hints, "List the hints that nodes store for others", Hints),
 ))  # fmt: skip
 

@@ -1,9 +1,10 @@
 """Compares the index with the segment files before a store opens."""
 
 from dynafs.observe.events import get_logger
+from dynafs.ports.progress import Doubt
 from dynafs.ports.rows import RECOUNT_FACT
 from dynafs.storage.chunk_checksums import remove_sums
-from dynafs.storage.disk import Index, SegmentMedium, decode_place, encode_quarantined
+from dynafs.storage.disk import Disk, Index, SegmentMedium, decode_place, encode_quarantined
 from dynafs.storage.index.merkle import TreeWrites
 from dynafs.storage.recovery import LAST_SEGMENT_KEY, indexed_ends, indexed_key, last_segment
 
@@ -11,6 +12,15 @@ log = get_logger()
 
 #: Chunks per index write.
 BATCH_CHUNKS = 4096
+#: Segment numbers that the copy of a data directory leaves to its original.
+COPY_GAP = 100_000
+
+
+def last_used_segment(disk: Disk) -> int:
+    """Return the number after which new segments begin. The original of a copied directory may have gone on writing,
+    and whoever completes the copy from there must not overwrite what was uploaded here."""
+    is_copy = disk.root.doubt in (Doubt.LIVE_COPY, Doubt.COLD_COPY)
+    return last_segment(disk.index) + (COPY_GAP if is_copy else 0)
 
 
 def quarantine_lost_chunks(index: Index, segments: SegmentMedium, now_ms: int) -> bool:

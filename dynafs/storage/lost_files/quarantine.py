@@ -5,7 +5,7 @@ from contextlib import contextmanager, suppress
 from typing import NamedTuple
 
 from dynafs.errors import StoreError
-from dynafs.storage.disk import ChunkPlace, Index, decode_quarantined
+from dynafs.storage.disk import ChunkPlace, Index, decode_quarantined, is_accepted_row
 
 
 class Held(NamedTuple):
@@ -18,8 +18,8 @@ class Held(NamedTuple):
 class QuarantineCounts:
     """Counted once for each opening of the index. Only the chunk lane changes the counts, and any thread reads them."""
 
-    def __init__(self, index: Index) -> None:
-        self._index = index
+    def __init__(self, index: Index, *, counts_accepted: bool = True) -> None:
+        self._index, self._counts_accepted = index, counts_accepted
         self._held: dict[int, Held] = {}
         #: of the index for which the counts are exact
         self._opening: int | None = None
@@ -32,8 +32,11 @@ class QuarantineCounts:
 
     def _count(self) -> dict[int, Held]:
         held: dict[int, Held] = {}
-        _add(held, (decode_quarantined(row) for _, row in self._index.scan("quarantine", b"")), 1)
+        _add(held, self._places(row for _, row in self._index.scan("quarantine", b"")), 1)
         return held
+
+    def _places(self, rows: Iterable[bytes | None]) -> Iterator[ChunkPlace]:
+        return (decode_quarantined(row) for row in rows if row and (self._counts_accepted or not is_accepted_row(row)))
 
     def by_segment(self) -> dict[int, Held]:
         """Return the segments with quarantined chunks. Raises StoreError."""
@@ -44,7 +47,7 @@ class QuarantineCounts:
         """Follow a batch that is applied in this context. rows: {chunk id: its place in quarantine, if any, after}."""
         self._catch_up()
         is_exact = self._opening == self._index.opening
-        left = [*filter(None, map(self._index.quarantined, rows))] if self._held and is_exact else []
+        left = [*self._places(self._index.get("quarantine", one) for one in rows)] if self._held and is_exact else []
         # Before the chunks leave the index, or compaction could take them for dead space.
         _add(self._held, filter(None, rows.values()), 1)
         try:

@@ -9,7 +9,7 @@ from itertools import islice
 from dynafs.errors import StoreFailed
 from dynafs.observe.events import get_logger
 from dynafs.ports.rows import LostFile
-from dynafs.storage.chunk_batch import Adopt, ChunkWrite, NoteEnd, Quarantine
+from dynafs.storage.chunk_batch import AcceptDamage, Adopt, ChunkWrite, NoteEnd, Quarantine
 from dynafs.storage.disk import ChunkPlace, Disk, decode_place, segment_name
 from dynafs.storage.os_errors import translate
 from dynafs.storage.progress import DiskProgress
@@ -41,13 +41,21 @@ class FileCheck:
 
     def lost_files(self) -> list[LostFile]:
         """See the port."""
-        quarantined = self._table.quarantine.by_segment()
+        quarantined = self._table.damage.by_segment()
         sizes = self._files.sizes_bytes() if quarantined else {}
         return [
             LostFile(number, f"segments/{segment_name(number)}", sizes.get(number))
             for number, held in sorted(quarantined.items())
             if held.end > sizes.get(number, 0)
         ]
+
+    def damaged_chunks(self) -> int:
+        """See the port."""
+        return sum(held.chunks for held in self._table.damage.by_segment().values())
+
+    def accept_damage(self, chunk_id: bytes) -> asyncio.Future[None]:
+        """See the port."""
+        return self._submit(AcceptDamage(chunk_id, self._future()))
 
     async def check_files(self) -> None:
         """See the port."""

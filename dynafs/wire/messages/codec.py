@@ -44,7 +44,14 @@ from dynafs.wire.messages.operations import (
     ReportRequest,
 )
 from dynafs.wire.messages.positions import KnownPosition, ReportPosition
-from dynafs.wire.messages.reclaim import ConfirmTransfers, ControlReclaim, PinnedUploads
+from dynafs.wire.messages.reclaim import (
+    AcceptLosses,
+    CheckpointState,
+    ConfirmTransfers,
+    ControlReclaim,
+    PinnedUploads,
+    RenewCheckpoint,
+)
 from dynafs.wire.messages.records import (
     ClockReply,
     CommitChange,
@@ -136,6 +143,8 @@ Request = (
     | DropBuckets
     | ConfirmTransfers
     | ControlReclaim
+    | RenewCheckpoint
+    | AcceptLosses
     | AddStoreKey
     | ShareKeptKeys
     | AskAbsences
@@ -178,6 +187,7 @@ Reply = (
     | Report
     | Drained
     | PinnedUploads
+    | CheckpointState
     | Absences
 )
 

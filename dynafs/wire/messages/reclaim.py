@@ -1,4 +1,4 @@
-"""Messages by which space is freed without the collection grace."""
+"""Messages by which space is freed without the collection grace, and despite lost objects."""
 
 from typing import ClassVar
 
@@ -29,3 +29,25 @@ class ControlReclaim(Question[Report], frozen=True):
     since: ClassVar[int] = 9
 
     starts: bool
+
+
+class CheckpointState(Message, frozen=True):
+    """is_renewing: the checkpoint that was asked for has neither been taken nor failed yet."""
+
+    since: ClassVar[int] = 10
+
+    is_renewing: bool
+
+
+class RenewCheckpoint(Question[CheckpointState], frozen=True):
+    """Return the state of the node's checkpoint. starts: begin a new one first."""
+
+    since: ClassVar[int] = 10
+
+    starts: bool
+
+
+class AcceptLosses(Question[Report], frozen=True):
+    """Let neither the status nor collection wait for these lost versions any more. Body: [upload id]."""
+
+    since: ClassVar[int] = 10

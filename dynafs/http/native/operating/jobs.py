@@ -84,6 +84,10 @@ class JobRoutes:
         """Take one step of the search for versions whose contents no node has intact."""
         return json_response(await self._services.loss_search.page(call.query.after, call.query.limit))
 
+    async def accept_lost(self, call: Call[None, LostQuery, None]) -> web.StreamResponse:
+        """Take one step of the search for lost objects, and stop reporting the versions that it finds."""
+        return json_response(await self._services.loss_search.page(call.query.after, call.query.limit, accepts=True))
+
     async def hints(self, _: PlainCall) -> web.StreamResponse:
         """List the hints that all nodes store."""
         rows: list[StoredHints] = []
