@@ -25,7 +25,8 @@ Map:
   `stray_survey`, `rescue`.
 - Collecting what was deleted: `garbage_collection`, `grace`, `reference_sweep`, `upload_lookup`, `hidden_versions`,
   `deleted_backlog`, `tombstones`.
-- Proving that a chunk is unused: `manifest_scan`, `candidates`, `scan_schedule`, `shared_pass`, `use_reader`.
+- Proving that a chunk is unused: `manifest_scan`, `candidates`, `scan_schedule`, `shared_pass`, `use_reader`,
+  `accepted_losses`.
 - Upkeep of the local disk: `compaction`, `segment_rewriter`, `segment_usage`, `index_compaction`, `checkpointing`.
 - Shared by jobs: `transfer`, `verification`, `cold_rows`, `job_runs`.
 

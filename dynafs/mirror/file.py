@@ -20,9 +20,10 @@ _CONDITIONAL_DELETES, _FOLDER_VERSIONS = "conditional deletes", "versions of fol
 _IDLE_MARKERS = "not carried: delete markers that hide nothing, which the target does not store"
 _FOLDER_HISTORY = "not carried: the history of folder markers, of which the target makes no versions"
 _HELD_MARKERS = "not carried: delete markers that could replace the target's only copy, which it has not versioned"
+_REBUILD = "--delete rebuilds the history, and removes for good what only the target has: try --dry-run first"
 _NO_VERSION = (
     "the target lacks older versions, since it made no version of this object; once its versioning covers the key, "
-    "--delete rebuilds the history"
+    f"{_REBUILD}"
 )
 
 
@@ -167,7 +168,7 @@ class _Attempt:
         elif self._top and self._top.version_id == NULL_ID:
             raise MirrorFailed(_NO_VERSION)
         else:
-            raise MirrorFailed("the target lacks older versions, which S3 cannot insert; --delete rebuilds the history")
+            raise MirrorFailed(f"the target lacks older versions, which S3 cannot insert; {_REBUILD}")
 
     def _pair(self) -> Pairs:
         on_failure = partial(self._omissions.check_broken, history=self._listed)
@@ -191,7 +192,9 @@ class _Attempt:
         if self._options.overwrite or top.is_marker or top in self._origins:
             return
         if is_source_unchanged or top.modified_s >= int(self._originals[-1].modified_s):
-            raise MirrorFailed("the target has a newer version that the source lacks; --overwrite replaces it")
+            raise MirrorFailed(
+                "the target has a newer version that the source lacks; --overwrite replaces it, perhaps for good"
+            )
 
     def _refresh(self, original: Entry, copy: Entry) -> None:
         """Carry over later changes of a version that the target has."""

@@ -72,8 +72,9 @@ async def test_nothing_is_deleted_when_something_was_left_out(cluster, own_bucke
     assert (code, "1 object is not deleted" in err, "not valid UTF-8" in err) == (2, True, True), err
     assert await names(url, own_bucket) == ["a", "link", "z/b"]
     (tmp_path / "empty").mkdir()
-    code, _, err = await dynafs("sync", tmp_path / "empty", own_bucket, "--delete", url=url)
-    assert (code, f"has no files; to delete everything: dynafs rm -r {own_bucket}" in err) == (2, True)
+    code, _, err = await dynafs("sync", tmp_path / "empty", f"{own_bucket}/old photos", "--delete", url=url)
+    # Without the quotes, it would empty the bucket `photos`.
+    assert (code, f" rm -r '{own_bucket}/old photos'" in err) == (2, True)
     assert (await dynafs("sync", f"{own_bucket}/none", here, "--delete", url=url))[0] == 1
     assert len(files_in(here)) == 3
 

@@ -93,7 +93,7 @@ async def test_the_loss_of_fragments_is_accepted_only_while_all_members_answer(m
     for node in ("n1", "n2", "n3"):
         os.truncate(segments(cluster, node)[0], 10)
     await run_job(cluster, "losses")
-    assert "n6 does not answer" in await run(cluster, "lost --accept --yes", code=3)
+    assert "n6 does not answer" in await run(cluster, "lost --accept --yes", code=2)
     assert not (await status(cluster)).startswith("healthy")
     await cluster.start("n6")
     await wait_for(cluster, "lost --accept --yes", "demo/big .* accepted")

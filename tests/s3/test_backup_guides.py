@@ -85,6 +85,7 @@ async def check_cannot_destroy(url, key_id, secret):
 @pytest.mark.usefixtures("_restic")
 async def test_backup_survives_its_stolen_key(bash, login, tmp_path):
     lock, back_up, attack, recover = blocks("safe-backups.md")
+    attack = attack.replace(" rm -r ", " rm -r --yes ")
     find_time = "dynafs ls -r --versions backup"
     output = await bash(lock, back_up, attack, find_time, "declare -p good stolen ${!RESTIC_*} > variables")
     assert (output.splitlines().count("refused"), "the repository looks destroyed\n" in output) == (2, True)

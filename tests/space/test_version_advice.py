@@ -1,38 +1,44 @@
-"""The advice about old versions never changes an existing lifecycle rule."""
+"""The advice of `dynafs space` removes nothing when it is pasted, and what it has shown when it is followed."""
+
+import re
 
 import pytest
 
-from dynafs.client import DynafsClient
 from dynafs.files.lifecycle import Lifecycle, LifecycleRule
-from tests.cli.in_process import dynafs
-
-DISABLED = LifecycleRule(id="old", is_enabled=False, expire_days=1)
+from tests.cli.test_rule_slips import client, said, until_left  # noqa: F401  a fixture
 
 
-@pytest.fixture
-async def client(make_cluster):
-    cluster = make_cluster(count=1, n=1, r=1, w=1)
-    await cluster.launch("n1")
-    async with DynafsClient(cluster.url()) as opened:
-        await opened.make_bucket("data")
-        yield opened
+async def advised(client, part):  # noqa: F811
+    return re.search("`dynafs ([^`]+)`", (await client.space()).part(part).remedy)[1]
 
 
-async def test_command_is_advised_only_without_a_rule_for_the_whole_bucket(client):
-    await client.set_versioning("data", "enabled")
-    for body in (b"old", b"new"):
-        await client.put("data", "file", body)
-    for rule, command in [
-        (LifecycleRule(id="logs", prefix="logs/", expire_days=1), "`dynafs lifecycle data --keep-noncurrent 1`"),
-        (DISABLED, "`dynafs lifecycle data`"),
-        (LifecycleRule(id="slow", noncurrent_days=90), "`dynafs lifecycle data`"),
-    ]:
-        await client.set_lifecycle("data", Lifecycle((rule,)))
-        assert command in (await dynafs("space", url=client.url))[1]
+@pytest.mark.parametrize(
+    "rules",
+    [
+        (),
+        (LifecycleRule(id="disabled", is_enabled=False, expire_days=1),),
+        (LifecycleRule(id="counting", noncurrent_days=90, keep_noncurrent=3),),
+    ],
+)
+async def test_the_only_old_version_of_an_object_is_counted_and_then_removed(client, rules):  # noqa: F811
+    await client.set_lifecycle("work", Lifecycle(rules))
+    line = await advised(client, "versions")
+    assert "1 old version" in await said(client, line)
+    assert (await client.bucket("work")).lifecycle.rules == rules
+    await said(client, line.replace("--dry-run", "--now"))
+    await until_left(client, "work", ["a"])
+    assert (await client.bucket("work")).lifecycle.rules[:-1] == rules
 
 
-async def test_change_warns_when_it_enables_other_clauses(client):
-    for option, is_warned in [("--keep-noncurrent", True), ("--expire-days", False)]:
-        await client.set_lifecycle("data", Lifecycle((DISABLED,)))
-        code, _, err = await dynafs("lifecycle", "data", option, "1", url=client.url)
-        assert (code, "was disabled" in err, "deleted 1 day after" in err) == (0, is_warned, is_warned)
+async def test_the_advised_history_is_shorter_than_the_present_one(client):  # noqa: F811
+    await said(client, "versioning work --keep 5d")
+    assert "--keep 2d" in await advised(client, "versions")
+
+
+@pytest.mark.parametrize("bucket", ["logs", "work"])
+async def test_current_objects_are_freed_with_and_without_versioning(client, bucket):  # noqa: F811
+    line = (await advised(client, "current")).replace("BUCKET/FOLDER", bucket)
+    await said(client, line)
+    await client.stat(bucket, "a")
+    await said(client, line.replace("--dry-run", "--yes"))
+    await until_left(client, bucket, [])

@@ -14,8 +14,10 @@ from dynafs.cli.files.mirror import Report, Wish, show_report
 from dynafs.cli.files.new_bucket import noting_new_bucket
 from dynafs.cli.files.recursive import folder_of
 from dynafs.cli.history.undo import say_undo, undo_times
+from dynafs.cli.options import given_connection
 from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.cli.targets import is_url, without_scheme
+from dynafs.cli.terminal import shell_line
 from dynafs.client import DynafsClient
 from dynafs.config.path_checks import is_dir
 from dynafs.config.user_files import expand_home
@@ -53,7 +55,8 @@ def sync(
             return await download_tree(client, folder_of(source), Path(target), wish)
         local = scan(Path(source))
         if delete and not local.files:
-            fail(f"{source} has no files; to delete everything: dynafs rm -r {target}", EXIT_USAGE)
+            removal = shell_line(["dynafs", *given_connection(context), "rm", "-r", target])
+            fail(f"{source} has no files; to delete everything, perhaps for good: {removal}", EXIT_USAGE)
         folder = folder_of(target)
         times = await undo_times(client, [f"{folder.bucket}/{folder.prefix}"]) if delete and not dry_run else {}
         report, code = await upload_tree(client, local, folder, ("",), [Path(source)], wish)

@@ -179,7 +179,10 @@ class Carrier:
         if name is SettingName.LIFECYCLE:
             return self._reason_to_hold_rules(ours, theirs)
         if name is _POLICY and not self._options.delete and self._would_lift_deny(ours, theirs):
-            return "kept: the target's policy, which has a Deny of its own; --delete replaces it"
+            return (
+                "kept: the target's policy, which has a Deny of its own; --delete replaces it, "
+                "and removes surplus objects for good"
+            )
         if is_amazons_default(name, ours) and any(map(self._stays_public, _SWITCHES)):
             return f"not carried: the setting {name}, which would end public access that only the target has"
         if _is_public(name, ours) and self._may_lack_acls(name, ours, theirs):
