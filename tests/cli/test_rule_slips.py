@@ -108,7 +108,8 @@ async def test_now_starts_only_the_rule_that_the_command_names(client):
 
 async def test_count_follows_tags_and_says_when_it_is_cut_short(client, monkeypatch):
     await client.put("logs", "tagged", b"12345")
-    await client.json("PUT", "/v1/tags/logs/tagged", dict, data=b'{"tags": {"a": "b"}}')
+    async with client.request("PUT", "/v1/tags/logs/tagged", statuses=(204,), data=b'{"tags": {"a": "b"}}'):
+        pass
     await client.set_lifecycle("logs", Lifecycle((LifecycleRule(id="a", tags={"a": "b"}, expire_on=date(2020, 1, 1)),)))
     monkeypatch.setattr("dynafs.expiry.due_count.PAGE_ROWS", 1)
     due = json.loads(await said(client, "lifecycle logs --dry-run --json"))["due"]

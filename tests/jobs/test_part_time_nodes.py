@@ -9,6 +9,7 @@ import time
 import msgspec
 
 from dynafs.config import HealingSettings
+from dynafs.expiry.pauses import START_HOLD_S
 from dynafs.files import FileName
 from dynafs.sim.aging import set_rules
 from dynafs.sim.client import Target
@@ -68,6 +69,7 @@ def test_lifecycle_rule_is_applied():
     async def script(stage, node):
         await set_rules(stage.world, stage.history, "demo")
         await restart(stage, 3)
+        await asyncio.sleep(START_HOLD_S)
         assert await stage.get("n1", "file")
         assert stage.last("file") is None
 
