@@ -36,6 +36,29 @@ _AVAILABLE = {"required": ["consistency"], "properties": {"consistency": {"const
 NewBucketBody = Annotated[NewBucket, Meta(extra_json_schema={"if": _KEEP_BOTH, "then": _AVAILABLE})]
 
 
+class QuorumChange(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """New quorums of a bucket. What is left out or null stays as it is.
+
+    r, w: owners that a read asks and that must confirm a write, at most the cluster's n.
+    """
+
+    r: Copies | None = None
+    w: Copies | None = None
+
+
+class Tolerance(Result, frozen=True):
+    """How many failures a bucket's quorums survive.
+
+    n: the number of replicas. reads, writes: how many of their nodes may fail. In an available bucket, fallbacks can
+    stand in for more, except in listings. w_min: the lowest w that the bucket has had with this n.
+    """
+
+    n: Copies
+    reads: Count
+    writes: Count
+    w_min: Copies
+
+
 class Bucket(Result, frozen=True):
     """A bucket, its consistency settings (`policy`), its quota, what it holds, and the rules that delete its objects.
 
@@ -52,6 +75,7 @@ class Bucket(Result, frozen=True):
     has_public_files: everyone may read those of its objects that have the ACL public-read, if there are any.
     website_urls: present if it is a website; empty if this node does not serve it.
     quota_counts_uploads: incomplete multipart uploads count towards the size of its quota.
+    tolerance: absent before release 0.7.0.
     """
 
     bucket: str
@@ -71,6 +95,7 @@ class Bucket(Result, frozen=True):
     has_public_files: bool = False
     website_urls: tuple[str, ...] | UnsetType = UNSET
     quota_counts_uploads: bool = False
+    tolerance: Tolerance | UnsetType = UNSET
 
 
 class Buckets(Result, frozen=True):

@@ -48,6 +48,7 @@ TASKS = {
         Entry("mb", "operating.buckets:mb", "Make a bucket."),
         Entry("rb", "operating.buckets:rb", "Delete buckets."),
         Entry("quota", "operating.buckets:quota", "Show how full buckets are and which grow, or limit one."),
+        Entry("quorum", "operating.quorums:quorum", "Show or change a bucket's read and write quorums."),
         Entry("lifecycle", "operating.lifecycle:lifecycle", "Show or change the rules that delete old objects."),
         Entry("apply", "spec.commands:apply", "Create and update buckets and keys to match a file."),
         Entry("export", "spec.commands:export", "Write all buckets and keys as a file for `dynafs apply`."),

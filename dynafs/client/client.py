@@ -6,7 +6,7 @@ from pathlib import Path
 from secrets import token_hex
 
 from dynafs.api import headers as fields
-from dynafs.api.buckets import Bucket, Buckets, NewBucket
+from dynafs.api.buckets import Bucket, Buckets, NewBucket, QuorumChange
 from dynafs.api.files import BucketPage, FileMetadata, FilePage, ListedFile, StoredFile
 from dynafs.api.older_clients import CURRENT_FORMAT
 from dynafs.api.outcomes import Outcome
@@ -317,6 +317,11 @@ class DynafsClient(
         if count_uploads is not None:
             target += f"?count_uploads={str(count_uploads).lower()}"
         return await self.json("PUT", target, Bucket, data=encoded(quota))
+
+    async def set_quorum(self, bucket: str, *, r: int | None = None, w: int | None = None) -> Bucket:
+        """Change a bucket's R and W; None leaves one as it is. They must overlap with its earlier quorums."""
+        target = f"/v1/buckets/{quoted(bucket, 'bucket')}/quorum"
+        return await self.json("PUT", target, Bucket, data=encoded(QuorumChange(r=r, w=w)))
 
     async def set_lifecycle(self, bucket: str, rules: Lifecycle) -> Bucket:
         """Replace the rules that delete a bucket's files. One that deletes more than before waits a day."""

@@ -1,6 +1,7 @@
 """Quorum errors: too few nodes store, reply or agree."""
 
 from collections.abc import Mapping, Sequence
+from typing import Self
 
 from dynafs.errors.counts import counted
 from dynafs.errors.root import DynafsError
@@ -25,6 +26,14 @@ class QuorumError(DynafsError):
             answered=self.answered,
             failures=self.failures,
         )
+
+    def in_buckets(self, buckets: Sequence[str]) -> Self:
+        """Return a copy that names the buckets of a request. Requests that share a lookup also share its error."""
+        named = type(self).__new__(type(self))
+        vars(named).update(vars(self))
+        message = f"bucket {' or '.join(buckets)}: {self.message}"
+        DynafsError.__init__(named, message, **self.evidence | {"buckets": list(buckets)})
+        return named
 
 
 def _in_words(code: str) -> str:

@@ -14,9 +14,10 @@ from dynafs.access.session import SessionKey
 from dynafs.errors import BodyIncomplete, DynafsError, ExpectationFailed, HeadersTooLarge, VersionNotSupported
 from dynafs.errors.tracebacks import drop_tracebacks
 from dynafs.files import FileName, Version
-from dynafs.http.access.audit import DETAILS, NOTE_READ, SUBJECT, AuditLog
+from dynafs.http.access.audit import DETAILS, NOTE_READ, SUBJECT, AuditLog, subject_of
 from dynafs.http.access.callers import CALLER, Caller
 from dynafs.http.access.rate_limits import ADMIT_AGAIN, RateLimits
+from dynafs.http.bucket_errors import with_bucket
 from dynafs.http.failures import count_failed_request, note_failure
 from dynafs.http.heartbeat import Heartbeat
 from dynafs.http.plain.ready import ReadyResponse
@@ -59,7 +60,7 @@ class Exchange:
                 await self._local_nodes.hold_write()
             response = await answer(request)
         except DynafsError as error:
-            response, refusal = refuse(request, error), error
+            response, refusal = refuse(request, with_bucket(error, subject_of(request))), error
             note_failure(request, response.status, error)
             _free(error, request.content.total_bytes, response.status)
             await self._audit.slow_down(request, error)

@@ -59,7 +59,7 @@ async def plan_buckets(plan: Plan) -> None:
     """Add the steps for all buckets. Raises ReadQuorumLost."""
     for name, spec in plan.spec.buckets.items():
         with plan.checking("buckets", name):
-            _plan_bucket(plan, check_bucket(name), spec)
+            await _plan_bucket(plan, check_bucket(name), spec)
     for name in plan.state.buckets:
         at = ("buckets", name)
         if name not in plan.spec.buckets and plan.removes(at):
@@ -69,14 +69,16 @@ async def plan_buckets(plan: Plan) -> None:
             plan.steps.append(Step([SpecChange("remove", at)], delete, Action.DELETE_BUCKET, name))
 
 
-def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
+async def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
     at, fixed = ("buckets", name), _fixed_fields(plan, name, spec)
     if name in plan.state.buckets:
         policy, settings = plan.state.buckets[name]
         current = {**msgspec.structs.asdict(policy), "owner": settings.get(MAKER, "not set")}
         for field, value in fixed.items():
-            if value != current[field]:
+            if value != current[field] and field not in ("r", "w"):
                 plan.refuse((*at, field), f"is {current[field]} and cannot be changed while the bucket exists")
+        if "r" in fixed or "w" in fixed:
+            await _plan_quorums(plan, name, spec, policy)
     else:
         policy, settings = _plan_creation(plan, name, fixed), {}
     first, before = len(plan.steps), settings
@@ -100,6 +102,20 @@ def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
         _plan_public(plan, name, spec, settings)
     with plan.checking(*at, "file_acls"):
         plan_file_acls(plan, name, spec, before, first)
+
+
+async def _plan_quorums(plan: Plan, name: str, spec: BucketSpec, policy: BucketPolicy) -> None:
+    """Add one step for r and w, which may be valid only together. One that is omitted stays, even when pruning."""
+    r, w = spec.r or None, spec.w or None
+    changes = [
+        SpecChange("change", ("buckets", name, field), current, wanted)
+        for field, current, wanted in (("r", policy.r, r), ("w", policy.w, w))
+        if wanted not in (None, current)
+    ]
+    if changes:
+        with plan.checking(*(changes[0].at if len(changes) == 1 else ("buckets", name))):
+            await plan.catalog.quorums.check(name, r, w)
+        plan.steps.append(Step(changes, partial(plan.catalog.quorums.change, name, r, w)))
 
 
 def _plan_setting(
@@ -128,7 +144,7 @@ def _plan_setting(
 
 
 def _fixed_fields(plan: Plan, name: str, spec: BucketSpec) -> dict[str, object]:
-    """Return the given fields that only a bucket's creation sets."""
+    """Return the given fields that a bucket's creation sets. Only r and w can change afterwards."""
     fields, n = {*BucketPolicy.__struct_fields__, "owner"}, plan.state.n
     if spec.for_copies not in (UNSET, n):
         fields -= {"r", "w"}

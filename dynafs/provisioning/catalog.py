@@ -11,6 +11,7 @@ from dynafs.access.targets import Target
 from dynafs.catalog.access_keys import AccessKeys
 from dynafs.catalog.blocked_encryption import BlockedEncryption
 from dynafs.catalog.bucket_deletion import BucketDeleter
+from dynafs.catalog.bucket_quorums import BucketQuorums
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.file_acls import FileAclSwitch
@@ -69,6 +70,7 @@ class Catalog(NamedTuple):
     notifications: BucketNotifications
     keyring: Keyring
     blocked_encryption: BlockedEncryption
+    quorums: BucketQuorums
 
     async def read(self) -> State:
         """Return the current state, past all caches. Raises ReadQuorumLost."""

@@ -45,4 +45,5 @@ class GatewayServices(RequestServices):
             self.notifications,
             self.keyring,
             self.blocked_encryption,
+            self.bucket_quorums,
         )

@@ -235,7 +235,9 @@ async def test_mb_answers_in_plain_words(run) -> None:
     assert (await run("mb new")).splitlines() == [
         "the bucket new is ready",
         "  strongly consistent: a read returns the latest write",
-        "  a write is confirmed by 1 node and a read asks 1; objects are stored in chunks of 4.0 MiB",
+        "  a write is confirmed by 1 node and a read needs 1",
+        "  with 1 replica, reads survive no failed node, and writes none",
+        "  objects are stored in chunks of 4.0 MiB",
     ]
 
 

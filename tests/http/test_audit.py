@@ -193,3 +193,11 @@ async def test_partly_stored_form_always_has_a_line_with_the_failed_file(guarded
     forms = [one for one in await lines_of(guarded) if one["method"] == "POST"]
     assert [[file["path"] for file in one["details"]] for one in forms] == [["small"]] * 20
     assert {(one.get("bucket"), one.get("file")) for one in forms} == {("photos", "large")}
+
+
+async def test_a_change_of_quorums_has_a_line_with_its_numbers(guarded, session) -> None:
+    for path, body in (("photos", {"consistency": "available"}), ("photos/quorum", {"w": 1})):
+        async with session.put(f"{guarded.url()}/v1/buckets/{path}", json=body, headers=RIGHT) as response:
+            assert response.ok
+    line = (await lines_of(guarded))[-1]
+    assert (line["bucket"], line["details"]["w"]) == ("photos", 1)

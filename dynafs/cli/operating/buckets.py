@@ -13,7 +13,8 @@ from dynafs.api.sizes import parse_size_bytes
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.files.uncounted import note_uncounted
 from dynafs.cli.inspection.quotas import bucket_fills, print_fills
-from dynafs.cli.output import EXIT_USAGE, counted, fail, human_size, usage_errors
+from dynafs.cli.operating.quorums import ReadQuorum, WriteQuorum, consistency_lines
+from dynafs.cli.output import EXIT_USAGE, fail, human_size, usage_errors
 from dynafs.cli.targets import bucket_argument
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
@@ -28,8 +29,8 @@ _COUNT = re.compile(r"[0-9]{1,18}|[1-9][0-9]{0,2}(,[0-9]{3}){1,5}")
 def mb(
     connection: Connection,
     bucket: Annotated[str, bucket_argument("Name of the new bucket.")],
-    r: Annotated[int | None, typer.Option("--r", metavar="COUNT", help="Owners that a read asks.")] = None,
-    w: Annotated[int | None, typer.Option("--w", metavar="COUNT", help="Owners that must confirm a write.")] = None,
+    r: ReadQuorum = None,
+    w: WriteQuorum = None,
     chunk_size: Annotated[
         str, typer.Option("--chunk-size", metavar="SIZE", help="Size of chunks: 64KiB, 128KiB, ... 16MiB.")
     ] = "",
@@ -40,7 +41,10 @@ def mb(
         bool, typer.Option("--keep-both", help="Keep both of two concurrent writes; implies --available.")
     ] = False,
 ) -> None:
-    """Make a bucket with its own consistency settings, which never change. `put` uses the cluster's defaults."""
+    """Make a bucket with its own consistency settings. `put` uses the cluster's defaults.
+
+    Only R and W can be changed later, with `dynafs quorum`.
+    """
     with usage_errors():
         chunk_size_bytes = parse_size_bytes(chunk_size, "--chunk-size") if chunk_size else UNSET
     policy = NewBucket(
@@ -74,17 +78,10 @@ def rb(
 
 
 def _print_bucket(found: Bucket) -> None:
-    policy = found.policy
     out.say(f"the bucket {found.bucket} is ready")
-    if policy.is_available:
-        kept = "both are kept" if policy.conflict == "keep-both" else "the later one wins"
-        out.say(f"  eventually consistent: a read may return an older version; of two concurrent writes, {kept}")
-    else:
-        out.say("  strongly consistent: a read returns the latest write")
-    out.say(
-        f"  a write is confirmed by {counted(policy.w, 'node')} and a read asks {policy.r}; "
-        f"objects are stored in chunks of {human_size(policy.chunk_size_bytes)}"
-    )
+    for line in consistency_lines(found):
+        out.say(f"  {line}")
+    out.say(f"  objects are stored in chunks of {human_size(found.policy.chunk_size_bytes)}")
 
 
 @connected

@@ -11,11 +11,12 @@ from msgspec import UNSET
 from dynafs.access import Action, BucketRight
 from dynafs.access.policy.bucket_rules import rules_of
 from dynafs.access.policy.visitors import admits_visitors
-from dynafs.api.buckets import Bucket, Buckets, NewBucket
+from dynafs.api.buckets import Bucket, Buckets, NewBucket, QuorumChange
 from dynafs.api.files import BucketPage, FilePage
 from dynafs.api.older_clients import is_older_client
 from dynafs.api.sizes import parse_size_bytes
 from dynafs.catalog.bucket_settings import setting_etag
+from dynafs.catalog.tolerance import tolerance_of
 from dynafs.catalog.versions import start_after
 from dynafs.errors import NotFound, ReadQuorumLost, RequestInvalid
 from dynafs.files import StoredPolicy
@@ -96,6 +97,11 @@ class BucketRoutes:
         await self._services.quotas.set(call.target, quota, counts_uploads=counts_uploads)
         return json_response(await self._describe_one(call.target))
 
+    async def set_quorum(self, call: Call[str, NoQuery, QuorumChange]) -> web.StreamResponse:
+        """Change a bucket's R and W."""
+        await self._services.bucket_quorums.change(call.target, call.body.r, call.body.w)
+        return json_response(await self._describe_one(call.target))
+
     async def set_lifecycle(self, call: Call[str, NoQuery, Lifecycle]) -> web.StreamResponse:
         """Replace the rules that delete a bucket's files."""
         condition = write_condition_of(call.request.headers)
@@ -173,6 +179,7 @@ class BucketRoutes:
                         has_public_files=access_rules.has_public_files,
                         website_urls=self._sites.urls(name) if WEBSITE in settings else UNSET,
                         quota_counts_uploads=COUNTS_UPLOADS in settings,
+                        tolerance=tolerance_of(services.cluster, services.buckets.quorum(policy)),
                     )
                 )
             elif not isinstance(policy, NotFound):

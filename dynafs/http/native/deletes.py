@@ -19,6 +19,7 @@ from dynafs.http import request_keys
 from dynafs.http.access.audit import DETAILS, subject_of
 from dynafs.http.access.conditions import precondition_facts
 from dynafs.http.access.rate_limits import ADMIT_AGAIN
+from dynafs.http.bucket_errors import with_bucket
 from dynafs.http.deletes import note_failed, note_purged
 from dynafs.http.errors import status_of
 from dynafs.http.failures import note_failure
@@ -97,6 +98,7 @@ class _Entry:
         if isinstance(outcome, DynafsError):
             note_failed(request, self.path, outcome.code)
             note_failure(request, status_of(outcome), outcome)
+            outcome = with_bucket(outcome, subject_of(request))
             error = ErrorDetail(outcome.code, outcome.message, outcome.retryable)
             self.result = DeleteResult(self.path, status_of(outcome), error=error, evidence=outcome.evidence)
             return

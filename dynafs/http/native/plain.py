@@ -12,6 +12,7 @@ from dynafs.files import FileName, Version
 from dynafs.http.access.callers import Caller, Callers
 from dynafs.http.access.origins import Gatekeeper
 from dynafs.http.access.permissions import Access
+from dynafs.http.bucket_errors import with_bucket
 from dynafs.http.common_fields import completed
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.pace import Pace
@@ -142,7 +143,7 @@ class NativeWrites:
             is_refused = record.caller is None or isinstance(error, Unauthorized | Forbidden | NameInvalid)
             if is_refused and connection.transport is not None:
                 return None  # the general way slows down those who guess keys
-            status, fields, body = error_parts(error)
+            status, fields, body = error_parts(with_bucket(error, subject))
             self._exchange.fail_write(record, status, error)
         except asyncio.CancelledError:
             requests.add_abandoned(record)

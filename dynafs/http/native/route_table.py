@@ -11,7 +11,7 @@ import msgspec
 
 from dynafs.access import Action
 from dynafs.api.acls import AclChange, AclModeChange, BucketFileAcls, FileAcl
-from dynafs.api.buckets import Bucket, Buckets, NewBucketBody
+from dynafs.api.buckets import Bucket, Buckets, NewBucketBody, QuorumChange
 from dynafs.api.deletes import DELETES_SIZE_BYTES_MAX, DeleteResults, FilesToDelete
 from dynafs.api.files import BucketPage, FileMetadata, FilePage, Siblings, StoredFile, StoredFiles
 from dynafs.api.keys import (
@@ -190,6 +190,9 @@ BUCKETS = Resource(BucketRoutes, (
     Route("PUT", "/v1/buckets/{bucket}/quota", Action.OPERATE, BucketRoutes.limit, "Limit what a bucket may hold",
           Bucket, 200, bucket_name, queries.QuotaQuery,
           takes=JsonBody(Quota, '{"files_max": 100000, "size_bytes_max": 10737418240}')),
+    Route("PUT", "/v1/buckets/{bucket}/quorum", Action.OPERATE, BucketRoutes.set_quorum, "Change a bucket's R and W",
+          Bucket, 200, bucket_name, takes=JsonBody(QuorumChange, '{"w": 2}'),
+          others={409: ("the quorums would not overlap, or a member is away or runs an older release", None)}),
     Route("PUT", "/v1/buckets/{bucket}/lifecycle", Action.PUT_LIFECYCLE, BucketRoutes.set_lifecycle,
           "Replace the rules that delete a bucket's objects", Bucket, 200, bucket_name,
           takes=JsonBody(Lifecycle, '{"rules": [{"id": "logs", "prefix": "logs/", "expire_days": 30}]}',

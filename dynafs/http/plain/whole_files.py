@@ -15,6 +15,7 @@ from dynafs.files import FileName, Version
 from dynafs.files.conditions import Conditions, Validators, needs_contents
 from dynafs.files.ranges import ByteRange, parse_ranges
 from dynafs.http.access.callers import Caller
+from dynafs.http.bucket_errors import with_bucket
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outflow import Outflow
 from dynafs.http.dialect import Dialect
@@ -119,7 +120,7 @@ class WholeFiles(Generic[Read]):
                 return None
             status, fields, body = found
         except DynafsError as error:
-            status, fields, body = api.refusal(error, read, request_id)
+            status, fields, body = api.refusal(with_bucket(error, record.subject), read, request_id)
             if is_refusal(status, error) and connection.transport is not None:
                 return None  # the general way slows down those who guess keys
             count_failed_request(method, status, error, read.kind)

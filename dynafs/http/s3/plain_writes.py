@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator
 from functools import partial
 
 from dynafs.errors import BodyIncomplete, DynafsError, RequestInvalid
+from dynafs.http.bucket_errors import with_bucket
 from dynafs.http.connections.pace import Pace
 from dynafs.http.exchange import Exchange
 from dynafs.http.heartbeat import PlainHeartbeat
@@ -137,7 +138,7 @@ class S3Writes:
         except DynafsError as error:
             if attempt.can_be_left:
                 return None
-            status, fields, body = self._api.refusal(error, write, request_id)
+            status, fields, body = self._api.refusal(with_bucket(error, record.subject), write, request_id)
             self._exchange.fail_write(record, status, error)
         except asyncio.CancelledError:
             requests.add_abandoned(record)

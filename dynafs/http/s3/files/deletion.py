@@ -21,6 +21,7 @@ from dynafs.http.access.conditions import (
     IF_MATCH,
     present,
 )
+from dynafs.http.bucket_errors import with_bucket
 from dynafs.http.deletes import note_failed, note_purged
 from dynafs.http.failures import note_failure
 from dynafs.http.plain.ready import ReadyResponse
@@ -212,7 +213,7 @@ class _Entry:
             self.report |= {"DeleteMarker": True, "DeleteMarkerVersionId": deleted.version_id}
 
     def _fail(self, error: DynafsError) -> None:
-        refusal = refusal_of(error)
+        refusal = refusal_of(with_bucket(error, subject_of(self._call.request)))
         note_failed(self._call.request, self.path, refusal.code)
         note_failure(self._call.request, refusal.status, error)
         self.kind = "Error"

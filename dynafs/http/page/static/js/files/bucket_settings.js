@@ -58,7 +58,7 @@ const SETTINGS = [
   { title: "Quota", route: "", get: "s3:ListBucket", put: OPERATE, lines: quotaInLines, edit: editQuota },
   { title: "Incomplete uploads", route: "/uploads", get: LIST_UPLOADS, put: LIST_UPLOADS, lines: uploadsInLines, edit: showUploads, verb: "Manage" },
   { title: "Tags", route: "/tags", get: "s3:GetBucketTagging", put: "s3:PutBucketTagging", lines: ({ tags }) => [Object.entries(tags).map((pair) => pair.join("=")).join(", ") || "None"], edit: editBucketTags },
-  { title: "Consistency", route: "", get: "s3:ListBucket", lines: ({ policy }) => [policyInWords(policy)] },
+  { title: "Consistency", route: "", get: "s3:ListBucket", lines: consistencyInLines },
 ];
 
 /** @param {import("../access/allowed.js").May} may @returns {boolean} whether the key may change anything on that page, or see more than the bucket's card shows */
@@ -135,6 +135,17 @@ function statementsInWords(policy) {
   const statements = [JSON.parse(policy).Statement ?? []].flat();
   const effects = ["Allow", "Deny"].map((effect) => ({ effect, number: statements.filter((one) => one.Effect === effect).length }));
   return effects.flatMap(({ effect, number }) => (number ? [counted(number, `${effect} statement`)] : [])).join(", ") || "No statements";
+}
+
+/** @param {import("./buckets.js").Bucket} bucket */
+function consistencyInLines({ policy, tolerance }) {
+  const lines = [policyInWords(policy), `Read quorum R = ${policy.r}, write quorum W = ${policy.w}`];
+  if (!tolerance) return lines;
+  const reads = tolerance.reads ? counted(tolerance.reads, "failed node") : "no failed node";
+  lines.push(`With ${counted(tolerance.n, "replica")}, reads survive ${reads}, and writes ${tolerance.writes || "none"}`);
+  if (policy.consistency === "available") lines.push("Each node beyond the replicas can stand in for one more, except in listings");
+  if (tolerance.w_min === 1 && tolerance.n > 1) lines.push("What was written with W = 1 can be lost with a single node");
+  return lines;
 }
 
 /** @param {import("./buckets.js").Bucket} bucket */

@@ -20,7 +20,8 @@ const S3_NAMES = /** @type {HTMLMetaElement} */ (document.querySelector("meta[na
 /** @typedef {{files_max: number | null, size_bytes_max: number | null}} Quota */
 /**
  * @typedef {{bucket: string, policy: Policy, quota: Quota, quota_counts_uploads?: boolean, files: number | null, size_bytes: number | null, public: string[] | null, versioning?: string, object_lock?: boolean,
- *   has_deny?: boolean, has_public_policy?: boolean, has_public_folders?: boolean, has_public_files?: boolean}} Bucket
+ *   has_deny?: boolean, has_public_policy?: boolean, has_public_folders?: boolean, has_public_files?: boolean,
+ *   tolerance?: {n: number, reads: number, writes: number, w_min: number}}} Bucket
  */
 
 /** @param {import("../main.js").Context} context */
