@@ -21,6 +21,7 @@ Tested in the simulator, where clients write to a bucket that others delete agai
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 from functools import partial
 
 from dynafs.catalog.all_members import ask_all_members, check_all_up, check_none_hidden, drain_all_members
@@ -128,6 +129,10 @@ class BucketDeleter:
         if quorum.is_available:
             # Any W nodes may have a file, so all are read.
             quorum = quorum.asking(r=ALL_OWNERS)
+        elif self._cluster.view.out:
+            # A higher R than it takes to meet every write would wait for the member that is out.
+            now = quorum.at(self._cluster.view.n)
+            quorum = replace(now, r=min(now.r, now.sources))
         is_versioned = (await self._buckets.versioning(bucket)).is_versioned
         # Not by the bucket's record: it may be one that was created again over versions.
         has_history = is_versioned or self._cluster.view.state.has_history

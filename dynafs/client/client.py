@@ -257,8 +257,8 @@ class DynafsClient(
     ) -> RemoteFile:
         """Return a file's size, ETag and version, without its contents. Raises as `open`."""
         name, query = FileName(bucket, path), version_query(version_id, at)
-        # Only the body of a GET has the siblings, or the reason why a version cannot be read.
-        statuses = (200, 300, 400, 403, 404, 405, 409) if any(query.values()) else (200, 300)
+        # Only the body of a GET has the siblings, or the reason why a version or a bucket cannot be read.
+        statuses = (200, 300, 400, 403, 404, 405, 409, 503) if any(query.values()) else (200, 300, 503)
         async with self.request("HEAD", _files(bucket, path), statuses=statuses, query=query, file=name) as response:
             if response.status == 200:
                 return RemoteFile(response, f"{bucket}/{path}")

@@ -56,8 +56,9 @@ def bucket_problems(survey: Survey) -> Iterator[Problem]:
     view, groups = survey.view, dict[QuorumPolicy, list[str]]()
     for name, policy in survey.quorums.buckets.items():
         groups.setdefault(policy, []).append(name)
-    missing, storing = sorted(set(view.nodes) - survey.serving - view.vacated), _storing(survey)
-    with_room = storing - _full(survey)
+    storing = _storing(survey)
+    working, with_room = survey.serving & storing, storing - _full(survey)
+    missing = sorted(set(view.nodes) - working - view.vacated)
     for policy, names in groups.items():
         now = policy.at(view.n)
         who = f"{named_buckets(names)} (r={now.r}, w={now.w})"
@@ -65,10 +66,10 @@ def bucket_problems(survey: Survey) -> Iterator[Problem]:
             text = f"some objects of {who} cannot be {failing} without {', '.join(missing)}"
             if failing.read and (older := survey.older.get(policy)) and now.w > now.readers:
                 text += f"; reads need w nodes until {', '.join(older)} is upgraded, out or removed"
-            yield Problem("unavailable", text + _lowering(survey, names[0], now, survey.serving))
+            yield Problem("unavailable", text + _lowering(survey, names, now, working))
         elif now.w > survey.quorums.default.at(view.n).w and _failing(survey, policy, with_room).written:
             text = f"uploads to {who} fail while the disk of {', '.join(sorted(_full(survey)))} is full"
-            yield Problem("unavailable", text + _lowering(survey, names[0], now, with_room))
+            yield Problem("unavailable", text + _lowering(survey, names, now, with_room))
 
 
 def needs_recovery(survey: Survey) -> bool:
@@ -137,7 +138,7 @@ def _fewest_with_fallbacks(survey: Survey, storing: set[str]) -> tuple[int, int]
     return readers, writers
 
 
-def _lowering(survey: Survey, bucket: str, policy: QuorumPolicy, nodes: set[str]) -> str:
+def _lowering(survey: Survey, buckets: list[str], policy: QuorumPolicy, nodes: set[str]) -> str:
     """Return the command that lets a bucket go on with these nodes, empty if the cluster would refuse it."""
     view = survey.view
     assert survey.quorums is not None
@@ -151,4 +152,5 @@ def _lowering(survey: Survey, bucket: str, policy: QuorumPolicy, nodes: set[str]
     except PolicyRefused:
         return ""
     options = "".join(f" --{name} {new}" for name, old, new in (("r", policy.r, r), ("w", policy.w, w)) if new != old)
-    return f"; to go on with fewer nodes, run `dynafs quorum {bucket}{options}`"
+    others = ", and the same for the others" if len(buckets) > 1 else ""
+    return options and f"; to go on with fewer nodes, run `dynafs quorum {buckets[0]}{options}`{others}"

@@ -137,7 +137,8 @@ class Maintenance:
                 is_default = count_short(of_ring, serving, quorums.default.needed_at(n))[0]
                 if is_default or not (stopped := quorums.stopped(ring, serving)):
                     return reason
-                return f"{reason}; that would stop {named_buckets(stopped)}: see `dynafs quorum {stopped[0]}`"
+                advice = f"`dynafs quorum {stopped[0]}` shows its quorums, and changes them with --r and --w"
+                return f"{reason}; that would stop {named_buckets(stopped)}; {advice}"
         return self._why_fragments_needed(name, nodes, reports)
 
     async def others_can_decode(self) -> bool:

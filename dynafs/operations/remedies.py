@@ -31,8 +31,8 @@ def recover_without(state: RingState, serving: Collection[str], quorums: Quorums
     is_short = len(serving) < state.ring.n
     how = "start a new node, and run `dynafs ring recover NEW_NODE`" if is_short else "run `dynafs ring recover`"
     at_risk = quorums.at_risk(state.ring, serving)
-    loss = f", and may lose the latest writes to {named_buckets(at_risk)}" if at_risk else ""
-    return f"{how}, which asks first: it is final{loss}"
+    loss = f" and may lose the latest writes to {named_buckets(at_risk)}" if at_risk else ""
+    return f"{how}, which asks first, since it is final{loss}"
 
 
 def give_up(state: RingState, node: str) -> str:

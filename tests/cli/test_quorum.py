@@ -36,7 +36,7 @@ async def test_a_refused_change_says_why_and_changes_nothing(cluster, own_bucket
     ):
         assert reason in await said(cluster, f"quorum {own_bucket} {options}", None)
     assert "R = 2 and W = 2" in await said(cluster, f"quorum {own_bucket}")
-    assert "no bucket" in await said(cluster, "quorum mistyped --w 3", None)
+    assert "bucket not found" in await said(cluster, "quorum mistyped --w 3", None)
 
 
 @shares_cluster
@@ -66,7 +66,7 @@ async def test_quorums_from_before_more_replicas_do_not_limit_a_change(make_clus
 async def test_apply_changes_only_the_quorums_that_it_names(cluster, tmp_path):
     async def apply(text, options="", code=0):
         (tmp_path / "spec.toml").write_text(text)
-        return await said(cluster, f"apply {tmp_path / 'spec.toml'} {options}", code)
+        return await said(cluster, f"apply -f {tmp_path / 'spec.toml'} {options}", code)
 
     await apply("[buckets.offsite]")
     both = "[buckets.offsite]\nr = 1\nw = 3"

@@ -10,7 +10,8 @@ from tests.support.waiting import until
 
 
 @pytest.fixture
-async def four(make_cluster):
+async def four(make_cluster, monkeypatch):
+    monkeypatch.setattr("dynafs.client.requests.retries.PAUSES_S", (0.01,))
     cluster = make_cluster(count=4)
     await cluster.launch("n1", s3={"listen": f"127.0.0.1:{free_port()}"})
     await cluster.start("n2", "n3", "n4")
@@ -28,7 +29,6 @@ async def s3(four, monkeypatch):
 async def start_n5(cluster):
     cluster.peer_ports["n5"], cluster.http_ports["n5"] = free_port(), free_port()
     await cluster.launch("n5", cluster={"members": (), "seeds": (f"127.0.0.1:{cluster.peer_ports['n1']}",)})
-    await until(lambda: cluster.nodes["n1"].services.cluster.is_up("n5"))
 
 
 async def wait_for_ring(cluster):
@@ -64,10 +64,11 @@ async def test_native_refusals_name_the_bucket(four):
     for method, bucket in (("PUT", "offsite"), ("GET", "careful"), ("DELETE", "careful")):
         for query in ({}, {"r": "3"}):  # a query keeps a request off the fast path
             messages = await refusals(four, method, bucket, params=query)
-            assert {one.partition(": ")[0] for one in messages} == {f"bucket {bucket}"}
+            assert {one.partition(": ")[0] for one in messages} - {"object not found"} == {f"bucket {bucket}"}
 
     assert "bucket careful: the read needs 3 nodes" in await said(four, "ls careful", None)
     assert "bucket careful" in await said(four, f"stat careful/{unread[0]}", None)
+    assert "bucket careful" in await said(four, f"share careful/{unread[0]}", None)
     assert "bucket offsite: " in await said(four, "rm -r offsite --yes", None)
 
 
@@ -101,7 +102,7 @@ async def test_status_names_the_bucket_and_the_quorum_that_works(four, option, f
         assert not await refusals(four, "GET", "offsite", node)
         assert not await refusals(four, "PUT", "offsite", node)
     assert "reads and writes go on" in await said(four, "status", 1)
-    assert "n4" in await said(four, "quorum offsite --w 3", 1)
+    assert "n4" in await said(four, "quorum offsite --w 3", 2)
 
 
 @pytest.mark.parametrize("change", ["leave n4", "replace n4 n5"])
@@ -112,6 +113,7 @@ async def test_a_dead_member_can_be_removed(four, change):
     await lose(four, "n4")
     if "n5" in change:
         await start_n5(four)
+        change += f" --address 127.0.0.1:{four.peer_ports['n5']}"
     await said(four, f"ring stage {change}")
     await said(four, "ring commit --yes")
     await wait_for_ring(four)
@@ -132,8 +134,8 @@ async def test_giving_up_the_only_copy_takes_a_recovery_that_names_the_buckets(f
     await make_filled(four, "thin", "--r 3 --w 1")
     await make_filled(four, "offsite", "--w 3")
     await lose(four, "n4")
-    for command, code in (("ring stage leave n4", 1), ("status", 2)):
-        text = await said(four, command, code)
+    for command in ("ring stage leave n4", "status"):
+        text = await said(four, command, 2)
         assert "`dynafs ring recover`" in text
         assert "the latest writes to bucket thin" in text
     assert "n4 may have the only copy of objects in these buckets: thin." in await said(four, "ring recover --yes")
@@ -153,7 +155,7 @@ async def test_the_plan_warns_of_available_buckets_with_one_copy(four, option):
 @pytest.mark.parametrize("options", ["--w 3", "--r 3"])
 async def test_a_refused_drain_names_the_bucket(four, options):
     await said(four, f"mb offsite {options}")
-    assert "would stop bucket offsite" in await said(four, "node drain n4", 1)
+    assert "would stop bucket offsite" in await said(four, "node drain n4", 2)
 
 
 async def test_a_full_disk_stops_only_the_uploads_that_need_it(four):

@@ -145,6 +145,7 @@ class RingStatus(ResultWithKeys, frozen=True):
     """All members. hints: stored for nodes that were away. problems: sentences, none when the ring is healthy. keys:
     {node: fingerprint of its key}, also of nodes that wait. staged: changes that are prepared, in words.
     waiting_machines: {machine: its nodes among `waiting`}. coding: null without a code and without fragments.
+    has_failing_buckets: too few nodes serve for the R or W of some bucket.
     is_shut_out: the others refuse `seen_by`, so it cannot tell whether they are up."""
 
     seen_by: str
@@ -166,6 +167,7 @@ class RingStatus(ResultWithKeys, frozen=True):
     waiting_machines: dict[str, list[str]] = {}
     coding: CodeStatus | None = None
     is_shut_out: bool = False
+    has_failing_buckets: bool = False
 
 
 class PlannedNode(Result, frozen=True):

@@ -227,7 +227,7 @@ def check(connection: Connection) -> None:
     """
     found = connection.talk(lambda client: client.ring_status())
     connection.show(found, _print_problems)
-    if not found.has_quorum:
+    if not found.has_quorum or found.has_failing_buckets:
         raise typer.Exit(EXIT_BROKEN)
     if found.problems:
         raise typer.Exit(EXIT_REFUSED)

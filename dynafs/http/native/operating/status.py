@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from dynafs.api.operating.ring import RingStatus
 from dynafs.http.responses import json_response
 from dynafs.http.routing.route import PlainCall
+from dynafs.operations.bucket_problems import bucket_problems
 from dynafs.operations.capacity import capacity_of
 from dynafs.operations.code_status import code_status
 from dynafs.operations.machine_report import machine_statuses
@@ -69,5 +70,6 @@ class StatusRoutes:
                 waiting_machines=services.newcomers.waiting_machines,
                 coding=code_status(view, reports),
                 is_shut_out=refusal is not None,
+                has_failing_buckets=any(bucket_problems(survey)),
             )
         )
