@@ -247,17 +247,19 @@ async def _store_locked(stage: Stage, client: VersionClient) -> str:
 
 @scenario(SMALL_WORLD)
 async def all_clocks_jump_ahead(stage: Stage) -> None:
-    """All clocks jump by a year, while the nodes run or at a restart, and are corrected some minutes later. No file has
-    expired, no lock has ended, and no tombstone is gone."""
+    """All clocks jump by a month or a year, while the nodes run or at a restart, and are corrected some minutes later.
+    No file has expired, no lock has ended, and no tombstone is gone."""
     world, locked = stage.world, VersionClient(stage.world, stage.history, "locked")
     await set_rules(world, stage.history, "demo")
     kept = await _store_locked(stage, locked)
     for node in world.names:
         expect(await stage.put(node, node, "young"), "a write fails")
     expect(await stage.client.delete("n1", Target("demo", "n3")), "a delete fails")
-    await set_clocks(stage, world.names, YEAR_MS, restarts=world.options.seed % 2 == 1)
+    # A starting node would take a month for downtime, so it has to remember that jump.
+    ahead_ms = 32 * DAY_MS if world.options.seed % 4 == 0 else YEAR_MS
+    await set_clocks(stage, world.names, ahead_ms, restarts=world.options.seed % 2 == 1)
     for restarts in (False, True):
-        await set_clocks(stage, world.names, YEAR_MS, restarts=restarts)
+        await set_clocks(stage, world.names, ahead_ms, restarts=restarts)
         for node in world.names:
             expect(await stage.put(node, "ahead", f"{node} {restarts}"), "a write fails though the clocks agree")
             await locked.change(node, "f", Purge(kept))
