@@ -46,7 +46,7 @@ class QuorumChange(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     w: Copies | None = None
 
 
-class Tolerance(Result, frozen=True):
+class QuorumTolerance(Result, frozen=True):
     """How many failures a bucket's quorums survive.
 
     n: the number of replicas. reads, writes: how many of their nodes may fail. In an available bucket, fallbacks can
@@ -95,7 +95,7 @@ class Bucket(Result, frozen=True):
     has_public_files: bool = False
     website_urls: tuple[str, ...] | UnsetType = UNSET
     quota_counts_uploads: bool = False
-    tolerance: Tolerance | UnsetType = UNSET
+    tolerance: QuorumTolerance | UnsetType = UNSET
 
 
 class Buckets(Result, frozen=True):

@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from dynafs.api.buckets import Bucket, Tolerance
+from dynafs.api.buckets import Bucket, QuorumTolerance
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.output import counted
 from dynafs.cli.targets import bucket_argument
@@ -54,7 +54,7 @@ def consistency_lines(found: Bucket) -> Iterator[str]:
         yield from _failure_lines(policy, found.tolerance)
 
 
-def _failure_lines(policy: BucketPolicy, tolerance: Tolerance) -> Iterator[str]:
+def _failure_lines(policy: BucketPolicy, tolerance: QuorumTolerance) -> Iterator[str]:
     reads = counted(tolerance.reads, "failed node") if tolerance.reads else "no failed node"
     yield f"with {counted(tolerance.n, 'replica')}, reads survive {reads}, and writes {tolerance.writes or 'none'}"
     if policy.is_available:
