@@ -194,6 +194,10 @@ class Checkpointer:
         self._dropped_bytes -= dropped_bytes
         if self._interval_s:
             self._size_bytes = await asyncio.to_thread(self._writer.size_bytes)
+            if self._dropped_bytes >= max(DEAD_SHARE * self._size_bytes, DEAD_BYTES_MIN):
+                # Compaction has shrunk the index meanwhile, as it does right after a ring change.
+                self._position = None
+                job.run_soon()
         metrics.index_checkpoint.set(now_ms / 1000)
         log.info("checkpoint.taken")
 

@@ -1,11 +1,13 @@
 """A node that gives up data in a ring change gets its space back, and the status tells how far that is."""
 
+import asyncio
 import json
 import random
 
 import pytest
 
 from dynafs.client import DynafsClient
+from dynafs.healing.checkpointing import Checkpointer
 from tests.support.lost_nodes import run, wait_for
 from tests.support.waiting import until
 
@@ -59,3 +61,30 @@ async def test_status_shows_what_waits_after_a_change_of_weights(make_cluster, j
     await cluster.stop("n1")
     await cluster.start("n1")
     await expect_freed(cluster)
+
+
+async def test_checkpoint_does_not_keep_small_objects_that_have_moved(make_cluster, monkeypatch) -> None:
+    """One begins with the new ring, when they are still in the index."""
+    cluster, has_begun, may_go_on = make_cluster(count=2, n=1, r=1, w=1), asyncio.Event(), asyncio.Event()
+    await cluster.start()
+    async with DynafsClient(cluster.url()) as client:
+        for number in range(128):
+            await client.put("files", f"f{number}", random.Random(number).randbytes(48 << 10))
+    node, jobs = cluster.nodes["n1"], cluster.nodes["n1"].services.jobs
+
+    async def step(_, job, _size_bytes: int) -> None:
+        if job is jobs["checkpoint"]:
+            has_begun.set()
+            await may_go_on.wait()
+
+    monkeypatch.setattr(Checkpointer, "_step", step)
+    jobs["walk"].pause()
+    await change(cluster, "weight n2 10")
+    await has_begun.wait()
+    jobs["walk"].resume()
+    await until(lambda: node.store.index_size_bytes() < MIB and not node.services.compactor.owed_bytes)
+    await until(lambda: jobs["compaction"].status.state == "idle")
+    runs = jobs["checkpoint"].status.runs
+    may_go_on.set()
+    await until(lambda: jobs["checkpoint"].status.runs > runs + 1)
+    assert sum(one.stat().st_size for one in (cluster.path / "n1").glob("checkpoint*/**/*.sst")) in range(1, MIB)

@@ -168,5 +168,7 @@ async def rule_aborts_a_crashed_completion(stage: Stage) -> None:
     stage.world.sleep(OLD_DAYS)
     for node in stage.world.names:
         apply_rules(stage.world, node)
+        # In those days, this hourly job would have deleted the completion's key.
+        stage.world.nodes[node].services.jobs["expiry"].run_now()
     await asyncio.sleep(PATIENCE_S)
     await upload.expect_ended("n3")
