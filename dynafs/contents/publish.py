@@ -40,6 +40,8 @@ from dynafs.quorum import QuorumPolicy
 
 #: Awaited before a commit, which may come long after its request was authorized. It raises to refuse the write.
 Recheck = Callable[[], Awaitable[None]]
+#: Runs the commit of a draft, or raises to refuse it.
+Guard = Callable[[Version, Commit], Awaitable[Receipt]]
 
 
 class WriteTarget(NamedTuple):
@@ -50,8 +52,7 @@ class WriteTarget(NamedTuple):
     replaces nothing and a delete everything. is_renamed: another name of this bucket is deleted for it, which may free
     quota. lock: of the new version. marks_missing: the bucket is versioned, and a delete adds a marker even if
     there is no file. is_restored: see `Quotas.check`. event: the name of a stored file's event, empty if neither that
-    nor a delete has one. is_joined: it is made of the parts of an upload. guard: runs the commit of a draft, or raises
-    to refuse it.
+    nor a delete has one. is_joined: it is made of the parts of an upload.
     """
 
     name: FileName
@@ -68,7 +69,7 @@ class WriteTarget(NamedTuple):
     event: str = ""
     actor: FindActor = Actor
     is_joined: bool = False
-    guard: Callable[[Version, Commit], Awaitable[Receipt]] | None = None
+    guard: Guard | None = None
 
 
 class Held(NamedTuple):

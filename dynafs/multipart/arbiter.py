@@ -23,13 +23,14 @@ import asyncio
 from collections import OrderedDict
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 
 from msgspec.structs import replace
 
 from dynafs.causality import Stamp
 from dynafs.contents.lease import Lease, LeaseTerms
 from dynafs.contents.outcomes import WATCHED_MAX, Outcomes, RequestKey
-from dynafs.contents.publish import WriteTarget
+from dynafs.contents.publish import Guard, WriteTarget
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.coordinator.promised_records import QuorumOf
 from dynafs.coordinator.records import ReplicatedRecords
@@ -85,15 +86,21 @@ class Arbiter:
         #: {revision with attempts: when this node first read it}, so that an abort that is retried does not wait anew
         self._seen_since_s: OrderedDict[bytes, float] = OrderedDict()
 
-    async def commit(self, upload_id: str, target: WriteTarget, draft: Version, commit: Commit) -> Receipt:
-        """Commit the file of an upload. Raises NotFound if the upload has ended, RequestUnderWay, WriteQuorumLost, and
-        what `commit` raises."""
-        attempt = CommitAttempt(draft.upload_id, self._cluster.view.version, await self._newest_stamp(target))
+    async def prepare(self, upload_id: str, target: WriteTarget) -> Guard:
+        """Return the guard for the commit of an upload's file. Raises NotFound if the upload has ended, QuorumError."""
+        stored, before = await asyncio.gather(self._read_open(upload_id), self._newest_stamp(target))
+        return partial(self._commit, stored, before, target.policy)
+
+    async def _commit(
+        self, stored: StoredUpload, before: Stamp | None, policy: QuorumPolicy, draft: Version, commit: Commit
+    ) -> Receipt:
+        """Raises NotFound if the upload has ended, RequestUnderWay, WriteQuorumLost, and what `commit` raises."""
+        upload_id, attempt = stored.id, CommitAttempt(draft.upload_id, self._cluster.view.version, before)
         lasts_s = self._cluster.limits.completion_s
         lease = Lease(LeaseTerms(self._cluster.me, lasts_s, lasts_s), self._clock)
         try:
-            await self._change(upload_id, lambda session: _with_attempt(session, attempt))
-            return await lease.commit(commit, target.policy)
+            await self._change(upload_id, lambda session: _with_attempt(session, attempt), stored)
+            return await lease.commit(commit, policy)
         except DynafsError as error:
             if not may_be_written(error):
                 with suppress(DynafsError):  # an abort then takes the attempt for interrupted
@@ -107,11 +114,13 @@ class Arbiter:
             return None  # an available bucket may still take the write
         return None if newest is None else newest.stamp
 
-    async def _change(self, upload_id: str, change: Callable[[UploadSession], UploadSession]) -> None:
-        """Apply an idempotent change to an upload that has not ended."""
+    async def _change(
+        self, upload_id: str, change: Callable[[UploadSession], UploadSession], known: StoredUpload | None = None
+    ) -> None:
+        """Apply an idempotent change to an upload that has not ended. known: saves the first read."""
         try:
             for _ in range(CHANGES_MAX):
-                stored = await self._read_open(upload_id)
+                stored, known = known or await self._read_open(upload_id), None
                 with suppress(PreconditionFailed, OutcomeUnknown):
                     if (changed := change(stored.session)) != stored.session:
                         await self._uploads.replace(stored, changed)

@@ -17,7 +17,6 @@ import asyncio
 import hashlib
 from collections.abc import AsyncIterator, Sequence
 from contextlib import aclosing, suppress
-from functools import partial
 
 import msgspec
 
@@ -192,8 +191,7 @@ class UploadSessions:
         if session.result:
             return session
         self._keys.keyring.check_not_given_up(session.envelope)
-        guard = partial(self._arbiter.commit, upload_id, target)
-        joined = self._once(upload_id, target)._replace(is_joined=True, guard=guard)
+        joined = self._once(upload_id, target)._replace(is_joined=True)
         try:
             stored = await self.parts(upload_id)
             chosen = choose_parts(stored, wanted)
@@ -203,10 +201,7 @@ class UploadSessions:
                 draft = msgspec.structs.replace(draft, metadata={**draft.metadata, **described})
                 draft = draft if key is None else key.concealed(draft, self._services.clock.random_bytes)
                 # Parts are deleted after the upload's record has changed: while it has not, the list was complete.
-                current = await self.find(upload_id)
-                if current.result:
-                    return current
-                receipt = await assembly.commit(draft)
+                receipt = await assembly.commit(draft, await self._arbiter.prepare(upload_id, target))
         except (NotFound, RequestInvalid):
             # Another request has completed the upload and deleted parts, or aborted it.
             current = await self.find(upload_id)

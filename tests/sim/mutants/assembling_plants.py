@@ -48,7 +48,12 @@ async def _commit_without_limit(self: Lease, commit: Callable[[], Awaitable[Rece
 
 
 async def _commit_unnoted(
-    self: Arbiter, upload_id: str, target: WriteTarget, draft: Version, commit: Callable[[], Awaitable[Receipt]]
+    self: Arbiter,
+    stored: StoredUpload,
+    before: object,
+    policy: QuorumPolicy,
+    draft: Version,
+    commit: Callable[[], Awaitable[Receipt]],
 ) -> Receipt:
     """Commit the file of an upload without an attempt in its record."""
     return await commit()
@@ -66,7 +71,7 @@ async def _trust_the_quorum(self: Arbiter, session: UploadSession) -> bool:
 
 ASSEMBLING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "upload-completed-twice": [(UploadSessions, "_once", _write_again)],
-    "completion-without-attempt": [(Arbiter, "commit", _commit_unnoted)],
+    "completion-without-attempt": [(Arbiter, "_commit", _commit_unnoted)],
     "abort-without-condition": [(UploadRecords, "delete", _delete_whatever_it_holds)],
     "abort-does-not-wait": [(Arbiter, "_is_under_way", lambda *_: False)],
     "abort-trusts-a-quorum": [(Arbiter, "is_unwritten", _trust_the_quorum)],
