@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from dynafs.api.operating.jobs import JobStatus
 from dynafs.healing.cold_rows import load_rows
 from dynafs.ports import Clock, Store
+from dynafs.wire.messages.ring import OldCopies
 
 #: Time without a dropped copy after which handoff counts as done.
 QUIET_S = 3.0
@@ -26,11 +27,17 @@ class StraySpace:
         self._store, self._now_s, self._free = store, clock.monotonic_s, free
         self._handoff, self._dropped_s = handoff, -math.inf
         self._held_bytes = self._dropped_bytes = 0
+        #: the jobs that look for strays, each with the runs that it had begun when the ring changed
+        self._searches: list[tuple[JobStatus, int]] = []
 
-    @property
-    def size_bytes(self) -> int:
-        """What was found, and is not passed on to compaction yet."""
-        return self._held_bytes + self._dropped_bytes
+    def expect_search(self, jobs: Iterable[JobStatus]) -> None:
+        """Note that the counts are incomplete until the next run of these jobs has ended."""
+        self._searches = [(job, job.begun) for job in jobs]
+
+    def report(self, owed_bytes: int) -> OldCopies:
+        """Return what is left. owed_bytes: by compaction."""
+        sought_by = tuple(job.name for job, begun in self._searches if job.runs + job.failures <= begun)
+        return OldCopies(self._held_bytes + self._dropped_bytes, owed_bytes, sought_by)
 
     def is_dropping(self) -> bool:
         """Return whether more is likely to be dropped soon."""

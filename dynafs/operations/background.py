@@ -22,14 +22,17 @@ def background_work(survey: Survey) -> Iterator[BackgroundWork]:
         for job in health.jobs:
             if _takes_long(job, report.status.wall_ms):
                 shown.setdefault(job.name, _progress_of(job))
-        for name in dict.fromkeys([*shown, *report.freeing]):
+        for name in dict.fromkeys([*shown, *report.freeing, *report.status.old_copies.sought_by]):
             yield BackgroundWork(node, name, shown.get(name), report.freeing.get(name, 0))
 
 
 def _takes_long(job: JobStatus, now_ms: int) -> bool:
     if job.state != "busy":
         return False
-    return job.name in LONG_JOBS or (job.began_unix_ms is not None and now_ms - job.began_unix_ms >= SHOWN_AFTER_MS)
+    # A checkpoint changes the room: it takes space before it frees that of the previous one.
+    if job.name in LONG_JOBS or job.name == "checkpoint":
+        return True
+    return job.began_unix_ms is not None and now_ms - job.began_unix_ms >= SHOWN_AFTER_MS
 
 
 def _progress_of(job: JobStatus) -> RunningTransfer | None:

@@ -25,7 +25,7 @@ from dynafs.rebalance.rebalancer import Rebalancer
 from dynafs.ring.transition import RingState, Step
 from dynafs.services.ground import Ground
 from dynafs.services.healing import HealingServices
-from dynafs.wire.messages.ring import CodingStatus, OldCopies
+from dynafs.wire.messages.ring import CodingStatus
 
 
 class PlacementServices(HealingServices):
@@ -74,7 +74,7 @@ class PlacementServices(HealingServices):
             jobs.transfers,
             self._coding_status,
             puller.waits_for_room,
-            lambda: OldCopies(self.handoff.strays.size_bytes, self.compactor.owed_bytes),
+            lambda: self.handoff.strays.report(self.compactor.owed_bytes),
         )
         self.maintenance = Maintenance(
             self.cluster, self.status, self.surveyor, policies, self._hints, self.inspector, jobs
@@ -158,6 +158,7 @@ class PlacementServices(HealingServices):
             # Send data to its new owners.
             for worker in (self.walker, self.collector, self.anti_entropy):
                 worker.job.run_soon()
+            self.handoff.strays.expect_search([self.walker.job.status, self.collector.job.status])
 
     async def _use_new_secret(self) -> None:
         if self._ground.gossip is not None:

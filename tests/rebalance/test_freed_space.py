@@ -81,9 +81,11 @@ async def test_checkpoint_does_not_keep_small_objects_that_have_moved(make_clust
     jobs["walk"].pause()
     await change(cluster, "weight n2 10")
     await has_begun.wait()
+    await wait_for(cluster, "status", "Running: .*checkpoint on n1.* walk on n1")
     jobs["walk"].resume()
     await until(lambda: node.store.index_size_bytes() < MIB and not node.services.compactor.owed_bytes)
     await until(lambda: jobs["compaction"].status.state == "idle")
+    jobs["compaction"].pause()
     runs = jobs["checkpoint"].status.runs
     may_go_on.set()
     await until(lambda: jobs["checkpoint"].status.runs > runs + 1)

@@ -156,10 +156,12 @@ class AddStoreKey(Question[Stored], frozen=True):
 
 class OldCopies(msgspec.Struct, frozen=True, array_like=True):
     """Copies that a node no longer needs. held_bytes: the plain size of those that handoff has yet to drop.
-    dropped_bytes: what compaction has yet to free of the others."""
+    dropped_bytes: what compaction has yet to free of the others. sought_by: the jobs that have yet to look for them
+    since the ring changed."""
 
     held_bytes: Count = 0
     dropped_bytes: Count = 0
+    sought_by: tuple[str, ...] = ()
 
 
 class NodeStatus(Message, frozen=True):
