@@ -125,9 +125,13 @@ async def test_a_dead_member_can_be_removed(four, change):
 @pytest.mark.parametrize("options", ["--w 3", "--r 3"])
 async def test_an_empty_bucket_can_be_deleted_once_the_member_is_out(four, options):
     await said(four, f"mb offsite {options}")
+    await make_filled(four, "used", options)
     await lose(four, "n4")
     await said(four, "ring out n4")
     await said(four, "rb offsite")
+    assert "file0" in await said(four, "rb used", 1)
+    for command in ("quorum used --r 2 --w 2", "rm -r used --yes", "rb used"):
+        await said(four, command)
 
 
 async def test_giving_up_the_only_copy_takes_a_recovery_that_names_the_buckets(four):
