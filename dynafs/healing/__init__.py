@@ -3,7 +3,7 @@
 Problem: nodes go down, disks lose data, writes stop half way. Missing copies must be restored before a client needs
 them, and the space of unused data must be freed, without a leader and without removing anything still in use.
 
-Rule: hints deliver the writes that an owner missed (`handoff`, `strays`). Hash trees find the copies that differ
+Rule: hints deliver the writes that an owner missed (`handoff`). Hash trees find the copies that differ
 (`tree_descent`, `tree_comparison`, `leaf_exchange`, `anti_entropy`). A walk over all records confirms which chunks are
 in use (`record_walk`, `shortlist`, `bulk_confirmation`). A scrub reads and verifies every chunk (`scrub`). An empty
 disk is refilled before its node answers reads (`refill`).
@@ -22,7 +22,7 @@ Map:
 - Filling a disk: `refill`, `bulk_refill`, `bulk_copy`, `record_stream`, `tree_pull`, `fetch_queue`.
 - Fragments: `conversion`, `fill`, `fragment_refill`.
 - Members that return or leave: `returning`, `return_review`, `unconfirmed_records`, `zombies`, `former_records`,
-  `stray_survey`, `rescue`.
+  `stray_survey`, `strays`, `rescue`.
 - Collecting what was deleted: `garbage_collection`, `grace`, `reference_sweep`, `upload_lookup`, `hidden_versions`,
   `deleted_backlog`, `tombstones`.
 - Proving that a chunk is unused: `manifest_scan`, `candidates`, `scan_schedule`, `shared_pass`, `use_reader`,
