@@ -132,15 +132,7 @@ class RequestServices(GroundServices):
             claims,
             self.files.pins,
         )
-        #: quorum of the cluster's own records
-        self.own_quorum = self.buckets.own_quorum
-        self.usage = UsageReader(self.cluster)
-        self.upload_usage = UploadUsage(self.usage, self.records, self.own_quorum)
-        dates = RuleDates(clock, self.clocks, self.jobs.logbook, self.settings.healing.lifecycle_wait_s)
-        self.bucket_settings = BucketSettings(self.buckets, self.records, self.committer, clock, self.own_quorum, dates)
-        self.quotas = Quotas(
-            self.cluster, self.records, self.bucket_settings, self.usage, self.buckets, self.upload_usage
-        )
+        self._compose_bucket_settings()
         self.versions = VersionLister(self.lister)
         self._compose_notifications()
         self._compose_events()
@@ -169,6 +161,19 @@ class RequestServices(GroundServices):
             cluster.inline_limit_bytes,
             lease_terms,
             claims,
+        )
+
+    def _compose_bucket_settings(self) -> None:
+        """Create what keeps the settings of buckets, and holds them to their quotas."""
+        clock = self.clock
+        #: quorum of the cluster's own records
+        self.own_quorum = self.buckets.own_quorum
+        self.usage = UsageReader(self.cluster)
+        self.upload_usage = UploadUsage(self.usage, self.records, self.own_quorum)
+        dates = RuleDates(clock, self.clocks, self.jobs.logbook, self.settings.healing.lifecycle_wait_s)
+        self.bucket_settings = BucketSettings(self.buckets, self.records, self.committer, clock, self.own_quorum, dates)
+        self.quotas = Quotas(
+            self.cluster, self.records, self.bucket_settings, self.usage, self.buckets, self.upload_usage
         )
 
     def _compose_uploads(self) -> None:
