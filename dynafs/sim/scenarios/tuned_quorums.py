@@ -1,15 +1,13 @@
 """Narrow cases of buckets with other quorums than the default, and of changes to them."""
 
 import asyncio
-from contextlib import suppress
 from dataclasses import replace
 
 from dynafs.contents.outcomes import RequestKey
-from dynafs.errors import QuorumError
 from dynafs.files import BucketPolicy
-from dynafs.quorum import QuorumPolicy
 from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions
+from dynafs.sim.quorums.older_release import OLDER_WIRE_VERSION, read_one_owner, take_for_older
 from dynafs.sim.quorums.served import owned_by
 from dynafs.sim.scenarios.absence_stage import (
     ABSENT,
@@ -64,16 +62,11 @@ async def older_release_reads_one_owner(stage: Stage) -> None:
     stop_jobs(stage, *REPAIRS)
     await _put_only_at(stage, ["n1", "n2"], "new")
     cut_off(stage)
-    for name, version in (("n1", 9), ("n2", 0)):
-        peers = world.nodes[name].peers
-        peers.wire_versions = {**peers.wire_versions, ABSENT: version}
+    for name, version in (("n1", OLDER_WIRE_VERSION), ("n2", 0)):
+        take_for_older(world, ABSENT, by=name, version=version)
         await stage.get(name, "f")
         expect(not await stage.client.change_quorums(name, "demo", 2, 2), "quorums change beside an older release")
-    called, older = world.loop.time(), QuorumPolicy(3, 1, 3, is_exact=True)
-    with suppress(QuorumError):
-        record = await stage.client.ask(ABSENT, lambda services: services.records.read_durable(FILE.file.key, older))
-        value = record.newest.metadata["value"] if record.newest else None
-        stage.history.read(FILE.name, value, called, world.loop.time())
+    await read_one_owner(world, stage.history, ABSENT, FILE)
     resume_jobs(stage)
 
 
