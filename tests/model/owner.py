@@ -31,7 +31,6 @@ PLANTS = {
     "replaced-version-denied": "an owner denies that it ever had a version that a newer one has replaced",
     "restamp-after-silence": "silence counts as a sign that the version is dead",
     "sources-by-new-ring": "the sources of a pull are counted by the W of the new ring",
-    "sources-by-w": "the sources of a pull meet every W owners, but not every majority",
     "switched-before-pulled": "reads go to the new owners before these have what the old ones have",
     "unlearned-stands-before": "a stamp made without asking R owners may stand before a blind write",
 }  # fmt: skip

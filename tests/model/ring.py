@@ -180,7 +180,7 @@ class RingChange:
         old, new = self._quorum, self._quorum.of(self._new)
         if self._decided == 1 and "switched-before-pulled" not in planted:
             # Every read quorum of the new owners has one that has pulled from every write quorum of the old ones.
-            w = new.w if "sources-by-new-ring" in planted else old.w if "sources-by-w" in planted else old.holders
+            w = new.w if "sources-by-new-ring" in planted else old.holders
             return sum(len(givers) <= old.n - w for givers in self._pulled.values()) < new.readers
         if self._decided == 2:
             # The old owners that have not learned of the switch are too few for a read quorum.

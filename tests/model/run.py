@@ -108,9 +108,9 @@ class Run:
         new = draw.sample(range(count), n) if is_moving else range(count)
         self._ring = RingChange(self._owners, profile.quorum, new, self._settle)
         # A node that misses the whole change shows whether its last step came too early.
-        self._far = draw.choice((None, draw.randrange(profile.quorum.n))) if is_raising else None
+        self._far = draw.choice((None, draw.randrange(profile.quorum.n))) if is_raising or is_tuned else None
         self._ring.uninformed = self._far
-        self._moves = draw.choice((1, 4, 12)) if is_raising else 1
+        self._moves = draw.choice((1, 4, 12)) if is_raising or is_tuned else 1
         self._clocks = Clocks([draw.choice((0, 0, 2, 6, 20)) for _ in range(count)])
         self._plans = _draw_plans(draw, profile)
         self.seen: list[Running] = []
