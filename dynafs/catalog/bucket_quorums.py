@@ -8,7 +8,8 @@ is linearizable, and no data has to move. The change is one conditional write of
 the ring state announces it, which a node that was cut off learns with its first request.
 
 Two kinds of change need every member. A higher W is a promise that each of them must keep. And before writes go to
-fewer owners than ever, garbage collection and ring changes must know that fewer nodes may hold an object.
+fewer owners than ever, garbage collection and ring changes must know that fewer nodes may hold an object. That
+first step is taken back if the change fails, or else by the next change.
 
 Alternatives: copying every object to its new quorum would allow any change, but takes as long as the bucket is large.
 
@@ -26,7 +27,7 @@ from dynafs.catalog.bucket_settings import ATTEMPTS_MAX
 from dynafs.catalog.buckets import Buckets, BucketState
 from dynafs.coordinator.commit import Committer
 from dynafs.coordinator.lesser_quorums import older_members
-from dynafs.errors import BucketInUse, NotSafe, OutcomeUnknown, Overloaded, PreconditionFailed
+from dynafs.errors import BucketInUse, DynafsError, NotSafe, OutcomeUnknown, Overloaded, PreconditionFailed
 from dynafs.files import BucketPolicy, FileName, StoredPolicy
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.jobs.tasks import note_failure
@@ -84,6 +85,7 @@ class BucketQuorums:
 
     def _planned(self, bucket: str, policy: StoredPolicy, r: int | None, w: int | None) -> StoredPolicy:
         """Return the policy to store. Raises PolicyRefused, NotSafe."""
+        policy = replace(policy, w_next=msgspec.UNSET)
         now = self._at_present_n(policy)
         r, w = now.r if r is None else r, now.w if w is None else w
         if (r, w) == (now.r, now.w):
@@ -116,17 +118,33 @@ class BucketQuorums:
 
     async def _store(self, bucket: str, state: BucketState, wanted: StoredPolicy) -> None:
         now = self._at_present_n(state.policy)
-        if wanted.w > now.w:
+        if wanted.w > now.w or _is_thinning(now, wanted):
             # A member counts as up for some seconds after it fails.
             await self._tell_members(bucket)
         if not CHANGED_QUORUMS.flag.is_set(self._cluster.view.state):
             await self._consensus.amend(CHANGED_QUORUMS.flag.set)
         if _is_thinning(now, wanted):
-            state = await self._replace(bucket, state, replace(wanted, r=now.r, w=now.w), at_all_owners=True)
-            await self._tell_members(bucket)
-            self._check_members(bucket, now, wanted)
+            state = await self._warn_members(bucket, state, now, wanted)
         await self._replace(bucket, state, wanted)
         log.info("bucket.quorums_changed", bucket=bucket, r=wanted.r, w=wanted.w)
+
+    async def _warn_members(
+        self, bucket: str, state: BucketState, now: StoredPolicy, wanted: StoredPolicy
+    ) -> BucketState:
+        """Have all members reckon with a lower W before any of them writes with it."""
+        warning = replace(now, w_min=now.w_min or now.w, w_next=min(wanted.w, now.w_min or now.w))
+        try:
+            state = await self._replace(bucket, state, warning, at_all_owners=True)
+            await self._tell_members(bucket)
+            self._check_members(bucket, now, wanted)
+        except DynafsError:
+            # A write that has failed may still take effect. This one either overtakes it, or makes it visible.
+            with suppress(DynafsError):
+                await self._replace(bucket, state, replace(warning, w_next=msgspec.UNSET))
+            with suppress(DynafsError):
+                await self._change(bucket, None, None)
+            raise
+        return state
 
     async def _replace(
         self, bucket: str, state: BucketState, policy: StoredPolicy, *, at_all_owners: bool = False

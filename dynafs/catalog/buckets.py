@@ -106,7 +106,8 @@ class BucketState(NamedTuple):
 @lru_cache(maxsize=1000)
 def _overridden(policy: StoredPolicy, r: int | None, w: int | None, n: int) -> QuorumPolicy:
     """Return a bucket's quorum with the values of a request. n: of the ring. Raises PolicyRefused."""
-    return QuorumPolicy(policy.n, policy.r, policy.w, policy.is_available, w_min=policy.w_min or 0).override(r, w, n)
+    w_min = policy.w_next or policy.w_min or 0
+    return QuorumPolicy(policy.n, policy.r, policy.w, policy.is_available, w_min=w_min).override(r, w, n)
 
 
 def _chosen_for(policy: BucketPolicy, n: int) -> StoredPolicy:

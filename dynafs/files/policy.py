@@ -45,8 +45,10 @@ class BucketPolicy(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
 class StoredPolicy(BucketPolicy, frozen=True, kw_only=True):
     """The policy of an existing bucket. n: the number of copies for which r and w were chosen; a record leaves it out
     if that is the number with which the cluster was founded. r_min, w_min: the lowest r and w that the bucket has had
-    with this n. They are unset until the first change, since nodes before wire version 10 reject them."""
+    with this n. w_next: a still lower w that a change under way may set. These three are unset until the first change,
+    since nodes before wire version 10 reject them."""
 
     n: int = 0
     r_min: int | msgspec.UnsetType = msgspec.UNSET
     w_min: int | msgspec.UnsetType = msgspec.UNSET
+    w_next: int | msgspec.UnsetType = msgspec.UNSET

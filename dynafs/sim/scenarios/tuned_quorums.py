@@ -130,3 +130,15 @@ async def node_misses_a_change_of_quorums(stage: Stage) -> None:
     await asyncio.sleep(3.0)
     stage.world.kill("n2")
     expect(await stage.client.get(ABSENT, target), "a node still reads by the old quorums")
+
+
+@scenario(WORLD)
+async def change_to_single_copies_fails_half_way(stage: Stage) -> None:
+    """One owner does not store that W is about to become 1. Nothing was written so, and R can still be lowered."""
+    await make_bucket(stage, "demo", BucketPolicy(r=3, w=2))
+    obstacle = Obstacle(stage, "fails", lambda node, request: node == ABSENT and isinstance(request, StoreRecord))
+    expect(not await stage.client.change_quorums("n1", "demo", None, 1), "W becomes 1 without all owners")
+    quorums = await stage.client.ask("n2", lambda services: services.policies.in_use())
+    expect(quorums.sources(3) == 2, "a change that has failed blocks the rebuild of a dead node")
+    expect(await stage.client.change_quorums("n2", "demo", 2, None), "a change that has failed keeps R from falling")
+    obstacle.lift()
