@@ -10,6 +10,7 @@ from dynafs.causality import Stamp
 from dynafs.config.sections import DAY_S
 from dynafs.coordinator.backdated_delete import BACKDATED_MS_MAX
 from dynafs.errors import DynafsError
+from dynafs.expiry.pauses import START_HOLD_S
 from dynafs.files import BucketPolicy
 from dynafs.files.name import EVENTS_BUCKET
 from dynafs.sim.absences.limits import EnoughStayIn
@@ -320,7 +321,8 @@ async def _wait_reaped(world: World, history: History) -> None:
     is_hurried = not history.versioned and world.options.seed % (2 * TOMBSTONES_EVERY) == 0
     if is_hurried and not holds(TombstonesGone(), world, history):
         await skip_tombstone_grace(world)
-    await wait_for(TombstonesGone(), REAP_MAX_S, world, history)
+    # A lifecycle rule may leave its tombstones only when the hold after a node's start has ended.
+    await wait_for(TombstonesGone(), START_HOLD_S + REAP_MAX_S, world, history)
 
 
 async def _wait_collected(world: World, history: History) -> None:

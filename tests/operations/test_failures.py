@@ -315,7 +315,7 @@ async def test_a_node_that_cannot_report_its_health_is_not_healthy(cluster, monk
 
 
 async def test_the_minute_after_one_of_two_disks_is_replaced(make_cluster):
-    """With the quorums of a machine with two disks, reads fail for longer than the refill takes."""
+    """With the quorums of a machine with two disks, reads work after the refill, but conditional writes may not."""
     healing = {"anti_entropy_interval_s": 0.2, "anti_entropy_after_return_s": 0.2}
     cluster = make_cluster(count=2, n=2, r=1, w=2, healing=healing, cluster={"max_clock_skew_ms": 3_600_000})
     await cluster.start()
@@ -329,9 +329,11 @@ async def test_the_minute_after_one_of_two_disks_is_replaced(make_cluster):
         return not re.search("refill|away|answer|reached|report", " ".join(found[1])) and found
 
     verdict, problems, _ = await until(settled)
-    assert (await request(cluster, "n1", f"/v1/files/demo/{SECRET}"))[0] == 503
-    assert verdict == "unavailable"
-    assert re.fullmatch(r"the disk of n2 was just replaced: reads .* can fail, for 3\d{3} s more", problems[0])
+    assert (await request(cluster, "n1", f"/v1/files/demo/{SECRET}"))[0] == 200
+    assert verdict == "warning"
+    assert re.fullmatch(
+        r"the disk of n2 was just replaced: conditional writes can fail, for 3\d{3} s more", problems[0]
+    )
 
 
 def test_no_error_that_is_a_clients_fault_is_blamed_on_the_node():

@@ -17,9 +17,10 @@ def test_available_quorums_need_not_overlap_and_may_be_lowered() -> None:
 
 def test_a_read_before_a_stamp_includes_another_owner_if_the_write_needs_one() -> None:
     """An owner that is read rejects a clock far ahead; the read of the own record alone would not notice it."""
-    assert QuorumPolicy(3, 1, 3).for_stamps.r == 2
-    assert QuorumPolicy(3, 3, 1).for_stamps.r == 3
-    assert QuorumPolicy(1, 1, 1).for_stamps.r == 1
+    assert QuorumPolicy(3, 1, 3).for_stamps.readers == 2
+    assert QuorumPolicy(2, 2, 2).for_upkeep(staying=1).for_stamps.readers == 2
+    assert QuorumPolicy(3, 3, 1).for_stamps.readers == 3
+    assert QuorumPolicy(1, 1, 1).for_stamps.readers == 1
 
 
 def test_numbers_apply_to_the_n_that_they_were_chosen_for() -> None:
