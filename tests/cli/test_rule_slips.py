@@ -106,6 +106,20 @@ async def test_now_starts_only_the_rule_that_the_command_names(client):
     await until_left(client, "logs", ["b"])
 
 
+@pytest.mark.parametrize("switch", ["on", "suspend"])
+async def test_now_with_a_switch_of_versioning_starts_no_mistyped_keep(client, switch):
+    await said(client, "versioning work --keep 3d")
+    assert "waits until" in await said(client, f"versioning work {switch} --now")
+    assert "waits until" not in await said(client, "versioning work --now")
+
+
+@pytest.mark.parametrize("option", ["--expire-days", "--abort-uploads-days", "--noncurrent-days", "--keep-noncurrent"])
+async def test_now_with_an_empty_value_starts_no_other_rule(client, option):
+    await said(client, "lifecycle logs --expire-days 3")
+    assert f"{option} is empty" in await said(client, f"lifecycle logs {option}  --now", code=2)
+    assert "waits until" in await said(client, f"lifecycle logs {option} ")
+
+
 async def test_count_follows_tags_and_says_when_it_is_cut_short(client, monkeypatch):
     await client.put("logs", "tagged", b"12345")
     async with client.request("PUT", "/v1/tags/logs/tagged", statuses=(204,), data=b'{"tags": {"a": "b"}}'):

@@ -1,5 +1,6 @@
 """`dynafs versioning` and `object-lock`: how a bucket keeps history."""
 
+from functools import partial
 from typing import Annotated, Literal
 
 import typer
@@ -17,6 +18,7 @@ from dynafs.cli.rule_review import DryRunOption, NowOption, Review
 from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import out
 from dynafs.files.keep_rule import KEEP_RULE_ID
+from dynafs.files.lifecycle import LifecycleRule
 from dynafs.files.versioning import DefaultRetention, RetentionMode
 
 _STATUS: dict[str | None, Literal["enabled", "suspended"] | UnsetType] = {
@@ -61,9 +63,15 @@ def versioning(
             bucket,
             proposal,
             lambda client: client.set_versioning(bucket, _STATUS[switch], keep_days=days),
-            lambda clause: switch == "suspend" if clause.expires_files else clause.id == KEEP_RULE_ID,
+            partial(_is_named, switch, keep),
         )
     connection.show(found, _print_versioning)
+
+
+def _is_named(switch: str | None, keep: str | None, clause: LifecycleRule) -> bool:
+    if clause.expires_files:
+        return switch == "suspend"
+    return clause.id == KEEP_RULE_ID and (keep is not None or switch is None)
 
 
 @connected

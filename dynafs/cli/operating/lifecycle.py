@@ -36,17 +36,19 @@ _Prefix = Annotated[
     typer.Option("--prefix", metavar="PREFIX", help="Objects whose paths begin like this; default: all objects."),
 ]
 _ExpireDays = Annotated[
-    str, typer.Option("--expire-days", metavar="DAYS", help="Delete them so long after their last write; none: never.")
+    str | None,
+    typer.Option("--expire-days", metavar="DAYS", help="Delete them so long after their last write; none: never."),
 ]
 _AbortDays = Annotated[
-    str,
+    str | None,
     typer.Option("--abort-uploads-days", metavar="DAYS", help="Delete uploads in parts that are not complete by then."),
 ]
 _NoncurrentDays = Annotated[
-    str, typer.Option("--noncurrent-days", metavar="DAYS", help="Remove versions so long after they were replaced.")
+    str | None,
+    typer.Option("--noncurrent-days", metavar="DAYS", help="Remove versions so long after they were replaced."),
 ]
 _KeepNoncurrent = Annotated[
-    str,
+    str | None,
     typer.Option("--keep-noncurrent", metavar="COUNT", help="Keep an object's newest noncurrent versions, at any age."),
 ]
 _Markers = Annotated[
@@ -61,10 +63,10 @@ def lifecycle(
     connection: Connection,
     bucket: BucketArgument,
     prefix: _Prefix = None,
-    expire_days: _ExpireDays = "",
-    abort_days: _AbortDays = "",
-    noncurrent_days: _NoncurrentDays = "",
-    keep_noncurrent: _KeepNoncurrent = "",
+    expire_days: _ExpireDays = None,
+    abort_days: _AbortDays = None,
+    noncurrent_days: _NoncurrentDays = None,
+    keep_noncurrent: _KeepNoncurrent = None,
     expire_markers: _Markers = None,
     tags: _Tags = None,
     larger_than: _Over = None,
@@ -80,6 +82,8 @@ def lifecycle(
     --keep-noncurrent removes all further versions. A rule that deletes more than before waits a day.
     """
     given = {"expire_days": expire_days, "abort_uploads_days": abort_days, "noncurrent_days": noncurrent_days}
+    if now:
+        _refuse_empty({**given, "keep_noncurrent": keep_noncurrent})
     with usage_errors():
         files = _parse_filter(prefix or "", tags or [], larger_than, smaller_than)
         changes = {name: _parse_days(text, f"--{name.replace('_', '-')}") for name, text in given.items() if text}
@@ -108,6 +112,13 @@ def lifecycle(
     elif rules.rules:
         connection.talk(lambda client: note_wait(client, bucket))
     connection.show(found, lambda one: print_rules(one.lifecycle))
+
+
+def _refuse_empty(given: dict[str, str | None]) -> None:
+    """An unset shell variable would leave a bare --now, which starts every rule that waits."""
+    for name, text in given.items():
+        if text == "":
+            fail(f"--{name.replace('_', '-')} is empty; with --now it needs a value", EXIT_USAGE)
 
 
 async def _read(client: DynafsClient, bucket: str) -> Bucket:
