@@ -94,9 +94,10 @@ class AuditLogs:
         return Log(self.files[name], coverage, self.save_coverage)
 
     def _delete_surplus(self, path: Path, coverage: Coverage) -> None:
-        """Apply a changed `files_max`. Without a change, higher numbers are the work of a program such as logrotate."""
+        """Apply a lowered `files_max`. Otherwise, higher numbers are the work of a program such as logrotate."""
         files_max = self._settings.files_max
-        if files_max == (coverage.files_max or AuditSettings().files_max):
+        if files_max >= (coverage.files_max or AuditSettings().files_max):
+            coverage.files_max = files_max
             return
         with suppress(OSError):  # the next start tries again
             for number in rotated_numbers(path):

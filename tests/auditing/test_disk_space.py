@@ -33,7 +33,7 @@ async def test_burst_of_changes_stays_within_a_share_unless_a_limit_is_raised(ma
 
 
 async def test_lower_number_of_files_deletes_the_surplus_at_the_start(make_cluster):
-    """Also of a log that is off by now. Files that logrotate has numbered stay while the setting is the same."""
+    """Also of a log that is off by now. Files that logrotate has numbered stay unless the setting is lowered."""
     cluster = make_cluster(count=1, n=1, r=1, w=1)
     await cluster.start(audit={"reads": True})
     await cluster.stop()
@@ -41,7 +41,7 @@ async def test_lower_number_of_files_deletes_the_surplus_at_the_start(make_clust
     surplus = {"audit.log.2", "audit.log.12", "audit.log.expiry.9", "audit.log.reads.2"}
     for name in kept | surplus:
         (cluster.path / "n1" / name).touch()
-    for audit, expected in (({}, kept | surplus), ({"files_max": 2}, kept)):
+    for audit, expected in (({}, kept | surplus), ({"files_max": 11}, kept | surplus), ({"files_max": 2}, kept)):
         await cluster.start(audit=audit)
         await cluster.stop()
         assert {one.name for one in cluster.path.glob("n1/audit.log.*")} == expected
