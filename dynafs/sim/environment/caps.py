@@ -37,12 +37,14 @@ CAPS = (
 )  # fmt: skip
 #: Drawn only by plans with a code.
 CODING_CAPS = ("BACKLOG_MAX", "RUN_PARTITIONS", "KEPT_BYTES_MAX")
-#: Half a simulated chunk is coded. No simulated file has manifest pages, which real nodes keep whole by their size.
+#: Half a simulated chunk is coded. No file of such a run has manifest pages, which real nodes keep whole by size.
 SMALL_STRIPES = {"CODED_SIZE_BYTES_MIN": 512}
 #: No file counts as busy, even by a wrong clock, so that writes in one round meet each other.
 NEVER_BUSY = {"BUSY_FILE_MS": -(10**10)}
 #: Chunks have four slices, like those of a new bucket, and the seats have room for two earlier ones.
 SLICED = {"SLICE_SIZE_BYTES": 256, "FRAMES_PER_SLICE": 1, "KEPT_PERCENT_MAX": 5}
+#: Files of three chunks have manifest pages. The final checkers read none, so a scenario must delete such files.
+SMALL_MANIFESTS = {f"dynafs.{name}.PAGE_CHUNKS": 2 for name in ("files", "contents", "multipart")}
 
 
 def draw_caps(rng: random.Random) -> dict[str, int]:
@@ -52,18 +54,23 @@ def draw_caps(rng: random.Random) -> dict[str, int]:
 
 
 def namespaces_with(cap: str) -> list[dict[str, object]]:
-    """Return the namespaces of the loaded modules that define or import a cap."""
-    return [vars(module) for name, module in sys.modules.items() if name.startswith(PACKAGES) and cap in vars(module)]
+    """Return the namespaces of the loaded modules that define or import a cap. Its name may begin with a package."""
+    package, _, constant = cap.rpartition(".")
+    modules = (
+        module for name, module in sys.modules.items() if name.startswith(f"{package}." if package else PACKAGES)
+    )
+    return [vars(module) for module in modules if constant in vars(module)]
 
 
 @contextmanager
 def capped(caps: Mapping[str, int]) -> Iterator[None]:
     """Give caps other values until the end of the context."""
-    originals = [(namespace, cap, namespace[cap]) for cap in caps for namespace in namespaces_with(cap)]
-    for namespace, cap, _ in originals:
-        namespace[cap] = caps[cap]
+    changes = [(namespace, cap.rpartition(".")[2], caps[cap]) for cap in caps for namespace in namespaces_with(cap)]
+    originals = [(namespace, cap, namespace[cap]) for namespace, cap, _ in changes]
+    for namespace, cap, value in changes:
+        namespace[cap] = value
     try:
         yield
     finally:
-        for namespace, cap, value in originals:
-            namespace[cap] = value
+        for namespace, cap, original in originals:
+            namespace[cap] = original

@@ -1,19 +1,24 @@
 """Chunks that many files share, and copies that lack some of their references."""
 
 import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
 
+from dynafs.errors import ChunkCorrupt
 from dynafs.files import FileName
+from dynafs.files.manifest import split_ids
 from dynafs.ring import file_hash
 from dynafs.ring.change import Change
 from dynafs.ring.transition import Step
 from dynafs.sim.assembling import copy
 from dynafs.sim.checks.checkers import Converged, newest_of
 from dynafs.sim.client import SimClient, Target
+from dynafs.sim.environment.caps import SMALL_MANIFESTS
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import CHUNK_SIZE_BYTES, HEALING
 from dynafs.sim.run import CONVERGE_MAX_S, wait_for
 from dynafs.sim.scenarios.ring import REPLACED, change, settled
-from dynafs.sim.scenarios.stage import LARGE, Stage, chunk_count, expect, resume_jobs, scenario, stop_jobs
+from dynafs.sim.scenarios.stage import LARGE, MIDDLE, Stage, chunk_count, expect, resume_jobs, scenario, stop_jobs
 
 #: Virtual seconds in which a collector that trusts its references would have removed a chunk.
 COLLECTED_S = HEALING.reference_age_s + 2 * HEALING.collection_grace_s
@@ -28,7 +33,7 @@ async def _share(stage: Stage, count: int) -> list[str]:
 
 
 def _reference_of(stage: Stage, path: str) -> tuple[bytes, bytes]:
-    """Return the chunk id and upload id of a file with one chunk."""
+    """Return the ids in a file's manifest, and its upload id. With one chunk, that is its reference."""
     version = newest_of(stage.world, f"demo/{path}")
     assert version is not None
     assert version.manifest is not None
@@ -155,3 +160,54 @@ async def collection_overtakes_a_delete(stage: Stage) -> None:
             await asyncio.sleep(0.02)
     await asyncio.sleep(2 * HEALING.collection_grace_s)
     expect(not chunk_count(stage), "the chunk of deleted files is still stored")
+
+
+async def _damage_a_page(stage: Stage, path: str) -> Callable[[], Awaitable[None]]:
+    """Damage every copy of a file's first manifest page, and return what brings them back."""
+    page_ids, upload_id = _reference_of(stage, path)
+    page_id, key, nodes = split_ids(page_ids)[0], FileName("demo", path).key, stage.world.nodes
+    page = await nodes["n1"].store.read_chunk(page_id)
+    for node in nodes.values():
+        node.platter.rot(node.disk.rng, page_id)
+        with suppress(ChunkCorrupt):
+            await node.store.read_chunk(page_id)
+
+    async def restore() -> None:
+        for node in nodes.values():
+            await node.store.put_chunk(page_id, upload_id, key, page)
+
+    return restore
+
+
+@scenario(WorldOptions(caps=SMALL_MANIFESTS), faults=("rot",))
+async def accepted_loss_lets_collection_go_on(stage: Stage) -> None:
+    """No node can read a file's list of chunks. Once that loss is accepted, garbage is collected. Collection waits
+    again for a second such file, whose chunks have only a deleted twin's references. Both are whole when their lists
+    return."""
+    stop_jobs(stage, "walk", "anti-entropy")
+    for path, value in (("accepted", "a"), ("awaited", "b"), ("twin", "b")):
+        expect(await stage.put("n1", path, value, MIDDLE), "a write fails")
+    expect(await stage.put("n1", "garbage", "c", CHUNK_SIZE_BYTES), "a write fails")
+    await asyncio.sleep(1.0)
+    stores, garbage_id = [node.store for node in stage.world.nodes.values()], _reference_of(stage, "garbage")[0]
+    restore_accepted = await _damage_a_page(stage, "accepted")
+    await stage.client.ask("n2", lambda services: services.loss_search.page("", 10, accepts=True))
+    expect(await stage.client.delete("n1", Target("demo", "garbage")), "a delete fails")
+    await asyncio.sleep(COLLECTED_S)
+    expect(all(one.chunk_state(garbage_id) == "missing" for one in stores), "collection waits for an accepted loss")
+
+    upload_id = _reference_of(stage, "awaited")[1]
+    for store in stores:
+        references = await store.scan_references(b"", 100)
+        await asyncio.gather(
+            *(store.drop_reference(one, keeps_last=True) for one in references if one.upload_id == upload_id)
+        )
+    restore_awaited = await _damage_a_page(stage, "awaited")
+    expect(await stage.client.delete("n1", Target("demo", "twin")), "a delete fails")
+    await asyncio.sleep(COLLECTED_S)
+    await restore_accepted()
+    await restore_awaited()
+    for path in ("accepted", "awaited"):
+        expect(await stage.get("n3", path), f"chunks of {path} were collected while its list could not be read")
+        expect(await stage.client.delete("n1", Target("demo", path)), "a delete fails")
+    resume_jobs(stage)

@@ -5,7 +5,7 @@ import math
 import msgspec
 
 from dynafs.errors import DynafsError
-from dynafs.healing import manifest_scan, shared_pass
+from dynafs.healing import manifest_scan, shared_pass, use_reader
 from dynafs.healing.manifest_scan import ManifestScan
 from dynafs.healing.scan_schedule import ScanSchedule
 from dynafs.healing.shared_pass import SharedPass
@@ -72,7 +72,14 @@ async def _no_uses(*arguments):
     yield []
 
 
+def _always_accepted(*arguments):
+    """Take a list of chunks that cannot be read for an empty one, without an operator's word."""
+    return True
+
+
 SCAN_PLANTS = {
+    "accepted-loss-awaited": [(use_reader, "is_accepted", _ignore)],
+    "every-loss-accepted": [(use_reader, "is_accepted", _always_accepted)],
     "scan-not-announced": [(ScanSchedule, "_announce", _skip)],
     "pass-begins-with-first-request": [(ScanSchedule, "wait_to_read", _skip)],
     "pass-waits-for-ever": [(shared_pass, "PATIENCE_SLACKS", math.inf)],
