@@ -14,8 +14,10 @@ from dynafs.sim.assembling import begin_upload, complete_upload, put_part
 from dynafs.sim.client import PATIENCE_S, SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.quorums.older_release import read_one_owner, take_for_older
+from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.ring import CHANGE_MAX_S, change, see_all, settled
 from dynafs.sim.scenarios.stage import LARGE, MIDDLE, SMALL, Stage, expect, resume_jobs, scenario, stop_jobs, until
+from dynafs.wire.messages.records import StoreRecord
 
 #: One node with one copy, and two that wait to join.
 HOME = WorldOptions(founders=1, n=1, r=1, w=1, partitions=8)
@@ -35,6 +37,11 @@ async def fill(stage: Stage) -> dict[str, str]:
     stop_jobs(stage, "anti-entropy", "walk", "handoff")
     await asyncio.sleep(2.0)
     return expected
+
+
+def _store_no_records(stage: Stage, *nodes: str) -> Obstacle:
+    """These nodes still answer the read before a write, which needs a majority whatever W is."""
+    return Obstacle(stage, "fails", lambda node, request: node in nodes and isinstance(request, StoreRecord))
 
 
 @asynccontextmanager
@@ -184,8 +191,9 @@ async def copies_are_raised_twice(stage: Stage) -> None:
         await settled(stage)
     world.kill("n1")
     await see_all(stage, expected, "without the founder")
-    world.kill("n2")
+    obstacle = _store_no_records(stage, "n2")
     expect(not await stage.client.put("n3", target, "c", SMALL), "two of four owners confirmed a write")
+    obstacle.lift()
     resume_jobs(stage)
 
 
@@ -207,8 +215,11 @@ async def uploads_span_raising_copies(stage: Stage) -> None:
     expect(all(await creations), "a bucket cannot be created while the change begins")
     await settled(stage)
     expect(not early.done() and await early, "an upload does not outlast the change")
-    world.partition(["n1"], ["n2", "n3"])
+    obstacle = _store_no_records(stage, "n2", "n3")
     expect(not await late, "one of three owners confirmed an upload")
+    world.partition(["n1"], ["n2", "n3"])
+    obstacle.lift()
+    await asyncio.sleep(5.0)
     expect(await stage.get("n2", "early"), "an upload that spanned the change needs the founder")
     complete = partial(complete_upload, upload_id=upload_id, target=parted)
     expect(await client.write("n2", parted, "p", complete), "a multipart upload from before needs the founder")
