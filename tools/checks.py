@@ -43,6 +43,7 @@ TYPED_TOOLS = (
     "tools/bench/page_cost.py",
     "tools/bench/policies.py",
     "tools/bench/sessions.py",
+    "tools/bench/shared",
     "tools/bench/versions.py",
     "tools/clients/programs/encryption.py",
     "tools/clients/programs/mc.py",

@@ -54,6 +54,11 @@ def peak_resident_bytes(pid: int) -> int:
     return _status_bytes(pid, "VmHWM:")
 
 
+def reset_peak_resident(pid: int) -> None:
+    """Lower the high-water mark to what the process holds now."""
+    Path(f"/proc/{pid}/clear_refs").write_text("5")
+
+
 def resident_bytes(pid: int) -> int:
     """Return a process's resident memory."""
     return _status_bytes(pid, "VmRSS:")

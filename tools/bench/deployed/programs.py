@@ -25,7 +25,7 @@ _ALL = Client(
         *(package for name in ("mc", "rclone", "s5cmd") for package in CLIENTS[name].conda),
         *("restic>=0.18", "minio-server", "seaweedfs"),
     ),
-    programs={"wrk": "wrk", "nginx": "nginx", "openssl": "openssl", "ip": "iproute2"},
+    programs={"wrk": "wrk", "nginx": "nginx", "openssl": "openssl", "ip": "iproute2", "curl": "curl"},
 )
 T = TypeVar("T")
 

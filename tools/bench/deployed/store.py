@@ -19,7 +19,7 @@ from tools.bench import minio_cluster
 from tools.bench.deployed.programs import retried, run
 from tools.bench.machine import KIB
 from tools.bench.peers.results import CaseFailed
-from tools.bench.s3_requests import BUCKET, REGION
+from tools.bench.s3_requests import BUCKET, REGION, Signer
 from tools.faults.setup.hosts import SUBNET
 
 #: Of the nodes. They exist only in the network namespace.
@@ -33,6 +33,8 @@ class Site(NamedTuple):
     work: Path
     path: str
     nodes: int
+    #: where nginx listens
+    proxy_host: str
 
     @property
     def certificate(self) -> Path:
@@ -76,6 +78,10 @@ class Store(ABC):
     def start_nodes(self) -> tuple[str, list[int]]:
         """Return the host of the first node, and the S3 ports of all."""
 
+    def add_key(self, signer: Signer) -> None:
+        """Create another user's key, which may read and write the bucket."""
+        raise CaseFailed(f"the key {signer.key_id} cannot be added to {self.name}")
+
     def loop_pids(self) -> list[int]:
         """Return the processes whose first thread runs an event loop of dynafs."""
         return []
@@ -100,7 +106,7 @@ class Store(ABC):
         self.url = f"{self.scheme}://{host}:{ports[0]}"
         small = os.urandom(4 * KIB)
         retried(self._create_bucket, self.check_running)
-        retried(partial(self.request, "PUT", self._signed("PUT", "/small"), small), self.check_running)
+        retried(partial(self.request, "PUT", self.signed("PUT", "/small"), small), self.check_running)
         for port in ports:
             self._wait_for_object(f"{self.scheme}://{host}:{port}" if is_proxied else self.url, small)
         if is_proxied:
@@ -108,12 +114,12 @@ class Store(ABC):
 
     def _wait_for_object(self, url: str, small: bytes) -> None:
         self.url = url
-        if retried(partial(self.request, "GET", self._signed("GET", "/small")), self.check_running) != small:
+        if retried(partial(self.request, "GET", self.signed("GET", "/small")), self.check_running) != small:
             raise CaseFailed("an object came back with other bytes")
 
     def _create_bucket(self) -> None:
         try:
-            self.request("PUT", self._signed("PUT", ""))
+            self.request("PUT", self.signed("PUT", ""))
         except urllib.error.HTTPError as error:
             if error.code != HTTPStatus.CONFLICT:
                 raise
@@ -121,15 +127,17 @@ class Store(ABC):
     def _start_nginx(self, ports: list[int]) -> str:
         """Run the manual's configuration with a certificate; return its URL."""
         own = free_port()
+        address = f"{self.site.proxy_host}:{own}"
         text = printed("nginx", [own, *(ports * 3)[:3]], [free_port() for _ in range(4)])
         files = f'ssl_certificate "{self.site.certificate}"; ssl_certificate_key "{self.site.key}"'
         tls = f"ssl; ssl_protocols TLSv1.3; {files}"
-        (self.folder / "site.conf").write_text(text.replace(f":{own};", f":{own} {tls};"))
-        (self.folder / "nginx.conf").write_text(NGINX_MAIN)
+        (self.folder / "site.conf").write_text(text.replace(f"127.0.0.1:{own};", f"{address} {tls};"))
+        # s5cmd alone opens 256 connections, and nginx one more for each.
+        (self.folder / "nginx.conf").write_text(NGINX_MAIN.replace("events {}", "events { worker_connections 1000; }"))
         # The namespace has no other user for workers.
         options = ["-c", "nginx.conf", "-e", "stderr", "-g", "master_process off; user root;"]
         self.spawn("nginx", ["nginx", "-p", str(self.folder), *options])
-        return f"https://127.0.0.1:{own}"
+        return f"https://{address}"
 
     def spawn(self, name: str, words: Sequence[str], variables: Mapping[str, str] | None = None) -> None:
         with (self.folder / f"{name}.log").open("ab") as log:
@@ -170,8 +178,9 @@ class Store(ABC):
         with opener.open(urllib.request.Request(url, body, headers, method=method), timeout=REQUEST_S_MAX) as response:
             return bytes(response.read())
 
-    def _signed(self, method: str, target: str) -> str:
-        return self.signer._replace(is_presigned=True).sign(method, f"{self.url}/{BUCKET}{target}")[0]
+    def signed(self, method: str, target: str, signer: Signer | None = None) -> str:
+        """Return a presigned URL. target: what follows the bucket's name."""
+        return (signer or self.signer)._replace(is_presigned=True).sign(method, f"{self.url}/{BUCKET}{target}")[0]
 
     def client_environment(self, prefix: str) -> dict[str, str]:
         """Return the variables that lead all clients to a prefix in this store. They tune nothing."""
@@ -181,7 +190,7 @@ class Store(ABC):
         return {
             **self.environment,
             "AT": f"{BUCKET}/{prefix}",
-            "SMALL_URL": self._signed("GET", "/small"),
+            "SMALL_URL": self.signed("GET", "/small"),
             "AWS_ACCESS_KEY_ID": key_id,
             "AWS_SECRET_ACCESS_KEY": secret,
             "AWS_REGION": REGION,

@@ -11,7 +11,7 @@ from tools.bench import minio_cluster
 from tools.bench.deployed.programs import retried, run
 from tools.bench.deployed.store import HOSTS, Site, Store
 from tools.bench.peers.single_nodes import DYNAFS_S3_PORT, SeaweedFSCommand
-from tools.bench.s3_requests import Signer
+from tools.bench.s3_requests import BUCKET, Signer
 
 DYNAFS = (sys.executable, "-P", "-m", "dynafs")
 #: Before --port-offset.
@@ -86,6 +86,13 @@ class Dynafs(Store):
         self.terminate()
         self.kill()
 
+    def add_key(self, signer: Signer) -> None:
+        (self.folder / "secret").touch(0o600)
+        (self.folder / "secret").write_text(signer.secret)
+        self._command(
+            f"key create {signer.key_id} --id {signer.key_id} --secret-file secret --allow {BUCKET}=read,write"
+        )
+
     def loop_pids(self) -> list[int]:
         return self.pids()
 
@@ -113,6 +120,14 @@ class MinIO(Store):
             words = ["minio", "server", *tls, "--address", f":{port}", *drives]
             self.spawn(f"n{node}", words, minio_cluster.environment(self.folder))
         return HOSTS[0], ports
+
+    def add_key(self, signer: Signer) -> None:
+        for line in (
+            f"user add s {signer.key_id} {signer.secret}",
+            f"policy attach s readwrite --user {signer.key_id}",
+        ):
+            words = ["mc", "admin", *line.split()]
+            retried(partial(run, words, self.client_environment(""), self.folder), self.check_running)
 
 
 class SeaweedFS(Store):

@@ -57,7 +57,7 @@ class Turns:
         with self._noting_failure(f"the start of {store.name}"):
             store.stop()
             store.start(is_proxied=is_proxied)
-            _settle(store)
+            settle(store)
             self._report(f"{store.name} serves at {store.url}")
             return store
         store.kill()
@@ -100,7 +100,7 @@ class Turns:
             turn.fast_share = (now[0] - counts[0]) / max(now[1] - counts[1], 1)
         self._shell(job.check, environment)
         if job.uploads:
-            _settle(store)
+            settle(store)
         store.check_running()
         peaks = self._results.peak_mib
         peaks[store.name] = max(peaks.get(store.name, 0), *(peak_resident_bytes(pid) // MIB for pid in store.pids()))
@@ -133,9 +133,9 @@ def _clocks(store: Store) -> list[float]:
     return [time.monotonic(), cpu_s(store.pids()), *(main_thread_s([pid]) for pid in store.loop_pids())]
 
 
-def _settle(store: Store) -> None:
+def settle(store: Store, wait_s_max: float = SETTLE_S_MAX) -> None:
     """Wait for the work that a store has left, which would slow the next one's turn."""
-    for _ in range(round(SETTLE_S_MAX / IDLE_S)):
+    for _ in range(round(wait_s_max / IDLE_S)):
         before_s = cpu_s(store.pids())
         time.sleep(IDLE_S)
         if cpu_s(store.pids()) - before_s < IDLE_SHARE * IDLE_S:

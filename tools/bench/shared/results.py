@@ -1,0 +1,111 @@
+"""The figures of a run, and their table."""
+
+from collections.abc import Sequence
+from math import ceil
+from statistics import median
+
+import msgspec
+
+from tools.bench.shared.neighbours import NEIGHBOURS
+
+TITLES = ("up s", "down s", "GET ms", "p99", "PUT ms", "p99", "its rate", "keeps", "errors", "MiB", "÷ minio")
+WIDTHS = (6, 6, 6, 7, 6, 7, 12, 5, 6, 4, 7)
+P99_REQUESTS_MIN = 100
+
+
+class Transfer(msgspec.Struct):
+    """If it was cut off, its time is an estimate."""
+
+    time_s: float
+    is_cut_off: bool = False
+
+
+class Rates(msgspec.Struct):
+    """A neighbour's units of work per second, and the share of its requests that failed."""
+
+    alone: float
+    beside: float
+    error_share: float | None = None
+
+
+class Turn(msgspec.Struct):
+    """One neighbour at one store. peak_mib: of the largest node."""
+
+    gets_ms: list[float]
+    puts_ms: list[float]
+    down: Transfer
+    up: Transfer
+    peak_mib: int
+    rates: Rates | None = None
+
+
+class Results(msgspec.Struct):
+    """What --json writes."""
+
+    #: the machine, the options, and the versions of programs
+    setting: dict[str, object]
+    #: {neighbour: {store: a turn for each round that did not fail}}
+    turns: dict[str, dict[str, list[Turn]]] = {}
+    failures: list[str] = []
+
+
+def markdown(results: Results) -> str:
+    """Return one table, with a row for each neighbour and store."""
+    lines = [", ".join(f"{name} {value}" for name, value in results.setting.items()), "", heading()]
+    for neighbour, stores in results.turns.items():
+        for store, turns in stores.items():
+            lines.append(row(neighbour, store, turns, () if store == "minio" else stores.get("minio", ())))
+    return "\n".join(lines)
+
+
+def heading() -> str:
+    """Return the first two lines of a table."""
+    return _line("neighbour", "store", TITLES) + "\n" + _line("---", "---", ["---:"] * len(TITLES))
+
+
+def row(neighbour: str, store: str, turns: Sequence[Turn], minio: Sequence[Turn] = ()) -> str:
+    """Return the line for some turns. minio: the turns to compare them with."""
+    if not turns:
+        return _line(neighbour, store, ["failed", *["-"] * (len(TITLES) - 1)])
+    up_s, down_s, get_ms, put_ms = medians = _medians(turns)
+    cells = [
+        "~" * any(turn.up.is_cut_off for turn in turns) + f"{up_s:.2f}",
+        "~" * any(turn.down.is_cut_off for turn in turns) + f"{down_s:.2f}",
+        f"{get_ms:.1f}",
+        _p99([one for turn in turns for one in turn.gets_ms]),
+        f"{put_ms:.1f}",
+        _p99([one for turn in turns for one in turn.puts_ms]),
+        *_rate_cells([turn.rates for turn in turns if turn.rates], NEIGHBOURS[neighbour].unit),
+        str(max(turn.peak_mib for turn in turns)),
+        f"{max(own / other for own, other in zip(medians, _medians(minio), strict=True)):.2f}" if minio else "-",
+    ]
+    return _line(neighbour, store, cells)
+
+
+def _medians(turns: Sequence[Turn]) -> tuple[float, float, float, float]:
+    return (
+        median(turn.up.time_s for turn in turns),
+        median(turn.down.time_s for turn in turns),
+        median(one for turn in turns for one in turn.gets_ms),
+        median(one for turn in turns for one in turn.puts_ms),
+    )
+
+
+def _p99(times_ms: Sequence[float]) -> str:
+    return f"{sorted(times_ms)[ceil(0.99 * len(times_ms)) - 1]:.1f}" + "*" * (len(times_ms) < P99_REQUESTS_MIN)
+
+
+def _rate_cells(rates: Sequence[Rates], unit: str) -> list[str]:
+    if not rates:
+        return ["-"] * 3
+    errors = [one.error_share for one in rates if one.error_share is not None]
+    return [
+        f"{median(one.beside for one in rates):.0f} {unit}/s",
+        f"{100 * median(one.beside / one.alone for one in rates):.0f} %",
+        f"{ceil(100 * max(errors))} %" if errors else "-",
+    ]
+
+
+def _line(neighbour: str, store: str, cells: Sequence[str]) -> str:
+    figures = " | ".join(cell.rjust(width) for cell, width in zip(cells, WIDTHS, strict=True))
+    return f"| {neighbour:<18} | {store:<12} | {figures} |"

@@ -1,0 +1,122 @@
+"""The course of a run: the stores take turns with each neighbour, and a failure costs only its own figures."""
+
+import os
+import sys
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+from functools import partial
+from http.client import HTTPException
+from pathlib import Path
+from typing import NamedTuple
+
+from tools.bench.deployed.jobs import renew
+from tools.bench.deployed.store import Store
+from tools.bench.deployed.turns import settle
+from tools.bench.machine import MIB, peak_resident_bytes, reset_peak_resident
+from tools.bench.peers.results import CaseFailed
+from tools.bench.shared.client import TRANSFER_BYTES, Client
+from tools.bench.shared.load import Load
+from tools.bench.shared.neighbours import NEIGHBOURS, Neighbour, provide
+from tools.bench.shared.results import Rates, Results, Turn, heading, row
+from tools.checkout import ROOT
+
+WARM_UP_S = 0.5
+#: A store may go on with a bulk delete after its client has gone.
+SETTLE_S_MAX = 15
+
+
+class Options(NamedTuple):
+    """seconds: of the neighbour alone, and of each kind of small request."""
+
+    rounds: int
+    seconds: float
+    is_same_client: bool
+    is_proxied: bool
+
+
+class Turns:
+    """Adds figures and failures to the results as they come. files: the clients' folder."""
+
+    def __init__(self, results: Results, files: Path, options: Options) -> None:
+        self._results, self._files, self._options = results, files, options
+
+    def run(self, stores: Sequence[Store], neighbours: Sequence[str]) -> None:
+        """Start the stores with only the objects that these neighbours need, and measure."""
+        needs = {NEIGHBOURS[name].needs for name in neighbours}
+        if "tree" in needs:
+            renew(self._files, "tree", 1)
+        self._renew_upload()
+        try:
+            with ThreadPoolExecutor(len(stores)) as threads:
+                clients = list(filter(None, threads.map(partial(self._start, needs=needs), stores)))
+            print(heading(), file=sys.stderr)
+            for name in neighbours:
+                self._results.turns[name] = {store.name: [] for store in stores}
+                for number in range(self._options.rounds):
+                    self._round(clients[:: -1 if number % 2 else 1], name)
+        finally:
+            for store in stores:
+                store.kill()
+
+    def _renew_upload(self) -> None:
+        """dynafs would not store the same bytes twice."""
+        (self._files / "up").write_bytes(os.urandom(TRANSFER_BYTES))
+
+    def _start(self, store: Store, needs: set[str]) -> Client | None:
+        with self._noting_failure(f"the start of {store.name}"):
+            store.start(is_proxied=self._options.is_proxied)
+            client = Client(store, self._files, is_same=self._options.is_same_client)
+            client.prepare()
+            provide(store, needs, self._files)
+            settle(store)
+            return client
+        store.kill()
+        return None
+
+    def _round(self, clients: Sequence[Client], name: str) -> None:
+        self._renew_upload()
+        for client in clients:
+            store = client.store
+            with self._noting_failure(f"{name} at {store.name}"):
+                try:
+                    turn = self._turn(client, NEIGHBOURS[name])
+                finally:
+                    store.check_running()
+                    settle(store, SETTLE_S_MAX)
+                self._results.turns[name][store.name].append(turn)
+                print(row(name, store.name, [turn]), file=sys.stderr)
+
+    def _turn(self, client: Client, neighbour: Neighbour) -> Turn:
+        os.sync()
+        for pid in client.store.pids():
+            reset_peak_resident(pid)
+        if neighbour.command is None:
+            return self._measure(client)
+        environment = client.store.client_environment("tree") | {"PYTHONPATH": str(ROOT)}
+        with closing(Load(neighbour.command(client.store, client.signer), environment, self._files)) as load:
+            warm = load.mark(WARM_UP_S, 2 * neighbour.burst)
+            joined = load.mark(self._options.seconds, warm.units + 2 * neighbour.burst)
+            turn = self._measure(client)
+            turn.rates = Rates(joined.rate_since(warm), load.mark().rate_since(joined), load.finish())
+        if (turn.rates.error_share == 1) != neighbour.is_refused:
+            raise CaseFailed(f"{turn.rates.error_share:.1%} of the neighbour's requests failed")
+        return turn
+
+    def _measure(self, client: Client) -> Turn:
+        """The upload comes last, because it leaves work behind."""
+        return Turn(
+            gets_ms=client.latencies_ms("GET", self._options.seconds),
+            puts_ms=client.latencies_ms("PUT", self._options.seconds),
+            down=client.download(),
+            up=client.upload(),
+            peak_mib=max(map(peak_resident_bytes, client.store.pids())) // MIB,
+        )
+
+    @contextmanager
+    def _noting_failure(self, what: str) -> Iterator[None]:
+        try:
+            yield
+        except (CaseFailed, OSError, HTTPException) as error:
+            self._results.failures.append(f"{what}: {error}")
+            print(f"failed: {what}: {error}", file=sys.stderr)
