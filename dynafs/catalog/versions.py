@@ -90,11 +90,11 @@ class Seek(NamedTuple):
         return limit - 1 if self.has_head else limit
 
     def rows(self, limit: int) -> PathRange:
-        """Return the range of rows that holds `limit` of them, even if the head's note removes one."""
-        has_note = self.head.history is not None and self.head.history.note is not None
+        """Return the range of rows that holds `limit` of them, even if the head's note removes some."""
+        note = None if self.head.history is None else self.head.history.note
         prefix = f"{self.path}\0"
         after = (prefix + max(self.after_id, self.head.internal_id)).encode()
-        return PathRange(prefix, "", after, limit + 1 if has_note else limit)
+        return PathRange(prefix, "", after, limit if note is None else limit + len(note.row_ids))
 
     def versions(self, rows: Iterable[Version] = ()) -> list[ListedVersion]:
         """Return the current version if it is one of them, and those in some rows of their range."""

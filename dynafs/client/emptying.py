@@ -19,7 +19,7 @@ from dynafs.files.history.ids import NULL_ID
 
 T = TypeVar("T")
 
-#: Versions of one file in a request. A node removes them one after the other, and the response waits for all.
+#: Versions of one file in a request. Older nodes remove them one by one, and the response waits for all.
 FILE_VERSIONS_MAX = 16
 
 

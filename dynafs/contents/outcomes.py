@@ -34,7 +34,7 @@ from blake3 import blake3
 from dynafs.causality import Stamp
 from dynafs.config.time_limits import TimeLimits
 from dynafs.coordinator.commit import UNSTAMPED, Committer
-from dynafs.coordinator.forwarding import Receipt
+from dynafs.coordinator.forwarding import Receipt, may_be_written
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import (
     DynafsError,
@@ -43,7 +43,7 @@ from dynafs.errors import (
     PreconditionFailed,
     RequestUnderWay,
 )
-from dynafs.events.announcer import Announcer, Cause, durable, may_be_written
+from dynafs.events.announcer import Announcer, Cause, durable
 from dynafs.files import FileName, Version, VersionKind
 from dynafs.files.version import ENCRYPTED_CHECKSUMS_FIELD, etag_of
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition

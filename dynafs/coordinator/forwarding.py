@@ -36,7 +36,7 @@ from dynafs.errors import (
     WriteQuorumLost,
     failure_code,
 )
-from dynafs.files.history.changes import Add, Change
+from dynafs.files.history.changes import HeadChange, PurgeMany
 from dynafs.files.version import Version
 from dynafs.files.write_condition import WriteCondition
 from dynafs.membership.cluster import Cluster
@@ -44,7 +44,7 @@ from dynafs.ports import Answer, Clock
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring import file_hash
 from dynafs.wire.messages.records import CommitChange, CommitIf, CommitReply, CommitVersion
-from dynafs.wire.records import decode_version, encode_change, encode_version
+from dynafs.wire.records import decode_removed, decode_version, encode_change, encode_removed, encode_version
 
 COMMIT_ID_SIZE_BYTES = 16
 #: Concurrent versions that a file may have; a client then has to resolve them before it can add another.
@@ -68,10 +68,23 @@ _REFUSALS: dict[str, Callable[..., DynafsError]] = {
 
 
 class Receipt(NamedTuple):
-    """An acknowledged write: its version, and the nodes that had stored it durably by then."""
+    """An acknowledged write: its version, and the nodes that had stored it durably by then. others: further
+    versions that a `PurgeMany` has removed."""
 
     version: Version
     stored_on: list[str]
+    others: Sequence[Version] = ()
+
+
+class LeftOut(Exception):
+    """A batch has not removed this version (`bulk.purges`). It is no DynafsError, because it is no outcome yet."""
+
+
+def may_be_written(error: BaseException) -> bool:
+    """Return whether a write that ended with this error or cancellation may take effect."""
+    if isinstance(error, WriteQuorumLost):
+        return error.outcome != "not_written"
+    return isinstance(error, OutcomeUnknown) or not isinstance(error, DynafsError | LeftOut)
 
 
 class CommitRequest(NamedTuple):
@@ -90,7 +103,7 @@ class ChangeRequest(NamedTuple):
     try_here: applies it at this node unless other changes are in the way; None leaves it to the preferred owner."""
 
     key: bytes
-    change: Add | Change
+    change: HeadChange
     policy: QuorumPolicy
     decide_here: Callable[[], Awaitable[Receipt]]
     try_here: Callable[[], Awaitable[Receipt]] | None = None
@@ -177,6 +190,9 @@ class CommitForwarder:
         if isinstance(commit, ChangeRequest) and node == self._cluster.me:
             return await commit.decide_here()
         answer = await self._cluster.call(node, *self._encoded(commit), timeout_s=self._cluster.limits.forwarding_s)
+        if isinstance(commit, ChangeRequest) and isinstance(commit.change, PurgeMany):
+            first, *others = decode_removed(answer.body)
+            return Receipt(first, answer.message.stored_on, others)
         if isinstance(commit, ChangeRequest) or answer.body:
             return Receipt(decode_version(answer.body), answer.message.stored_on)
         stamped = msgspec.structs.replace(commit.draft, stamp=Stamp(*answer.message.stamp))
@@ -218,7 +234,17 @@ def answer_of(receipt: Receipt) -> Answer[CommitReply]:
     reply = CommitReply(version.stamp, receipt.stored_on)
     if version.history is None:
         return Answer(reply)
-    return Answer(reply, encode_version(msgspec.structs.replace(version, inline=None, manifest=None, lineage=None)))
+    return Answer(reply, encode_version(_without_contents(version)))
+
+
+def answer_of_batch(receipt: Receipt) -> Answer[CommitReply]:
+    """Return the reply to a forwarded `PurgeMany`."""
+    removed = [_without_contents(one) for one in (receipt.version, *receipt.others)]
+    return Answer(CommitReply(receipt.version.stamp, receipt.stored_on), encode_removed(removed))
+
+
+def _without_contents(version: Version) -> Version:
+    return msgspec.structs.replace(version, inline=None, manifest=None, lineage=None)
 
 
 def _remote_error(error: PeerRefused, policy: QuorumPolicy) -> DynafsError:

@@ -7,8 +7,8 @@ from typing import NamedTuple
 from dynafs.catalog.notifications import BucketNotifications
 from dynafs.causality.stamp import hybrid_time
 from dynafs.config.time_limits import TimeLimits
-from dynafs.coordinator.forwarding import Receipt
-from dynafs.errors import DynafsError, NotFound, OutcomeUnknown, StoreFull, WriteQuorumLost
+from dynafs.coordinator.forwarding import Receipt, may_be_written
+from dynafs.errors import DynafsError, NotFound, StoreFull, WriteQuorumLost
 from dynafs.events.courier import Courier
 from dynafs.events.event import Actor, Event
 from dynafs.events.feed import EventFeed
@@ -174,10 +174,3 @@ async def durable(stored: Sequence[Stored]) -> None:
     for one in stored:
         if (lost := await one) is not None:
             raise WriteQuorumLost(lost.needed, lost.answered, lost.failures)
-
-
-def may_be_written(error: BaseException) -> bool:
-    """Return whether a write that ended with this error or cancellation may take effect."""
-    if isinstance(error, WriteQuorumLost):
-        return error.outcome != "not_written"
-    return isinstance(error, OutcomeUnknown) or not isinstance(error, DynafsError)

@@ -124,11 +124,12 @@ class BucketPass:
     async def _delete_all(self, what: str, pages: _Pages) -> AsyncIterator[str]:
         """Yield the paths up to which all is done."""
         waves, waited = self._waves, 0
+        is_purge = what == "versions"
         # A version is due by the newer ones in its listing, which no delete checks, and a user may remove those.
-        pages_max = 1 if what == "versions" else WAITING_PAGES_MAX
+        pages_max = 1 if is_purge else WAITING_PAGES_MAX
         async for items, path in pages:
             due = await self._due_of(items)
-            waves.add([Deletion(one.name.key, partial(self._try, what, one), one.weight) for one in due])
+            waves.add([Deletion(one.name.key, partial(self._try, what, one), one.weight, is_purge) for one in due])
             await self._pace.end_page(len(due))
             waited += 1
             while waves.is_full or waves.count > (WAITING_MAX if waited < pages_max else 0):

@@ -15,6 +15,7 @@ from dynafs.events.announcer import Announcement, Announcer, Cause, durable
 from dynafs.events.event import Actor, FindActor
 from dynafs.files import FileName, Version
 from dynafs.files.history.changes import Purge
+from dynafs.files.history.ids import ID_PATTERN
 from dynafs.files.notifications import DELETE
 from dynafs.gateway.files import FileGateway
 from dynafs.gateway.requests import NO_OVERRIDE, QuorumOverride, Write
@@ -42,6 +43,11 @@ class DeletionEntry(Protocol):
         """As the client has sent it."""
         ...
 
+    @property
+    def version_id(self) -> str | None:
+        """As the client has sent it, None without one."""
+        ...
+
     async def admit(self) -> Write | Removal:
         """Authorize the entry, and return what it asks for; its quorum is that of the request. Raises DynafsError."""
         ...
@@ -51,7 +57,7 @@ class DeletionEntry(Protocol):
         ...
 
 
-#: {key: an entry that is admitted and has not ended, and what it asks for}
+#: {its `_slot`: an entry that is admitted and has not ended, and what it asks for}
 _Left = dict[bytes, tuple[DeletionEntry, Write | Removal]]
 
 
@@ -72,7 +78,7 @@ class DeletionGateway:
     async def delete_many(
         self, bucket: str, entries: Sequence[DeletionEntry], override: QuorumOverride = NO_OVERRIDE
     ) -> bool:
-        """Carry out all entries, those with the same path in their order. Return whether the bucket is available.
+        """Carry out all entries, those with the same path as if in their order. Return whether the bucket is available.
 
         Raises NotFound for a missing bucket, PolicyRefused and ReadQuorumLost, before anything is deleted.
         """
@@ -80,10 +86,10 @@ class DeletionGateway:
         waves = Waves(self._bulk)
         for some in _in_turns(entries):
             admitted = await gather_bounded(map(_admit, some), min(len(some), DELETES_AT_ONCE))
-            left = {wanted.name.key: (entry, wanted) for entry, wanted in zip(some, admitted, strict=True) if wanted}
+            left = {_slot(wanted): (entry, wanted) for entry, wanted in zip(some, admitted, strict=True) if wanted}
             try:
                 await self._delete_batches(bucket, left, quorum)
-                await waves.run_all([Deletion(key, partial(self._delete_one, key, left, override)) for key in left])
+                await waves.run_all([self._deletion(slot, left, override) for slot in left])
             finally:
                 # Only after an interruption. The audit log has no other record of which files may be gone.
                 for entry, _ in left.values():
@@ -138,23 +144,40 @@ class DeletionGateway:
                 outcomes[key] = error
         return {key: outcome for key, outcome in outcomes.items() if not isinstance(outcome, NotFound)}
 
-    async def _delete_one(self, key: bytes, left: _Left, override: QuorumOverride) -> None:
+    def _deletion(self, slot: bytes, left: _Left, override: QuorumOverride) -> Deletion:
+        wanted, run = left[slot][1], partial(self._delete_one, slot, left, override)
+        return Deletion(wanted.name.key, run, is_purge=isinstance(wanted, Removal))
+
+    async def _delete_one(self, slot: bytes, left: _Left, override: QuorumOverride) -> None:
         """End one entry, and take it out of `left`."""
         outcome: Version | DynafsError
         try:
-            outcome = await self.delete(left[key][1], override)
+            outcome = await self.delete(left[slot][1], override)
         except DynafsError as error:
             outcome = error
-        left.pop(key)[0].end(outcome)
+        left.pop(slot)[0].end(outcome)
+
+
+def _slot(wanted: Write | Removal) -> bytes:
+    """Return what tells the entries of a turn apart: the key of the file, and the id if a version is removed."""
+    return wanted.name.key + (b"\0" + wanted.purge.version_id.encode() if isinstance(wanted, Removal) else b"")
 
 
 def _in_turns(entries: Sequence[DeletionEntry]) -> list[list[DeletionEntry]]:
-    """Return the first entry of each path, then the second ones, and so on."""
+    """Return the first entry of each path, then the second ones, and so on. Consecutive removals of distinct versions
+    share a turn, because their order does not matter. "null" can be a second name of a version, or mean the file."""
     turns: list[list[DeletionEntry]] = []
     counts = Counter[str]()
+    removed: dict[str, set[str]] = {}
     for entry in entries:
-        turn = counts[entry.path]
-        counts[entry.path] += 1
+        version_id, ids = entry.version_id or "", removed.setdefault(entry.path, set())
+        has_id = ID_PATTERN.fullmatch(version_id) is not None
+        if not (has_id and ids) or version_id in ids:
+            counts[entry.path] += 1
+            ids.clear()
+        if has_id:
+            ids.add(version_id)
+        turn = counts[entry.path] - 1
         if turn == len(turns):
             turns.append([])
         turns[turn].append(entry)

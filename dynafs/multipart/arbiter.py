@@ -31,7 +31,7 @@ from dynafs.causality import Stamp
 from dynafs.contents.lease import Lease, LeaseTerms
 from dynafs.contents.outcomes import WATCHED_MAX, Outcomes, RequestKey
 from dynafs.contents.publish import Guard, WriteTarget
-from dynafs.coordinator.forwarding import Receipt
+from dynafs.coordinator.forwarding import Receipt, may_be_written
 from dynafs.coordinator.promised_records import QuorumOf
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import (
@@ -43,7 +43,7 @@ from dynafs.errors import (
     RequestUnderWay,
     WriteQuorumLost,
 )
-from dynafs.events.announcer import Commit, may_be_written
+from dynafs.events.announcer import Commit
 from dynafs.files import Version
 from dynafs.membership.cluster import Cluster
 from dynafs.multipart.upload_records import CommitAttempt, StoredUpload, UploadRecords, UploadSession

@@ -6,8 +6,10 @@ from functools import partial
 
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import DynafsError
-from dynafs.files import Version
+from dynafs.files import FileName, Version
+from dynafs.files.history.changes import Purge
 from dynafs.gateway import Write
+from dynafs.gateway.deletion import Removal
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.plan import Step
 
@@ -16,6 +18,7 @@ class _Entry:
     """See `gateway.deletion.DeletionEntry`."""
 
     outcome: Version | DynafsError
+    version_id = None
 
     def __init__(self, target: Target) -> None:
         self._name, self.path = target.file, target.path
@@ -24,6 +27,23 @@ class _Entry:
         return Write(self._name)
 
     def end(self, outcome: Version | DynafsError) -> None:
+        self.outcome = outcome
+
+
+class PurgeEntry:
+    """The removal of a version; see `gateway.deletion.DeletionEntry`."""
+
+    outcome: Version | DynafsError
+
+    def __init__(self, name: FileName, version_id: str) -> None:
+        self._name, self.path, self.version_id = name, name.path, version_id
+
+    async def admit(self) -> Removal:
+        """Allow it."""
+        return Removal(self._name, Purge(self.version_id))
+
+    def end(self, outcome: Version | DynafsError) -> None:
+        """Keep the outcome."""
         self.outcome = outcome
 
 

@@ -8,14 +8,14 @@ The encoding is canonical (a VersionSet is), so equal records have equal bytes a
 
 from collections.abc import Sequence
 from operator import attrgetter, itemgetter
-from typing import TypeVar
+from typing import Annotated, TypeVar
 
 import msgspec
 from blake3 import blake3
 
 from dynafs.causality import Context
 from dynafs.errors import RemoteProtocolError
-from dynafs.files.history.changes import Add, Change
+from dynafs.files.history.changes import HeadChange
 from dynafs.files.history.fields import History
 from dynafs.files.version import EMPTY, Record, Version, VersionKind
 from dynafs.wire.checksummed import PREFIX_SIZE_BYTES, check_all, payload_of, unwrap, wrap
@@ -83,8 +83,9 @@ _versions_decoder = msgspec.msgpack.Decoder(_Versions)
 _sizes_decoder = msgspec.msgpack.Decoder(tuple[msgspec.Raw, list[_Size]])
 _outlines_decoder = msgspec.msgpack.Decoder(tuple[msgspec.Raw, list[_Outline]])
 _context_decoder = msgspec.msgpack.Decoder(dict[str, int])
+_removed_decoder = msgspec.msgpack.Decoder(Annotated[list[Version], msgspec.Meta(min_length=1)])
 _version_decoder = msgspec.msgpack.Decoder(Version)
-_change_decoder: msgspec.msgpack.Decoder[Add | Change] = msgspec.msgpack.Decoder(Add | Change)
+_change_decoder: msgspec.msgpack.Decoder[HeadChange] = msgspec.msgpack.Decoder(HeadChange)
 #: Positions of the fields that listing rows leave out, their replacement, and the kind of versions with a file.
 _CONTENTS = tuple(Version.__struct_fields__.index(name) for name in ("inline", "manifest"))
 _INLINE, _MANIFEST = _CONTENTS
@@ -240,12 +241,22 @@ def decode_version(data: bytes | bytearray | memoryview) -> Version:
     return _decode(_version_decoder, data)
 
 
-def encode_change(change: Add | Change) -> bytes:
+def encode_removed(versions: Sequence[Version]) -> bytes:
+    """Return the bytes of the versions that a `PurgeMany` has removed, in the format of a record."""
+    return wrap(RECORD_FORMAT, _encoder.encode(list(map(_fields_of, versions))))
+
+
+def decode_removed(data: bytes | bytearray | memoryview) -> list[Version]:
+    """Return at least one version. Raises RemoteProtocolError."""
+    return _decode(_removed_decoder, data)
+
+
+def encode_change(change: HeadChange) -> bytes:
     """Return the bytes of a change of a versioned file, in the format of a record."""
     return wrap(RECORD_FORMAT, _encoder.encode(change))
 
 
-def decode_change(data: bytes) -> Add | Change:
+def decode_change(data: bytes) -> HeadChange:
     """Return the change. Raises RemoteProtocolError if the bytes are damaged or not a change."""
     return _decode(_change_decoder, data)
 

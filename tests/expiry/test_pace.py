@@ -112,18 +112,51 @@ def test_versioned_objects_expire_in_shared_rounds(rule):
     on_cluster(test)()
 
 
+class Entry:
+    def __init__(self, listed):
+        self.path, self.version_id = listed.path, listed.version.version_id
+
+    async def admit(self):
+        return Removal(FileName("demo", self.path), Purge(self.version_id))
+
+    def end(self, outcome):
+        assert outcome.version_id == self.version_id
+
+
+async def long_history(cluster):
+    await cluster.fill_versioned("demo", ["f"])
+    bucket = Bucket(cluster.world)
+    for _ in range(148):
+        await bucket.put("f")
+    return bucket
+
+
+@pytest.mark.parametrize(("node", "order"), [("n1", list), ("n2", reversed), ("n3", list)])
+def test_versions_of_one_object_are_removed_in_batches(node, order):
+    async def test(cluster):
+        bucket = await long_history(cluster)
+        entries = list(map(Entry, order((await bucket.versions())[0])))
+        deletion = cluster.world.nodes[node].services.deletion
+        round_trips, requests = await cost(cluster, deletion.delete_many("demo", entries))
+        assert round_trips < 60
+        assert requests < 150
+        assert (await bucket.versions())[0] == []
+
+    on_cluster(test)()
+
+
+@on_cluster
+async def test_versions_of_one_object_expire_in_batches(cluster):
+    bucket = await long_history(cluster)
+    await set_rule(cluster, noncurrent_days=1)
+    cluster.world.sleep(days=3)
+    round_trips, _ = await cost(cluster, scheduled(cluster, 149))
+    assert round_trips < 65
+    assert len((await bucket.versions())[0]) == 1
+
+
 @on_cluster
 async def test_versions_of_one_request_are_removed_in_shared_rounds(cluster):
-    class Entry:
-        def __init__(self, listed):
-            self.path, self.version_id = listed.path, listed.version.version_id
-
-        async def admit(self):
-            return Removal(FileName("demo", self.path), Purge(self.version_id))
-
-        def end(self, outcome):
-            assert outcome.version_id == self.version_id
-
     await cluster.fill_versioned("demo", paths(150))
     await asyncio.sleep(11)  # changes of objects that another node has just written are forwarded
     entries = list(map(Entry, reversed((await Bucket(cluster.world).versions())[0])))

@@ -47,9 +47,9 @@ async def test_objects_expire_and_versions_are_removed_beside_wire_versions_7_an
 
             await until(have_expired)
             await client.set_versioning("demo", "enabled")
-            stored = [await client.put("demo", path, b"contents") for path in "aabb"]
+            stored = [await client.put("demo", path, b"contents") for path in "aaaabb"]
             results = await client.delete_many("demo", [FileToDelete(one.path, one.version_id) for one in stored])
-            assert [one.status for one in results] == [204] * 4
+            assert [one.status for one in results] == [204] * 6
             assert [one.path async for one in client.list_versions("demo")] == ["kept"]
     finally:
         await nodes.stop()

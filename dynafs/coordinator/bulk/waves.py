@@ -1,19 +1,21 @@
 """Waves: how many deletes run at once.
 
-A wave has one delete each of distinct files. It grows while waves are quick, and shrinks when they take much longer
-than their round trips, so that no request times out behind the others on a slow link or disk.
+A wave has one delete each of distinct files, and fills up with further removals of their versions (`purges`). It grows
+while waves are quick, and shrinks when they take much longer than their round trips, so that no request times out
+behind the others on a slow link or disk.
 """
 
 import asyncio
 import math
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
-from itertools import islice
-from typing import NamedTuple
+from itertools import islice, takewhile
+from typing import NamedTuple, TypeVar
 
 from dynafs.coordinator.batch_delete import BatchDeleter, Chooses, any_file
+from dynafs.coordinator.bulk.purges import PURGES_MAX, PURGES_MIN, PurgeBatch
 from dynafs.coordinator.bulk.shared_rounds import WAVE, SharedRounds
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import DynafsError, StoreError
@@ -22,6 +24,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
 from dynafs.quorum import QuorumPolicy
 from dynafs.timing.latency import PeerLatency
+from dynafs.wire.features import PURGE_BATCHES
 
 #: The weight that a wave may have beside any others, and that of all waves of a node.
 NARROW, WIDTH_MAX = 16, 400
@@ -33,13 +36,17 @@ ROUND_TRIPS = 8
 QUEUED_SHARE = 0.25
 GROWTH_MAX = 4
 
+T = TypeVar("T")
+
 
 class Deletion(NamedTuple):
-    """One delete. run: carries it out, and handles its errors. weight: about the requests that it has in flight."""
+    """One delete. run: carries it out, and handles its errors. weight: about the requests that it has in flight.
+    is_purge: it removes a version, may do so in a batch, and then may be run again."""
 
     key: bytes
     run: Callable[[], Awaitable[None]]
     weight: int = 1
+    is_purge: bool = False
 
 
 class BulkDeleter:
@@ -94,7 +101,7 @@ class BulkDeleter:
 
 
 class Waves:
-    """The deletes of one request or job. Those of one file run in their order."""
+    """The deletes of one request or job. Those of one file run in their order, except within a batch of purges."""
 
     def __init__(self, node: BulkDeleter, width: int = NARROW) -> None:
         """width: the weight of the first wave."""
@@ -135,23 +142,44 @@ class Waves:
         wave, weight = self._take(keys)
         began_s = cluster.loop.time()
         with self._node.sharing(weight):
-            await _together(wave)
+            await _together(self._run_batch(some) if some[1:] else some[0].run() for some in wave)
         wanted_s = ROUND_TRIPS * cluster.longest_round_trip_s() + QUEUED_SHARE * cluster.timeout_s
         self._adapt(weight, (cluster.loop.time() - began_s) / min(wanted_s, cluster.timeout_s))
 
-    def _take(self, keys: Sequence[bytes]) -> tuple[list[Deletion], int]:
-        wave, weight, width = list[Deletion](), 0, min(self._width, self.room)
+    def _take(self, keys: Sequence[bytes]) -> tuple[list[list[Deletion]], int]:
+        """Return the deletes of each file of the next wave, and their weight."""
+        weights, weight, width = dict[bytes, int](), 0, min(self._width, self.room)
         for key in keys:
             if weight >= width:
                 break
-            wave.append(self._waiting[key].popleft())
-            if not self._waiting[key]:
-                del self._waiting[key]
-            weight += wave[-1].weight
+            weights[key] = self._waiting[key][0].weight
             with suppress(StoreError):  # the other owners may do without this one
-                weight += len(self._node.store.latest_record(key)) // WEIGHT_SIZE_BYTES
-        self.count -= len(wave)
+                weights[key] += len(self._node.store.latest_record(key)) // WEIGHT_SIZE_BYTES
+            weight += weights[key]
+        wave = []
+        for key, each in weights.items():
+            waiting = self._waiting[key]
+            count = self._batch_size(waiting, 1 + max(width - weight, 0) // each)
+            wave.append([waiting.popleft() for _ in range(count)])
+            weight += (count - 1) * each
+            self.count -= count
+            if not waiting:
+                del self._waiting[key]
         return wave, weight
+
+    def _batch_size(self, waiting: Iterable[Deletion], room: int) -> int:
+        """Return how many of a file's deletes run together."""
+        count = len(list(takewhile(lambda one: one.is_purge, islice(waiting, min(room, PURGES_MAX)))))
+        return count if count >= PURGES_MIN and self._node.cluster.all_support(PURGE_BATCHES, unknown="old") else 1
+
+    async def _run_batch(self, purges: Sequence[Deletion]) -> None:
+        """Run removals of one file together. Those that are left out go next, one by one."""
+        batch = PurgeBatch(len(purges))
+        _, *have_ended = await _together([batch.decide(), *(batch.attempt(one.run) for one in purges)])
+        for one, has_ended in zip(reversed(purges), reversed(have_ended), strict=True):
+            if not has_ended:
+                self._waiting.setdefault(one.key, deque()).appendleft(one._replace(is_purge=False))
+                self.count += 1
 
     def _adapt(self, weight: int, load: float) -> None:
         """load: the time that a wave of this weight has taken, as a multiple of what it should take."""
@@ -160,10 +188,10 @@ class Waves:
         self._width = max(fitting, min(self._width, NARROW)) if load > 1 else min(max(fitting, self._width), WIDTH_MAX)
 
 
-async def _together(wave: Sequence[Deletion]) -> None:
-    tasks = [asyncio.ensure_future(one.run()) for one in wave]
+async def _together(work: Iterable[Awaitable[T]]) -> list[T]:
+    tasks = [asyncio.ensure_future(one) for one in work]
     try:
-        await asyncio.gather(*tasks)
+        return await asyncio.gather(*tasks)
     finally:
         for task in tasks:
             task.cancel()

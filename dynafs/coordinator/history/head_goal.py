@@ -19,10 +19,11 @@ from dynafs.errors import (
     WriteQuorumLost,
 )
 from dynafs.files import FileName, Version
-from dynafs.files.history.changes import Add, Change, Purge, Recount
+from dynafs.files.history.changes import Add, Change, HeadChange, Purge, PurgeMany, Recount
 from dynafs.files.history.ids import NULL_ID
-from dynafs.files.history.rule import HistoryStep, Rule, adopted, no_version, target_id, without_note
+from dynafs.files.history.rule import HistoryStep, Rule, adopted, no_version, noncurrent_purges, target_id, without_note
 from dynafs.files.versioning import Versioning
+from dynafs.jobs.tasks import gather_bounded
 from dynafs.quorum import QuorumPolicy
 
 
@@ -48,7 +49,7 @@ class HeadGoal(Goal):
         services: HeadServices,
         name: FileName,
         policy: QuorumPolicy,
-        change: Add | Change | None,
+        change: HeadChange | None,
         versioning: Versioning,
         settled: Version | None,
     ) -> None:
@@ -58,8 +59,8 @@ class HeadGoal(Goal):
         self._settled = None if settled is None else settled.stamp
         # A plain write that failed before versioning was turned on must not surface above a head.
         self.exceed(versioning.floor)
-        #: {stamp of an attempt: the version that it adds, amends or removes}
-        self.results: dict[Stamp, Version] = {}
+        #: {stamp of an attempt: the versions that it adds, amends or removes}
+        self.results: dict[Stamp, list[Version]] = {}
         #: why the last attempt left the head alone; true only once the decision has settled that head
         self.refusal: DynafsError | None = None
 
@@ -99,7 +100,7 @@ class HeadGoal(Goal):
             await self._check_replaced(rule, head, step.head)
         if step.archive is not None:
             await self._archive(step.archive, stamp, is_delete=step.head.is_marker)
-        self.results[stamp] = step.result
+        self.results[stamp] = [step.result, *step.others]
         return step.head
 
     async def _check_replaced(self, rule: Rule, head: Version, following: Version) -> None:
@@ -125,11 +126,15 @@ class HeadGoal(Goal):
         from it."""
         return standing.is_held or (standing.version is not None and standing.version.stamp == self._settled)
 
-    async def _changed(self, rule: Rule, head: Version | None, row_id: str, change: Change) -> HistoryStep:
+    async def _changed(self, rule: Rule, head: Version | None, row_id: str, change: Change | PurgeMany) -> HistoryStep:
         name, rows = self._name, self._services.rows
         if isinstance(change, Recount):
             return rule.recount(change, await rows.read(name.row(row_id), self.policy))
         assert head is not None
+        if isinstance(change, PurgeMany):
+            purges = noncurrent_purges(head, change)
+            found = await gather_bounded((rows.version(name, head, one, self.policy) for one in purges), len(purges))
+            return rule.purge_many([(one, purges[one.internal_id]) for one in found if one is not None])
         target = await rows.version(name, head, row_id, self.policy)
         if target is None:
             if change.version_id == NULL_ID:

@@ -12,6 +12,7 @@ from dynafs.files import FileName, Version
 from dynafs.files.history.fields import History
 from dynafs.files.history.rows import is_below, resolve, version_in, with_note
 from dynafs.files.history.rule import no_version
+from dynafs.jobs.tasks import gather_bounded
 from dynafs.quorum import QuorumPolicy
 
 #: Returns the name of the row that follows another one of the same file, None if there is none.
@@ -64,13 +65,17 @@ class Rows:
         return None
 
     async def apply_note(self, name: FileName, history: History, stamp: Stamp, policy: QuorumPolicy) -> None:
-        """Make a row what the note of a head says. stamp: see `store`."""
+        """Make rows what the note of a head says. stamp: see `store`."""
         note = history.note
         assert note is not None
-        row = name.row(note.row_id)
-        before = None if note.is_removed else await self.read(row, policy)
-        if (after := with_note(before, note, history.revision)) is not None:
-            await self.store(row, after, stamp, policy)
+        rows = list(map(name.row, note.row_ids))
+        before = None if note.is_removed else await self.read(rows[0], policy)
+        if (after := with_note(before, note, history.revision)) is None:
+            return
+        if len(rows) == 1:
+            await self.store(rows[0], after, stamp, policy)
+        else:
+            await gather_bounded((self.store(row, after, stamp, policy) for row in rows), len(rows))
 
     async def store(
         self, row: FileName, version: Version, stamp: Stamp, policy: QuorumPolicy, *, is_forced: bool = False

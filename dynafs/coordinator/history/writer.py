@@ -7,6 +7,7 @@ from weakref import WeakValueDictionary
 
 from msgspec.structs import replace
 
+from dynafs.causality import Stamp
 from dynafs.coordinator.commit_gate import CommitGate
 from dynafs.coordinator.conditional_write import Turns
 from dynafs.coordinator.decision import Decider
@@ -18,13 +19,14 @@ from dynafs.errors import (
     DynafsError,
     LockNotEnabled,
     NotFound,
+    OutcomeUnknown,
     Overloaded,
     PreconditionFailed,
     ReadQuorumLost,
     WriteQuorumLost,
 )
 from dynafs.files import FileName, Version
-from dynafs.files.history.changes import Add, Change
+from dynafs.files.history.changes import Add, HeadChange
 from dynafs.files.history.rule import target_id
 from dynafs.files.versioning import UNVERSIONED, Versioning
 from dynafs.ports import Store
@@ -43,7 +45,7 @@ class HistoryWriter:
         self._turns = WeakValueDictionary[bytes, Turns]()
 
     async def write(
-        self, key: bytes, change: Add | Change, policy: QuorumPolicy, gate: CommitGate, *, gives_up: bool = False
+        self, key: bytes, change: HeadChange, policy: QuorumPolicy, gate: CommitGate, *, gives_up: bool = False
     ) -> Receipt:
         """Apply a change to a file that this node owns. gives_up: see `Goal`. Raises what `Committer.change` does."""
         name = FileName.from_key(key)
@@ -55,7 +57,9 @@ class HistoryWriter:
                     raise Overloaded(f"bucket {name.bucket} was replaced by an unversioned one")
                 await self._refuse_early(name, change, policy)
                 receipt = await self._write(name, change, policy, versioning, turns, gives_up=gives_up)
-            if _has_note(turns.found):
+            if receipt.others:
+                await self._finish_batch(name, policy, turns, receipt)
+            elif _has_note(turns.found):
                 # The change has taken effect. If this fails, the next change or the walk finishes the note.
                 with suppress(DynafsError):
                     await self._finish_note(name, policy, turns)
@@ -71,7 +75,7 @@ class HistoryWriter:
         async with self._turns.setdefault(key, Turns()).take(self._services.timeout_s) as turns:
             await self._finish_note(FileName.from_key(key), policy, turns)
 
-    async def _refuse_early(self, name: FileName, change: Add | Change, policy: QuorumPolicy) -> None:
+    async def _refuse_early(self, name: FileName, change: HeadChange, policy: QuorumPolicy) -> None:
         """Refuse a change after a read if the local head rules it out: a promise costs writes to disks."""
         with suppress(NotFound, PreconditionFailed):
             target_id(name, stored_record(self._store.latest_record(name.key)).newest, change)
@@ -84,7 +88,7 @@ class HistoryWriter:
     async def _write(
         self,
         name: FileName,
-        change: Add | Change,
+        change: HeadChange,
         policy: QuorumPolicy,
         versioning: Versioning,
         turns: Turns,
@@ -97,14 +101,23 @@ class HistoryWriter:
             decision = await self._decide(goal, turns)
             head = decision.record.newest
             if decision.is_written and head is not None and head.stamp in goal.results:
-                return Receipt(replace(goal.results[head.stamp], stamp=head.stamp), decision.stored_on)
+                return _receipt(goal.results[head.stamp], head.stamp, decision.stored_on)
             if goal.refusal is not None and not decision.is_written:
                 raise goal.refusal
         raise Overloaded("other nodes keep changing this object")
 
-    async def _finish_note(self, name: FileName, policy: QuorumPolicy, turns: Turns) -> None:
+    async def _finish_batch(self, name: FileName, policy: QuorumPolicy, turns: Turns, receipt: Receipt) -> None:
+        """A batch is acknowledged only when its rows are gone: after a downgrade, its note would remove just one."""
+        try:
+            await self._finish_note(name, policy, turns, above=receipt.others[-1].stamp.time)
+        except DynafsError as error:
+            raise OutcomeUnknown from error
+
+    async def _finish_note(self, name: FileName, policy: QuorumPolicy, turns: Turns, above: int = 0) -> None:
         for _ in self._decisions():
-            await self._decide(HeadGoal(self._services, name, policy, None, UNVERSIONED, turns.found), turns)
+            goal = HeadGoal(self._services, name, policy, None, UNVERSIONED, turns.found)
+            goal.exceed(above)
+            await self._decide(goal, turns)
             if not _has_note(turns.found):
                 return
         raise Overloaded("other nodes keep changing this object")
@@ -121,6 +134,12 @@ class HistoryWriter:
         decision = await self._decider.decide(goal)
         turns.found = decision.record.newest
         return decision
+
+
+def _receipt(versions: list[Version], stamp: Stamp, stored_on: list[str]) -> Receipt:
+    """The versions of a batch get consecutive times, which become the sequencers of their events."""
+    first, *others = [replace(one, stamp=Stamp(time, stamp.actor)) for time, one in enumerate(versions, stamp.time)]
+    return Receipt(first, stored_on, others)
 
 
 def _has_note(head: Version | None) -> bool:

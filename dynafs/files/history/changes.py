@@ -36,6 +36,12 @@ class Purge(msgspec.Struct, frozen=True, tag=True):
     revision: int = 0
 
 
+class PurgeMany(msgspec.Struct, frozen=True, tag=True):
+    """Remove those of some versions that are noncurrent, not the null version, and may go. Since wire version 10."""
+
+    purges: tuple[Purge, ...]
+
+
 class SetTags(msgspec.Struct, frozen=True, tag=True):
     """Replace the tags of a version. tags: as `files.tags.encoded_tags` returns them."""
 
@@ -81,3 +87,5 @@ class Recount(msgspec.Struct, frozen=True, tag=True):
 Amendment = SetTags | SetAcl | SetRetention | SetLegalHold
 #: A change of an existing version.
 Change = Purge | Amendment | Recount
+#: What one decision of a head carries out.
+HeadChange = Add | Change | PurgeMany

@@ -10,13 +10,20 @@ class Note(msgspec.Struct, frozen=True, array_like=True):
     these labels and this lock.
 
     labels: its tags, or its tags and its ACL. A field for the ACL would change the bytes of every note, and replicas
-    compare records by a digest of their bytes.
+    compare records by a digest of their bytes. For the same reason, a removal has here the ids of further rows that it
+    removes, separated by spaces. Nodes before wire version 10 keep those versions, so the head counts them until the
+    note is cleared.
     """
 
     row_id: str
     is_removed: bool = False
     labels: str | tuple[str, str] = ""
     lock: Lock = NO_LOCK
+
+    @property
+    def row_ids(self) -> list[str]:
+        """Of all rows that it changes."""
+        return [self.row_id, *self.tags.split()] if self.is_removed else [self.row_id]
 
     @property
     def tags(self) -> str:

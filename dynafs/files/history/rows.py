@@ -22,7 +22,7 @@ def version_in(row: Version | None, head: Version) -> Version | None:
     history = head.history
     if row is None or row.history is None or history is None or row.number >= history.number:
         return None
-    if history.note is not None and history.note.row_id == row.internal_id:
+    if history.note is not None and row.internal_id in history.note.row_ids:
         row = with_note(row, history.note, history.revision) or row
     if not row.is_file:
         return None

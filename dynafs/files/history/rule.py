@@ -1,5 +1,6 @@
 """What a change makes of a head. Conditions and locks are judged here and nowhere else, for all APIs."""
 
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import NamedTuple
 
@@ -10,9 +11,10 @@ from dynafs.files.acls import acl_of
 from dynafs.files.history.changes import (
     Add,
     Amendment,
-    Change,
     Guard,
+    HeadChange,
     Purge,
+    PurgeMany,
     Recount,
     SetAcl,
     SetLegalHold,
@@ -31,11 +33,12 @@ from dynafs.files.versioning import Versioning
 
 class HistoryStep(NamedTuple):
     """head: the next one. result: the version that is added, amended or removed. archive: a row that must be stored
-    before the head is."""
+    before the head is. others: further versions that are removed."""
 
     head: Version
     result: Version
     archive: Version | None = None
+    others: Sequence[Version] = ()
 
 
 def no_file(name: FileName, head: Version | None) -> NotFound:
@@ -61,15 +64,27 @@ def check_lockable(bucket: str, versioning: Versioning) -> None:
         raise LockNotEnabled(bucket)
 
 
-def target_id(name: FileName, head: Version | None, change: Add | Change) -> str:
-    """Return the internal id of the version that a change applies to, empty if it adds one. Raises NotFound and
-    PreconditionFailed if the head alone rules the change out."""
+def noncurrent_purges(head: Version | None, change: PurgeMany) -> dict[str, Purge]:
+    """Return {internal id: its removal} for those that the head alone does not leave out of a batch."""
+    if head is None or head.history is None:
+        return {}
+    left_out = "", head.internal_id, head.history.null_id
+    return {one.version_id: one for one in change.purges if resolve(head, one.version_id) not in left_out}
+
+
+def target_id(name: FileName, head: Version | None, change: HeadChange) -> str:
+    """Return the internal id of the version that a change applies to, empty if it adds one or removes many. Raises
+    NotFound and PreconditionFailed if the head alone rules the change out."""
     is_file = head is not None and head.is_file
     if isinstance(change, Add):
         if change.condition is not None and (failure := change.condition.failure(head)):
             raise failure
         if not (is_file or change.draft.is_file or change.marks_missing):
             raise no_file(name, head)
+        return ""
+    if isinstance(change, PurgeMany):
+        if not noncurrent_purges(head, change):
+            raise PreconditionFailed("version", None)
         return ""
     if isinstance(change, Recount):
         if change.revision != ((head and head.history) or History()).revision:
@@ -92,9 +107,12 @@ def adopted(plain: Version) -> Version:
 
 
 def without_note(head: Version) -> Version:
-    """Return a head after its note has reached the row."""
-    assert head.history is not None
-    return replace(head, history=replace(head.history, revision=head.history.revision + 1, note=None))
+    """Return a head after its note has reached the rows."""
+    history = head.history
+    assert history is not None
+    further = 0 if history.note is None else len(history.note.row_ids) - 1
+    older = max(history.older - further, 0)
+    return replace(head, history=replace(history, revision=history.revision + 1, older=older, note=None))
 
 
 def _promoted(version: Version, history: History) -> Version:
@@ -173,6 +191,23 @@ class Rule:
             empty = History(history.revision, note=history.note, first=history.first)
             return HistoryStep(Version(UNSTAMPED, VersionKind.TOMBSTONE, history=empty), target)
         return HistoryStep(_promoted(successor, history), target)
+
+    def purge_many(self, wanted: Sequence[tuple[Version, Purge]]) -> HistoryStep:
+        """Remove the versions of `noncurrent_purges` that pass `check_purge`. Raises PreconditionFailed for none."""
+        removed = [target for target, change in wanted if self._may_purge(target, change)]
+        if not removed:
+            raise PreconditionFailed("version", None)
+        first, *others = removed
+        note = Note(first.internal_id, is_removed=True, labels=" ".join(one.internal_id for one in others))
+        history = replace(self._next, older=max(self._next.older - 1, 0), note=note)
+        return HistoryStep(replace(self._head, history=history), first, others=others)
+
+    def _may_purge(self, target: Version, change: Purge) -> bool:
+        try:
+            self.check_purge(target, change)
+        except (NotFound, PreconditionFailed, VersionLocked):
+            return False
+        return True
 
     def recount(self, change: Recount, row: Version | None) -> HistoryStep:
         """Correct the head. row: that of the version which is to be current. Raises PreconditionFailed."""

@@ -69,13 +69,13 @@ class _Entry:
     def __init__(self, call: _Call, wanted: FileToDelete, *, is_counted: bool) -> None:
         """is_counted: the rate limits have counted it already, as the request itself."""
         self._call, self._wanted, self._is_counted, self.path = call, wanted, is_counted, wanted.path
+        self.version_id = None if wanted.version_id is UNSET else wanted.version_id
         self._version: Version | None = None
 
     async def admit(self) -> Write | Removal:
-        call, wanted = self._call, self._wanted
+        call, wanted, version_id = self._call, self._wanted, self.version_id
         if not self._is_counted and (admit_again := call.request.get(ADMIT_AGAIN)):
             admit_again()
-        version_id = None if wanted.version_id is UNSET else wanted.version_id
         fields = CIMultiDict[str]({} if wanted.if_match is UNSET else {"If-Match": f'"{wanted.if_match}"'})
         access = call.access.for_one_file().on_version(version_id).given(precondition_facts(fields))
         await access.require(

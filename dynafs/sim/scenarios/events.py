@@ -163,6 +163,22 @@ async def intents_of_removed_versions(stage: Stage) -> None:
 
 
 @scenario(WORLD)
+async def events_of_a_batch_of_purges(stage: Stage) -> None:
+    """Each removed version has one event with a sequencer of its own; a held or repeated one has none."""
+    world, client = stage.world, VersionClient(stage.world, stage.history, "demo")
+    await _subscribe(stage)
+    await client.set_mode("n1", VersioningMode.ENABLED)
+    await client.set_lock("n1")
+    held = await client.put("n1", "f", "held", lock=Lock(None, legal_hold=True))
+    free = [await client.put("n1", "f", f"free {number}") for number in range(5)]
+    done = await client.purge_many(world.names[world.options.seed % 3], "f", [held, *free, free[0]])
+    expect(done == [False, *[True] * len(free), False], f"the results are {done}")
+    await asyncio.sleep(5)
+    events = {one.sequencer: one.version_id for one in world.webhooks.received[HOOK] if one.value is None}
+    expect(sorted(events.values()) == sorted(free), f"the events are {events}")
+
+
+@scenario(WORLD)
 async def page_is_written_while_taken_over(stage: Stage) -> None:
     """A node that is cut off adds an event to a page, which the others then deliver without it, and delete."""
     world = stage.world

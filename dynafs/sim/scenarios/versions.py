@@ -183,6 +183,55 @@ async def owner_stalls_in_every_step_of_a_change(stage: Stage) -> None:
 
 
 @scenario(SMALL_WORLD)
+async def batch_of_purges_meets_holds(stage: Stage) -> None:
+    """One request purges a whole history, while another owner places legal holds, purges and writes. With every other
+    seed, messages are late and nodes restart."""
+    client, world = await _versioned(stage, has_lock=True), stage.world
+    rng = random.Random(f"{world.options.seed} batches")  # noqa: S311
+    ids = [await client.put("n1", "f", f"old {number}") for number in range(8)]
+    await client.change("n1", "f", SetLegalHold(rng.choice(ids[:-1]), is_on=True))
+    first, rival, witness = await _split_owners(stage)
+
+    async def purge() -> None:
+        await asyncio.sleep(rng.uniform(0, 0.06))
+        await client.purge_many(rng.choice([first, witness]), "f", rng.sample(ids, len(ids)))
+
+    async def interfere() -> None:
+        for target in rng.sample(ids, 3):
+            await client.change(rival, "f", SetLegalHold(target, is_on=True) if rng.random() < 0.7 else Purge(ids[-1]))
+            await client.get(rival, "f", target)
+        await client.put(rival, "f", "new")
+
+    work = [purge(), interfere()]
+    if world.options.seed % 2:
+        world.network.conditions.late, world.network.conditions.late_s = 0.1, 0.3
+        work.append(restart_some(stage, rng, loses_disk=False))
+    await asyncio.gather(*work)
+
+
+@scenario(SMALL_WORLD)
+async def owner_dies_in_a_batch_of_purges(stage: Stage) -> None:
+    """The owner dies after it has stored the head. Readers see none of the versions, and all that follow them."""
+    client, world = await _versioned(stage), stage.world
+    stop_jobs(stage, "walk")
+    first, *others = stage.owners("f")
+    ids = [await client.put(first, "f", str(number)) for number in range(8)]
+    await asyncio.sleep(0.1)
+    purge = asyncio.create_task(client.purge_many(first, "f", ids[1:-1]))
+    await _stored(stage, others[0], FileName("demo", "f"))
+    await asyncio.sleep(0.001 * (world.options.seed % 25))
+    world.kill(first)
+    await purge
+    await asyncio.sleep(0.1)  # the head takes effect only when it is synced
+    expect(await client.get(others[0], "f", ids[3]) is None, "a removed version can be read")
+    listed = (await client.versions(others[1], limit=2) or {}).get("f", [])
+    expect([one.value for one in listed] == ["7", "0"], f"listed are {listed}")
+    if world.options.seed % 2:
+        expect(await client.change(others[1], "f", Purge(ids[-1])), "the current version cannot be removed")
+    resume_jobs(stage)
+
+
+@scenario(SMALL_WORLD)
 async def purge_reaches_one_owner(stage: Stage) -> None:
     """Only its coordinator stores a purge, and finds it at the next write. It happens wholly or not at all."""
     client, world, name = await _versioned(stage), stage.world, FileName("demo", "f")

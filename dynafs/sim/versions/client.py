@@ -1,5 +1,6 @@
 """A client of one versioned bucket: calls the gateway as the HTTP layer does, and logs each response."""
 
+import asyncio
 import math
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
@@ -25,6 +26,7 @@ from dynafs.services import Services
 from dynafs.sim.assembling import PIECE_BYTES, put_part
 from dynafs.sim.checks.history import History
 from dynafs.sim.client import CLIENT_DELAY_S, SimClient, outcome_of, pieces_of
+from dynafs.sim.deleting import PurgeEntry
 from dynafs.sim.environment.world import World
 from dynafs.sim.versions.log import ANY, MARKER, NULL, Addition, BucketLog, Edit, Properties, Read, Seen, Span
 
@@ -180,10 +182,30 @@ class VersionClient:
 
     async def change(self, node: str, path: str, change: VersionChange) -> bool:
         """Purge a version, or change its tags or its lock; return whether that was acknowledged."""
-        called_s, file, name = self._world.true_s(), self.log.files[path], FileName(self.bucket, path)
+        name, kind = FileName(self.bucket, path), _edit(Span(0), change).kind
+        request = self.call(kind, [node], lambda one: one.gateway.change(name, change), (path, change))
+        return await self._log_change(path, change, request)
+
+    async def purge_many(self, node: str, path: str, ids: Sequence[str]) -> list[bool]:
+        """Purge versions of a file with one request; return which of them were acknowledged."""
+        entries = [PurgeEntry(FileName(self.bucket, path), one) for one in ids]
+        request = asyncio.ensure_future(
+            self.call("bulk purge", [node], lambda one: one.deletion.delete_many(self.bucket, entries), (path, ids))
+        )
+
+        async def removed(entry: PurgeEntry) -> Version:
+            await request
+            if isinstance(entry.outcome, DynafsError):
+                raise entry.outcome
+            return entry.outcome
+
+        return await asyncio.gather(*(self._log_change(path, Purge(one.version_id), removed(one)) for one in entries))
+
+    async def _log_change(self, path: str, change: VersionChange, request: Awaitable[Version]) -> bool:
+        called_s, file = self._world.true_s(), self.log.files[path]
         edit = _edit(Span(called_s), change)
         try:
-            version = await self.call(edit.kind, [node], lambda one: one.gateway.change(name, change), (path, change))
+            version = await request
         except VersionLocked:
             file.edits.append(edit._replace(span=self._since(called_s), outcome="locked"))
         except NotFound:

@@ -104,7 +104,7 @@ class PrepareRecord(Question[RecordReply], frozen=True):
 
 class CommitReply(Message, frozen=True):
     """The write's stamp, and the nodes that had stored it when it was confirmed. Body, in a versioned bucket: the
-    version that was added, amended or removed, without its contents."""
+    version that was added, amended or removed, without its contents; for a `PurgeMany`, a list of them."""
 
     stamp: Stamp
     stored_on: list[str]

@@ -164,3 +164,16 @@ async def test_a_bucket_gets_object_lock_later(server):
     await configure(s3, "later")
     await retain(s3, file, "GOVERNANCE")
     assert await refusal(s3.delete_object(**file, VersionId="null")) == DENIED
+
+
+async def test_each_version_of_a_batch_has_its_own_result(s3, bucket, file):
+    locks = [{}, {"ObjectLockLegalHoldStatus": "ON"}, {}, LOCK | {"ObjectLockLegalHoldStatus": "OFF"}, {}, {}]
+    stored = [(await put(s3, file, **lock))["VersionId"] for lock in locks]
+    markers = [(await s3.delete_object(**file))["VersionId"] for _ in range(2)]
+    entries = [{"Key": "k", "VersionId": one} for one in (*markers, *stored, "f" * 48, stored[0])]
+    entries[len(markers) + 4]["ETag"] = '"0123"'
+    result = await s3.delete_objects(Bucket=bucket, Delete={"Objects": entries})
+    refused = {stored[1]: "AccessDenied", stored[3]: "AccessDenied", stored[4]: "PreconditionFailed"}
+    assert {one["VersionId"]: one["Code"] for one in result["Errors"]} == refused
+    assert [one["VersionId"] for one in result["Deleted"] if one.get("DeleteMarker")] == markers
+    assert set(await ids(s3, bucket)) == set(refused)

@@ -10,6 +10,7 @@ from dynafs.coordinator.history.clocks import OwnerClocks
 from dynafs.coordinator.history.head_goal import HeadGoal
 from dynafs.expiry.versions import Candidate
 from dynafs.files.history.changes import Purge
+from dynafs.files.history.fields import Note
 from dynafs.files.history.ids import NUMBER_MAX
 from dynafs.files.history.locks import Retention
 from dynafs.files.history.rule import Rule
@@ -120,7 +121,19 @@ def _take_newest(self):
     return NUMBER_MAX
 
 
+def _purge_any(self, target, change):
+    """Remove the versions of a batch without judging their locks."""
+    return True
+
+
+def _first_row_only(self):
+    """Take the note of a batch for that of its first version."""
+    return [self.row_id]
+
+
 VERSION_PLANTS = {
+    "batch-ignores-locks": [(Rule, "_may_purge", _purge_any)],
+    "batch-note-cut-short": [(Note, "row_ids", property(_first_row_only))],
     "version-not-archived": [(Rule, "add", _skip_archive)],
     "null-version-kept": [(Rule, "add", _keep_old_null)],
     "note-dropped": [(rows.Rows, "apply_note", _drop_note)],

@@ -184,15 +184,15 @@ class _Entry:
 
     def __init__(self, services: Services, call: S3Call, element: Element) -> None:
         self._services, self._call, self._element = services, call, element
-        self.path, self._given_id = element.get("Key") or "", element.get("VersionId") or None
+        self.path, self.version_id = element.get("Key") or "", element.get("VersionId") or None
         self._deletion: _Deletion | None = None
         self.kind = "Deleted"
-        self.report: dict[str, Content] = {"Key": self.path, "VersionId": self._given_id}
+        self.report: dict[str, Content] = {"Key": self.path, "VersionId": self.version_id}
 
     async def admit(self) -> Write | Removal:
         services, element = self._services, self._element
         call = replace(self._call, access=self._call.access.for_one_file())
-        version_id = await named_version(services, call.bucket, self._given_id)
+        version_id = await named_version(services, call.bucket, self.version_id)
         access = call.access.on_version(version_id).given({IF_MATCH: present(element.get("ETag"))})
         await access.require(action_on(Action.DELETE_FILE, version_id), call.bucket, self.path)
         name, wanted = FileName.parse(call.bucket, self.path), DeleteCondition.by_element(element)
