@@ -37,7 +37,7 @@ async def believe(bucket, setting=""):
 
 async def delete_in_batch(bucket):
     outcomes = []
-    entry = SimpleNamespace(path="f", admit=lambda: asyncio.sleep(0, Write(F)), end=outcomes.append)
+    entry = SimpleNamespace(path="f", version_id=None, admit=lambda: asyncio.sleep(0, Write(F)), end=outcomes.append)
     await bucket.services.deletion.delete_many(BUCKET, [entry])
     if isinstance(outcomes[0], Exception):
         raise outcomes[0]
