@@ -1,14 +1,15 @@
 """How many failures the requests of a bucket survive."""
 
 from dynafs.api.buckets import QuorumTolerance
+from dynafs.catalog.buckets import Buckets
 from dynafs.coordinator.lesser_quorums import read_quorum
+from dynafs.files import StoredPolicy
 from dynafs.membership.cluster import Cluster
-from dynafs.quorum import QuorumPolicy
 
 
-def tolerance_of(cluster: Cluster, quorum: QuorumPolicy) -> QuorumTolerance:
+def tolerance_of(cluster: Cluster, buckets: Buckets, policy: StoredPolicy) -> QuorumTolerance:
     """Return the numbers for the present ring and the releases that its members run."""
-    now = quorum.at(cluster.view.n)
+    now = buckets.quorum(policy).at(cluster.view.n)
     reading = read_quorum(cluster, now)
     readers = now.r if now.is_available else max(reading.readers, reading.w)
     return QuorumTolerance(n=now.n, reads=now.n - readers, writes=now.n - now.needed, w_min=now.w_min or now.w)

@@ -179,7 +179,7 @@ class BucketRoutes:
                         has_public_files=access_rules.has_public_files,
                         website_urls=self._sites.urls(name) if WEBSITE in settings else UNSET,
                         quota_counts_uploads=COUNTS_UPLOADS in settings,
-                        tolerance=tolerance_of(services.cluster, services.buckets.quorum(policy)),
+                        tolerance=tolerance_of(services.cluster, services.buckets, policy),
                     )
                 )
             elif not isinstance(policy, NotFound):
