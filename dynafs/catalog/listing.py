@@ -26,6 +26,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import NamedTuple
 
+from dynafs.admission.tickets import is_shared, next_turn
 from dynafs.catalog.listing_draft import GROWTH, Draft
 from dynafs.catalog.listing_draft import Listing as Listing  # noqa: PLC0414  a re-export
 from dynafs.catalog.page_round import Replies, fewest_owners
@@ -47,6 +48,8 @@ from dynafs.wire.messages.listings import LOOK_AHEAD_ROWS, ListRecords, PathRang
 MERGES_AT_ONCE = 32
 #: Names of a round that are read one by one. For more, it is quicker to ask the nodes that the round did not wait for.
 UNSETTLED_MAX = 16
+#: Names of a round while other clients wait for its steps, unless further round trips would cost more than that.
+SHARED_ROWS_MAX = 128
 
 
 class _Round(NamedTuple):
@@ -119,12 +122,15 @@ class ListingReader:
         draft = Draft(bucket, PathRange(prefix, delimiter, after, limit), limit + 1, with_markers=with_markers)
         rows_max = limit if limit == self.rows_max + LOOK_AHEAD_ROWS else self.rows_max
         while not draft.is_done:
-            wanted = draft.wanted(rows_max)
+            is_short = is_shared() and not self._cluster.has_distant_peer
+            wanted = draft.wanted(min(rows_max, SHARED_ROWS_MAX) if is_short else rows_max)
             ask = partial(self._source.replies, wanted, policy, hears_all=hears_all)
             replies = await with_current_ring(self._cluster, ask)
             if not _take_same_rows(replies, draft):
                 pages = await pages_in(replies, wanted.request)
                 await self._advance(_Round(wanted.request, pages, replies.view, policy, replies.unheard), draft)
+            if not draft.is_done:
+                await next_turn()
         return draft.listing()
 
     async def pages(

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import NamedTuple, Protocol
 
+from dynafs.admission.tickets import charged, next_turn
 from dynafs.catalog.buckets import Buckets
 from dynafs.contents.publish import Recheck
 from dynafs.coordinator.batch_delete import DeleteBatch
@@ -85,7 +86,7 @@ class DeletionGateway:
         quorum = self._buckets.quorum(await self._buckets.find(bucket), *override, is_write=True)
         waves = Waves(self._bulk)
         for some in _in_turns(entries):
-            admitted = await gather_bounded(map(_admit, some), min(len(some), DELETES_AT_ONCE))
+            admitted = await gather_bounded((charged(_admit(one)) for one in some), min(len(some), DELETES_AT_ONCE))
             left = {_slot(wanted): (entry, wanted) for entry, wanted in zip(some, admitted, strict=True) if wanted}
             try:
                 await self._delete_batches(bucket, left, quorum)
@@ -106,6 +107,7 @@ class DeletionGateway:
         async def delete(batch: DeleteBatch) -> None:
             announcements: dict[bytes, Announcement] = {}
             try:
+                await next_turn()
                 for key in batch.keys:
                     await _recheck(wanted := left[key][1])
                     if is_announced:
@@ -119,7 +121,8 @@ class DeletionGateway:
 
         batches = self._batches.batches((key for key, (_, wanted) in left.items() if _is_plain(wanted)), quorum)
         largest = max((len(batch.keys) for batch in batches), default=1)
-        await gather_bounded(map(delete, batches), min(len(batches), DELETES_AT_ONCE, BATCHED_FILES_MAX // largest))
+        deleting = (charged(delete(batch)) for batch in batches)
+        await gather_bounded(deleting, min(len(batches), DELETES_AT_ONCE, BATCHED_FILES_MAX // largest))
 
     async def _delete_announced(
         self, batch: DeleteBatch, announcements: dict[bytes, Announcement]
@@ -186,6 +189,7 @@ def _in_turns(entries: Sequence[DeletionEntry]) -> list[list[DeletionEntry]]:
 
 async def _admit(entry: DeletionEntry) -> Write | Removal | None:
     try:
+        await next_turn()
         return await entry.admit()
     except DynafsError as error:
         entry.end(error)

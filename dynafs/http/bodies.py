@@ -47,6 +47,8 @@ async def body_of(request: web.BaseRequest, pace: Pace, size_bytes_min: int | No
     intake = None if content.is_eof() else _intake_of(request, size_bytes_min)
     try:
         while not content.at_eof():
+            if intake is not None:
+                await cast("ClientRequest", request).client.ticket.next_turn()
             # Nothing changes the intake's buffer any more, so it can stand in for a copy.
             if intake is not None and (piece := cast("bytes", await intake.receive())):
                 pace.move(len(piece))

@@ -6,19 +6,32 @@ All APIs of a node share one `Exchange`, so that a client cannot have more by us
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from functools import partial
 
 from aiohttp import web
 
 from dynafs.access.session import SessionKey
-from dynafs.errors import BodyIncomplete, DynafsError, ExpectationFailed, HeadersTooLarge, VersionNotSupported
+from dynafs.admission.scheduler import Scheduler
+from dynafs.admission.thread_share import ThreadShare
+from dynafs.admission.tickets import Metered
+from dynafs.errors import (
+    BodyIncomplete,
+    DynafsError,
+    ExpectationFailed,
+    HeadersTooLarge,
+    Overloaded,
+    VersionNotSupported,
+)
 from dynafs.errors.tracebacks import drop_tracebacks
 from dynafs.files import FileName, Version
 from dynafs.http.access.audit import DETAILS, NOTE_READ, SUBJECT, AuditLog, subject_of
-from dynafs.http.access.callers import CALLER, Caller
+from dynafs.http.access.callers import CALLER, UNKNOWN, Caller
+from dynafs.http.access.proxies import Peer, client_address
 from dynafs.http.access.rate_limits import ADMIT_AGAIN, RateLimits
 from dynafs.http.bucket_errors import with_bucket
 from dynafs.http.failures import count_failed_request, note_failure
+from dynafs.http.fields import Headers
 from dynafs.http.heartbeat import Heartbeat
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.recording.record import CLIENT_LEFT, RequestRecord, Subject
@@ -43,6 +56,7 @@ class Exchange:
     def __init__(self, services: Services) -> None:
         self._settings, self._key_usage = services.settings.http, services.key_usage
         self._local_nodes = services.local_nodes
+        self.scheduler = Scheduler(time.monotonic, ThreadShare().pause_s)
         self.rates = RateLimits(self._settings)
         self._audit = AuditLog(services.settings, services.audit_logs, services.audit.latest)
         self.requests = RequestLog(services, self._audit)
@@ -51,6 +65,9 @@ class Exchange:
         """Return the response to a request, and record both. answer: returns the response, or raises DynafsError.
         refuse: returns the response for an error."""
         assert isinstance(request, ClientRequest)
+        return await Metered(request.client.ticket, self._respond(request, answer, refuse))
+
+    async def _respond(self, request: ClientRequest, answer: Answer, refuse: Refuse) -> web.StreamResponse:
         began_s, refusal = time.monotonic(), None
         heartbeat = None if request.method in ("GET", "HEAD") else Heartbeat(request)
         if self._audit.has_reads:
@@ -78,6 +95,7 @@ class Exchange:
             if heartbeat is not None:
                 heartbeat.stop()
         self._end(request, began_s, response, refusal)
+        await self._queue_stranger(request)
         return response if heartbeat is None else await heartbeat.finish(response)
 
     def _end(
@@ -121,22 +139,42 @@ class Exchange:
         count_failed_request(record.method, status, error)
         _free(error, record.received_bytes)
 
-    def admit(self, request: ClientRequest, caller: Caller, *, is_limited: bool = True) -> None:
-        """Note the sender of a request. is_limited: by rates, then raises RateLimited."""
+    async def admit(
+        self, request: ClientRequest, caller: Caller, *, is_limited: bool = True, is_status: bool = False
+    ) -> None:
+        """Note the sender of a request. is_limited: by rates and by its turn, then raises RateLimited or Overloaded."""
         request[CALLER] = caller
-        self.note_use(caller)
-        if is_limited and self.rates.is_on:
+        if not is_limited:
+            return
+        if (turn := self.begin(caller, request.client, request.headers, is_status=is_status)) is not None:
+            await turn
+        if self.rates.is_on:
             admit: Callable[[], None] = partial(self.rates.admit, request.client.address, caller)
             admit()
             request[ADMIT_AGAIN] = admit
 
-    def note_use(self, caller: Caller) -> None:
-        """Note that a key is used."""
+    def begin(self, caller: Caller, peer: Peer, headers: Headers, *, is_status: bool = False) -> Awaitable[None] | None:
+        """Note that a proven key is used, and return the request's turn if it has to wait for it.
+
+        A client is a key, which a session shares with its parent, at an address. is_status: the request asks how the
+        cluster is, and counts apart from the client's others.
+        """
         if isinstance(caller.key, SessionKey):
             for parent in caller.key.session.parents:
                 self._key_usage.note(parent)
         elif caller.has_own_key:
             self._key_usage.note(caller.key.id)
+        settings = self._settings
+        address = client_address(settings, peer.address, headers) if settings.trusted_proxies else peer.address
+        return peer.ticket.first_turn((caller.key.id, address, is_status))
+
+    async def _queue_stranger(self, request: ClientRequest) -> None:
+        """Let a request that was answered without a proven key wait for a turn of its address."""
+        if request.get(CALLER) is None:
+            client = (UNKNOWN.key.id, client_address(self._settings, request.client.address, request.headers), False)
+            if (turn := request.client.ticket.first_turn(client)) is not None:
+                with suppress(Overloaded):  # another response would cost no less
+                    await turn
 
     def check_form(self, request: ClientRequest) -> None:
         """Raise VersionNotSupported, HeadersTooLarge or ExpectationFailed."""

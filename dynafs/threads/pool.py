@@ -1,11 +1,14 @@
 """Pools of threads with a cheap hand-over, shared by all nodes of a process."""
 
 import asyncio
+import math
 import os
 import threading
+import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from contextlib import suppress
+from contextvars import ContextVar
 from typing import Any, NamedTuple, TypeVar
 
 from dynafs.config.cgroups import usable_cores
@@ -18,6 +21,8 @@ HANDED_SIZE_BYTES_MIN = 256 << 10
 IDLE_S = 30.0
 #: More threads than this would mostly wait for the GIL.
 CORES_MAX = 8
+#: For whom a task works: a client, or None for the node itself and its peers.
+OWNER: ContextVar[Hashable] = ContextVar("owner", default=None)
 
 
 class Threadless:
@@ -31,16 +36,19 @@ class _Job(NamedTuple):
 
 
 class Pool:
-    """Runs jobs in the order of their arrival. Threads start when they are needed."""
+    """Runs the jobs of each `OWNER` in order, and owners in turn. Threads start when they are needed."""
 
     def __init__(self, name: str, threads_max: int) -> None:
         self._name, self._threads_max = name, threads_max
+        #: monotonic time of the latest job
+        self.submitted_s = -math.inf
         self._reset()
         os.register_at_fork(after_in_child=self._reset)
 
     def _reset(self) -> None:
         self._lock, self._count = threading.Lock(), 0
-        self._jobs: deque[_Job] = deque()
+        #: {owner: its jobs that wait}, the next owner first
+        self._jobs: dict[Hashable, deque[_Job]] = {}
         #: a held lock for each idle thread; the last one is woken first, since its caches are warm
         self._bells: list[threading.Lock] = []
 
@@ -57,11 +65,12 @@ class Pool:
             _settle(job.done, *_outcome(function, arguments))
             return job.done
         with self._lock:
-            self._jobs.append(job)
             if self._bells:
                 self._bells.pop().release()
             elif self._count < self._threads_max:
                 self._start()
+            self._jobs.setdefault(OWNER.get(), deque()).append(job)
+            self.submitted_s = time.monotonic()
         return job.done
 
     def _start(self) -> None:
@@ -70,7 +79,6 @@ class Pool:
         except RuntimeError:
             # The system allows no further thread. Any that runs will get to the job.
             if not self._count:
-                self._jobs.pop()
                 raise
         else:
             self._count += 1
@@ -84,7 +92,7 @@ class Pool:
     def _run_next(self, bell: threading.Lock) -> bool:
         """Run one job, or wait for one; return whether the thread goes on. No buffer of a job outlives this call."""
         with self._lock:
-            job = self._jobs.popleft() if self._jobs else None
+            job = self._next_job() if self._jobs else None
             if job is None:
                 self._bells.append(bell)
         if job is None:
@@ -95,6 +103,13 @@ class Pool:
         # The traceback of an error keeps this frame, which must not lead back to the error.
         del job, outcome
         return True
+
+    def _next_job(self) -> _Job:
+        owner = next(iter(self._jobs))
+        jobs = self._jobs.pop(owner)
+        if len(jobs) > 1:
+            self._jobs[owner] = jobs
+        return jobs.popleft()
 
     def _is_needed(self, bell: threading.Lock) -> bool:
         """Return whether an idle thread was woken just as its time ran out; if not, strike it off."""

@@ -31,6 +31,11 @@ _POOL = Pool("socket", 2 * CORES)
 _free = threading.BoundedSemaphore(LENT_MAX)
 
 
+def is_lending() -> bool:
+    """Return whether a socket is lent, or was a moment ago."""
+    return time.monotonic() - _POOL.submitted_s < 2 * TURN_S
+
+
 class LentSocket:
     """A socket in the hands of a job. Errors and the end of the stream only stop it: the transport meets them next."""
 

@@ -21,7 +21,8 @@ class TracedRequest(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     one that was read. source: BUCKET/PATH of what is copied or moved. error: its code, as the client's API names it;
     a download that broke off has one in spite of its status. denied_by: the rule that refused it, or one of its
     objects. is_stream: it followed events, so its duration says nothing about speed. objects: of a bulk delete or a
-    form; a trace gets the first few that have its prefix. object_count: how many have it.
+    form; a trace gets the first few that have its prefix. object_count: how many have it. queued_ms: the part of its
+    duration in which it waited for its turn, because the node was busy.
     """
 
     time: datetime
@@ -51,6 +52,7 @@ class TracedRequest(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     denied_by: str = ""
     user_agent: str = ""
     is_stream: bool = False
+    queued_ms: float = 0.0
 
     @property
     def has_failed(self) -> bool:

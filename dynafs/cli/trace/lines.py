@@ -70,6 +70,7 @@ class RequestLines:
             f"{human_size(one.sent_bytes):>9} out",
             f"{one.duration_ms:6.1f} ms" if one.duration_ms < 10_000 else f"{one.duration_ms / 1000:7.1f} s",
             _subject(one),
+            f"queued {one.queued_ms:.0f} ms" if one.queued_ms >= 1 else "",
             one.error,
             one.denied_by and f"denied: {one.denied_by}",
         ]

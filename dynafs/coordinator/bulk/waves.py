@@ -2,18 +2,20 @@
 
 A wave has one delete each of distinct files, and fills up with further removals of their versions (`purges`). It grows
 while waves are quick, and shrinks when they take much longer than their round trips, so that no request times out
-behind the others on a slow link or disk.
+behind the others on a slow link or disk. Its deletes move in step, so beside other clients it also shrinks until it
+mostly waits for disks and peers, rather than holding the event loop.
 """
 
 import asyncio
 import math
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import islice, takewhile
-from typing import NamedTuple, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
+from dynafs.admission import tickets
 from dynafs.coordinator.batch_delete import BatchDeleter, Chooses, any_file
 from dynafs.coordinator.bulk.purges import PURGES_MAX, PURGES_MIN, PurgeBatch
 from dynafs.coordinator.bulk.shared_rounds import WAVE, SharedRounds
@@ -35,6 +37,8 @@ ROUND_TRIPS = 8
 #: Part of the request timeout that a wave should take beyond these.
 QUEUED_SHARE = 0.25
 GROWTH_MAX = 4
+#: Beside other clients: the part of its time that a wave may spend on the event loop, and its least weight.
+SHARED_LOOP_SHARE, SHARED_WIDTH_MIN = 0.2, 3
 
 T = TypeVar("T")
 
@@ -44,7 +48,7 @@ class Deletion(NamedTuple):
     is_purge: it removes a version, may do so in a batch, and then may be run again."""
 
     key: bytes
-    run: Callable[[], Awaitable[None]]
+    run: Callable[[], Coroutine[Any, Any, None]]
     weight: int = 1
     is_purge: bool = False
 
@@ -134,17 +138,22 @@ class Waves:
 
     async def run_next(self) -> None:
         """Run one wave."""
+        await tickets.next_turn()
         cluster = self._node.cluster
         keys = list(islice(self._waiting, self._width))
         if (loading := self._node.store.load_records(keys)) is not None:
             # Deletes that wait for the disk one by one would fall out of step.
             await loading
         wave, weight = self._take(keys)
-        began_s = cluster.loop.time()
+        began_s, used_s = cluster.loop.time(), tickets.used_s()
         with self._node.sharing(weight):
             await _together(self._run_batch(some) if some[1:] else some[0].run() for some in wave)
         wanted_s = ROUND_TRIPS * cluster.longest_round_trip_s() + QUEUED_SHARE * cluster.timeout_s
-        self._adapt(weight, (cluster.loop.time() - began_s) / min(wanted_s, cluster.timeout_s))
+        took_s, used_s = cluster.loop.time() - began_s, tickets.used_s() - used_s
+        self._adapt(weight, took_s / min(wanted_s, cluster.timeout_s))
+        if tickets.is_shared() and used_s > 0:
+            fitting = round(weight * SHARED_LOOP_SHARE * took_s / used_s)
+            self._width = min(self._width, max(fitting, SHARED_WIDTH_MIN))
 
     def _take(self, keys: Sequence[bytes]) -> tuple[list[list[Deletion]], int]:
         """Return the deletes of each file of the next wave, and their weight."""
@@ -188,8 +197,8 @@ class Waves:
         self._width = max(fitting, min(self._width, NARROW)) if load > 1 else min(max(fitting, self._width), WIDTH_MAX)
 
 
-async def _together(work: Iterable[Awaitable[T]]) -> list[T]:
-    tasks = [asyncio.ensure_future(one) for one in work]
+async def _together(work: Iterable[Coroutine[Any, Any, T]]) -> list[T]:
+    tasks = [asyncio.create_task(tickets.charged(one)) for one in work]
     try:
         return await asyncio.gather(*tasks)
     finally:

@@ -5,6 +5,7 @@ from functools import lru_cache
 from ipaddress import IPv6Address, ip_address, ip_network
 from typing import Protocol
 
+from dynafs.admission.tickets import Ticket
 from dynafs.config import HttpSettings
 from dynafs.errors import RequestInvalid
 from dynafs.http.fields import Headers, items_of
@@ -21,6 +22,7 @@ class Peer(Protocol):
 
     address: str
     tls_version: str
+    ticket: Ticket
 
 
 def source_address(settings: HttpSettings, peer: str, headers: Headers) -> str:

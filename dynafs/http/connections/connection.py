@@ -12,6 +12,8 @@ from typing import Any, cast
 from aiohttp import EMPTY_PAYLOAD, StreamReader, web
 from aiohttp.http import RawRequestMessage
 
+from dynafs.admission.scheduler import Scheduler
+from dynafs.admission.tickets import Ticket
 from dynafs.aiohttp_internals import HandlerInternals, Parsed
 from dynafs.api.headers import SCHEME
 from dynafs.config import HttpSettings
@@ -60,6 +62,7 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         "has_large_headers",
         "is_ending",
         "loop",
+        "ticket",
         "tls_version",
     )
 
@@ -70,12 +73,13 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         events: ConnectionEvents,
         settings: HttpSettings,
         rejections: Rejections,
+        scheduler: Scheduler,
         loop: asyncio.AbstractEventLoop,
         **options: Any,
     ) -> None:
         """options: of aiohttp's RequestHandler."""
         super().__init__(server, loop=loop, **options)
-        self.loop = loop
+        self.loop, self.ticket = loop, Ticket(scheduler)
         self._limits, self._events, self._settings, self._rejections = limits, events, settings, rejections
         self._socket: asyncio.Transport | None = None
         self._payload: StreamReader = EMPTY_PAYLOAD

@@ -8,6 +8,7 @@ from typing import Any
 
 from aiohttp import web
 
+from dynafs.admission.scheduler import Scheduler
 from dynafs.config import HttpSettings, split_address
 from dynafs.config.interfaces import hosts_to_bind
 from dynafs.http.connections.certificate import ServerCertificate
@@ -162,6 +163,7 @@ def connecting(
     limits: ConnectionLimits,
     events: ConnectionEvents,
     dialect: Dialect,
+    scheduler: Scheduler,
 ) -> Connect:
     """Return what makes connections of a kind, within the node's limits."""
     return partial(
@@ -170,6 +172,7 @@ def connecting(
         events=events,
         settings=settings,
         rejections=Rejections(dialect, settings, requests, events),
+        scheduler=scheduler,
         access_log=None,
         auto_decompress=False,
         keepalive_timeout=settings.idle_timeout_s,

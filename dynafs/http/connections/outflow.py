@@ -85,6 +85,7 @@ class Outflow(Pace):
             if request.method == "HEAD":
                 return response
             async for data in pieces:
+                await self._connection.ticket.next_turn()
                 await recheck(request)
                 if len(data) >= HANDED_SIZE_BYTES_MIN and response.content_length is not None and self.has_outlet:
                     await self._send_large(request, response, data)

@@ -74,7 +74,8 @@ class NativeReads:
         record.subject = Subject("GetObject" if read.method == "GET" else "HeadObject", name.bucket, name.path)
         self._gatekeeper.check(read.method, read.headers["Host"], read.headers)
         record.caller = caller = await self._callers.find(read.method, read.path, "", read.headers)
-        self._exchange.note_use(caller)
+        if (turn := self._exchange.begin(caller, record.peer, read.headers)) is not None:
+            await turn
         if self._services.authorizer.is_granted(caller.key, Action.GET_FILE, name.bucket, name.path):
             try:
                 found = await self._routes.get_plain(name)
@@ -137,7 +138,8 @@ class NativeWrites:
             record.caller = caller = await self._callers.find("PUT", write.path, "", write.headers)
             if not caller.is_known or self._services.local_nodes.is_founding:
                 return None
-            self._exchange.note_use(caller)
+            if (turn := self._exchange.begin(caller, connection, write.headers)) is not None:
+                await turn
             status, (fields, body) = 201, await self._store(write, name, caller, connection)
         except DynafsError as error:
             is_refused = record.caller is None or isinstance(error, Unauthorized | Forbidden | NameInvalid)

@@ -14,6 +14,7 @@ from typing import Any
 from aiohttp import web
 from aiohttp.http import StreamWriter
 
+from dynafs.admission.tickets import Metered
 from dynafs.aiohttp_internals import Parsed
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outlet import Data
@@ -92,7 +93,7 @@ class DirectConnection(ClientConnection):
                 if not self._left_count or not data.startswith(self._left_method):
                     self._stop_header_timer()
                     self._become_busy()
-                    self._direct = self.loop.create_task(self._respond(respond, data))
+                    self._direct = self.loop.create_task(Metered(self.ticket, self._respond(respond, data)))
                     return
                 self._left_count -= 1
         self._parse(data)

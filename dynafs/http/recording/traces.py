@@ -50,6 +50,7 @@ def traced(record: RequestRecord, seconds: float, settings: Settings) -> TracedR
         denied_by=record.denied_by,
         user_agent=bounded(headers.get("User-Agent", ""), FIELD_SIZE_MAX),
         is_stream=record.is_stream,
+        queued_ms=round(1000 * record.peer.ticket.queued_s, 2),
     )
 
 

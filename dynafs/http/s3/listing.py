@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from dynafs.access import Action
+from dynafs.admission.tickets import next_turn
 from dynafs.catalog.row_pages import BEHIND
 from dynafs.files import FileName, Version
 from dynafs.files.acls import acl_of
@@ -27,6 +28,8 @@ from dynafs.http.s3.versions import action_on
 from dynafs.services import Services
 
 KEYS_MAX = 1000
+#: Entries that are rendered in one turn.
+RENDERED_MAX = 250
 OWNER_ELEMENT = rendered({"Owner": OWNER})
 #: What XML cannot have.
 _CONTROL = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f]")
@@ -150,21 +153,30 @@ class ListingOperations:
         return page
 
     async def _contents(self, call: S3Head, query: ListingQuery, page: _Page, *, has_owner: bool) -> dict[str, Markup]:
-        """Return an element for every entry. They are rendered here, a column at a time, since `document` would take
-        many times as long as everything else."""
-        versions = [version for _, version in page.files]
-        keys = query.shown([key for key, _ in page.files])
+        """Return an element for every entry."""
+        files: list[str] = []
+        for start in range(0, len(page.files), RENDERED_MAX):
+            if start:
+                await next_turn()
+            files += await self._rendered(call, query, page.files[start : start + RENDERED_MAX], has_owner=has_owner)
+        prefixes = [f"<CommonPrefixes><Prefix>{key}</Prefix></CommonPrefixes>" for key in query.shown(page.prefixes)]
+        return {"Contents": Markup("".join(files)), "CommonPrefixes": Markup("".join(prefixes))}
+
+    async def _rendered(
+        self, call: S3Head, query: ListingQuery, files: list[tuple[str, Version]], *, has_owner: bool
+    ) -> list[str]:
+        """Render files a column at a time, since `document` would take many times as long as everything else."""
+        versions = [version for _, version in files]
+        keys = query.shown([key for key, _ in files])
         times = iso_times([one.modified_ms for one in versions])
         etags = listed_etags(self._services, versions)
-        described = [await metadata_of(call, *one) for one in page.files] if wants_metadata(call) else [""] * len(keys)
+        described = [await metadata_of(call, *one) for one in files] if wants_metadata(call) else [""] * len(keys)
         end = f"</Size>{OWNER_ELEMENT if has_owner else ''}<StorageClass>STANDARD</StorageClass></Contents>"
-        files = [
+        return [
             f"<Contents><Key>{key}</Key><LastModified>{modified}</LastModified>"
             f"<ETag>&quot;{etag}&quot;</ETag>{more}<Size>{version.size_bytes}{end}"
             for key, modified, etag, more, version in zip(keys, times, etags, described, versions, strict=True)
         ]
-        prefixes = [f"<CommonPrefixes><Prefix>{key}</Prefix></CommonPrefixes>" for key in query.shown(page.prefixes)]
-        return {"Contents": Markup("".join(files)), "CommonPrefixes": Markup("".join(prefixes))}
 
 
 def wants_metadata(call: S3Head) -> bool:

@@ -98,7 +98,8 @@ class S3Reads:
             read.page_fields.update(await self._pages.fields_for(parsed.headers, parsed.method, parsed.bucket))
         sender = await self._authenticator.find(parsed)
         record.caller = sender.caller
-        self._exchange.note_use(sender.caller)
+        if (turn := self._exchange.begin(sender.caller, record.peer, parsed.headers)) is not None:
+            await turn
         access = access_of(self._services, sender.caller, record.peer, parsed, read.operation)
         await check_request(access, read.route, parsed)
         if not parsed.key:

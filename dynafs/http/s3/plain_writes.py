@@ -169,7 +169,8 @@ class S3Writes:
             attempt.page_fields = fields
         sender = await self._authenticator.find(parsed)
         attempt.record.caller = caller = sender.caller
-        self._exchange.note_use(caller)
+        if (turn := self._exchange.begin(caller, connection, parsed.headers)) is not None:
+            await turn
         access = access_of(services, caller, connection, parsed, attempt.record.subject.operation)
         await check_request(access, _ROUTES[write.method], parsed)
         if write.method == "DELETE":

@@ -94,7 +94,7 @@ class S3Server:
         self._listener = Listener(
             self._handle,
             request_factory(request, requests),
-            connecting(direct, http, requests, own.limits, own.events, S3),
+            connecting(direct, http, requests, own.limits, own.events, S3, own.exchange.scheduler),
             own.certificate,
             http.header_timeout_s,
             services.settings.timeouts.shutdown_s,
@@ -129,14 +129,14 @@ class S3Server:
         parsed = parse_request(request.method, request.raw_path, request.headers, self._settings.domains)
         if await is_probe(self._services, self._callers, parsed, request.client):
             subject_of(request).operation = f"GET {parsed.path}"
-            self._exchange.admit(request, UNKNOWN, is_limited=False)
+            await self._exchange.admit(request, UNKNOWN, is_limited=False)
             return await probe_response(self._services, parsed)
         route, subject = route_of(parsed), subject_of(request)
         subject.bucket, subject.file = parsed.bucket, parsed.key
         subject.operation = "" if route.operation is None else route.operation.name
         request.kind = OBJECTS if subject.operation in _ON_OBJECTS else subject.operation
         if request.method == "OPTIONS":
-            self._exchange.admit(request, UNKNOWN)
+            await self._exchange.admit(request, UNKNOWN)
             return await self._pages.preflight(parsed.headers, parsed.bucket)
         if "Origin" in request.headers:
             request[PAGE_FIELDS] = await self._pages.fields_for(parsed.headers, request.method, parsed.bucket)
@@ -148,7 +148,7 @@ class S3Server:
             request.kind = subject.operation = "PostObject"
             return await self._forms.post(request, parsed)
         sender = await self._authenticator.find(parsed)
-        self._exchange.admit(request, sender.caller)
+        await self._exchange.admit(request, sender.caller)
         access = access_of(self._services, sender.caller, request.client, parsed, subject.operation)
         request[PERMIT] = access.permit
         return await self._router.dispatch(route, S3Call(parsed, sender, access, request=request))

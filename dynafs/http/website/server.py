@@ -68,7 +68,9 @@ class WebsiteServer:
         self._listener = Listener(
             partial(shared.exchange.respond, answer=self._answer, refuse=_built_in_page),
             request_factory(_SiteRequest, requests),
-            connecting(ClientConnection, http, requests, shared.limits, shared.events, _WEBSITE),
+            connecting(
+                ClientConnection, http, requests, shared.limits, shared.events, _WEBSITE, shared.exchange.scheduler
+            ),
             None,
             http.header_timeout_s,
             services.settings.timeouts.shutdown_s,
@@ -91,7 +93,7 @@ class WebsiteServer:
         if request.has_odd_form:
             self._exchange.check_form(request)
         caller = await self._callers.everyone()
-        self._exchange.admit(request, caller)
+        await self._exchange.admit(request, caller)
         if request.method not in _METHODS:
             raise MethodNotAllowed("a website can only be read", allowed=", ".join(_METHODS))
         host, target = headers.get("Host", ""), request.raw_path

@@ -15,10 +15,12 @@ from dynafs.http.connections.certificate import ServerCertificate
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.tls.session import Session
 from dynafs.http.connections.tls.transport import TlsTransport
-from dynafs.threads.pool import COMPUTING
+from dynafs.threads.pool import CORES, OWNER, Pool
 
 #: Key exchanges that run in threads or wait for one. The event loop does further ones, and so accepts more slowly.
-EXCHANGES_MAX = 16
+EXCHANGES_MAX = 64
+#: New connections leave a core to those that are established, and take no thread from their hashes.
+_POOL = Pool("handshake", max(CORES - 1, 1))
 
 
 @dataclass
@@ -77,7 +79,8 @@ class Handshake(asyncio.Protocol):
         if self._handshakes.exchange_count >= EXCHANGES_MAX:
             return False
         try:
-            job = COMPUTING.run(session.shake_hands, hello)
+            OWNER.set(self._connection.address)
+            job = _POOL.run(session.shake_hands, hello)
         except RuntimeError:  # no thread
             return False
         self._handshakes.exchange_count += 1

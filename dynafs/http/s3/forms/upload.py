@@ -88,7 +88,7 @@ class FormUploads:
         subject_of(request).file = fields.get("key", "")
         claim = FormClaim.of(fields)
         caller = await self._caller_of(claim, fields.get(SESSION_TOKEN, ""))
-        self._exchange.admit(request, caller)
+        await self._exchange.admit(request, caller)
         headers = CIMultiDict({ACL_HEADER if field == "acl" else field: value for field, value in fields.items()})
         access = access_of(self._services, caller, request.client, parsed, "PostObject", headers)
         request[PERMIT] = access.permit

@@ -68,7 +68,7 @@ class StsEndpoint:
             if parsed.scheme not in (Scheme.V4_HEADER, Scheme.V4_QUERY):
                 raise StsError("MissingAuthenticationToken", f"sign {name} by version 4, for the service sts", 403)
             caller = await self._authenticator.of_sts(parsed, sha256(body).hexdigest())
-        self._exchange.admit(request, caller)
+        await self._exchange.admit(request, caller)
         if permission := ACTIONS[name].permission:
             await access_of(self._services, caller, request.client, parsed, name).require(permission)
         result = await ACTIONS[name].answer(StsCall(self._services, request, fields, caller, self._identities))

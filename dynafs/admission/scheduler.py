@@ -1,0 +1,177 @@
+"""The fair scheduler: which client's request runs next on the event loop?
+
+Problem: each step of a request waits for one iteration of the loop, which runs everything that is ready. A client with
+64 connections makes that 64 times as long, for every step of every other client, of peers and of health checks.
+
+Rule: a request takes a turn before it begins, and before each piece of a large body. One iteration grants turns for a
+short quota of time, to the clients that have used the loop least. A turn is only a permission to go on: nothing is held
+afterwards, so a request that waits for a disk, a peer or its client keeps nobody else waiting, and none can deadlock.
+What its steps really take is charged to its client (`tickets`). A client that has used less than its share does not
+queue at all.
+
+Alternatives: a limit on requests in flight, like the seats of Kubernetes' API Priority and Fairness, would starve hard
+disks and distant sites, which need many. The virtual clock is that of fair queuing, and the quota is Seastar's.
+"""
+
+import asyncio
+import heapq
+import math
+from collections import deque
+from collections.abc import Callable, Hashable
+
+from dynafs.errors import Overloaded
+
+#: Time for the requests of one iteration: of a client that is alone, and so batches more, and of several.
+ALONE_QUOTA_S, SHARED_QUOTA_S = 0.008, 0.0003
+#: Where other work makes iterations long, the quota is this part of the last one.
+ITERATION_SHARE = 0.25
+#: The node counts as shared for this long after the turns of two clients have followed each other.
+SHARED_S = 0.25
+#: How far a client's time can be behind the clock, and ahead of it. Neither idling nor working alone counts for long.
+CREDIT_S, DEBT_S = 0.01, 0.5
+#: The least that a turn costs, and the weight of the latest turns in a client's average.
+TURN_S_MIN, AVERAGE_WEIGHT = 0.00002, 0.25
+QUEUED_MAX, ACCOUNTS_MAX = 2048, 8192
+
+
+class Account:
+    """One client. used_s: its virtual time, which grows by what its requests take. firsts, pieces: the turns that wait
+    to begin a request, and to go on with a large one."""
+
+    __slots__ = ("_averaged_s", "_is_piece_next", "_turn_s", "firsts", "pieces", "turns", "used_s")
+
+    def __init__(self) -> None:
+        self.used_s = self._averaged_s = -math.inf
+        self._turn_s, self.turns = SHARED_QUOTA_S, 0
+        self.firsts: deque[asyncio.Future[None]] = deque()
+        self.pieces: deque[asyncio.Future[None]] = deque()
+        self._is_piece_next = False
+
+    @property
+    def queued_count(self) -> int:
+        """How many of its turns wait."""
+        return len(self.firsts) + len(self.pieces)
+
+    def pop_next(self) -> "asyncio.Future[None]":
+        """Remove the turn to grant. The two kinds alternate, so that neither waits for all of the other."""
+        queue = self.pieces if self.pieces and (self._is_piece_next or not self.firsts) else self.firsts
+        self._is_piece_next = queue is self.firsts
+        return queue.popleft()
+
+    def pop_last(self) -> "asyncio.Future[None]":
+        """Remove the turn to refuse, if possible of a request that has not begun."""
+        return (self.firsts or self.pieces).pop()
+
+    def move_to(self, used_s: float) -> None:
+        """Set the virtual time, which is no cost of any turn."""
+        self.used_s = self._averaged_s = used_s
+        self.turns = 0
+
+    def turn_s(self) -> float:
+        """Return what its next turn is likely to cost."""
+        if self.turns:
+            self._turn_s += AVERAGE_WEIGHT * ((self.used_s - self._averaged_s) / self.turns - self._turn_s)
+            self.move_to(self.used_s)
+        return self._turn_s
+
+
+class Scheduler:
+    """The turns of one node's clients."""
+
+    def __init__(self, now_s: Callable[[], float], pause_s: Callable[[float], float | None]) -> None:
+        """pause_s: see `ThreadShare`."""
+        self.now_s, self._pause_s = now_s, pause_s
+        #: what requests have taken since turns were last granted from the queues
+        self.spent_s = 0.0
+        self._accounts: dict[Hashable, Account] = {}
+        #: the accounts with a queue, as an ordered set
+        self._waiting: dict[Account, None] = {}
+        self._last: Account | None = None
+        self._clock_s = self._iteration_began_s = 0.0
+        self._last_s = self._shared_until_s = -math.inf
+        self._quota_s, self.queued_count = ALONE_QUOTA_S, 0
+
+    @property
+    def is_shared(self) -> bool:
+        """Whether several clients use the node, or small requests and large transfers do."""
+        return self.now_s() < self._shared_until_s
+
+    def account_of(self, client: Hashable) -> Account:
+        """Return the account of a client."""
+        if (account := self._accounts.get(client)) is None:
+            if len(self._accounts) >= ACCOUNTS_MAX:
+                self._accounts = {name: one for name, one in self._accounts.items() if one in self._waiting}
+            account = self._accounts[client] = Account()
+        return account
+
+    def turn(self, account: Account, *, is_piece: bool = False) -> "asyncio.Future[None] | None":
+        """Return None if a request may go on at once, else what it must await. That may be cancelled, and raises
+        Overloaded if too many wait and this client has most of them."""
+        now_s = self.now_s()
+        if account is not self._last and now_s < self._last_s + SHARED_S:
+            self._shared_until_s, self._quota_s = now_s + SHARED_S, SHARED_QUOTA_S
+        self._last, self._last_s = account, now_s
+        if account not in self._waiting:
+            if not -CREDIT_S <= (ahead_s := account.used_s - self._clock_s) <= DEBT_S:
+                account.move_to(self._clock_s + (DEBT_S if ahead_s > 0 else -CREDIT_S))
+            if ahead_s < 0 or (self.spent_s < self._quota_s and not self._waiting):
+                account.used_s += TURN_S_MIN
+                account.turns += 1
+                return None
+        return self._enqueue(account, account.pieces if is_piece else account.firsts)
+
+    def _enqueue(self, account: Account, queue: "deque[asyncio.Future[None]]") -> "asyncio.Future[None]":
+        loop = asyncio.get_running_loop()
+        if not self._waiting:
+            self._dispatch_next(loop)
+        self._waiting[account] = None
+        queue.append(turn := loop.create_future())
+        self.queued_count += 1
+        if self.queued_count > QUEUED_MAX:
+            self._refuse_one()
+        return turn
+
+    def _refuse_one(self) -> None:
+        heaviest = max(self._waiting, key=lambda one: (one.queued_count, one.used_s))
+        if not (turn := self._take(heaviest, heaviest.pop_last)).done():
+            turn.set_exception(Overloaded("too many requests of this client are waiting; send fewer at a time"))
+
+    def _take(self, account: Account, pop: Callable[[], "asyncio.Future[None]"]) -> "asyncio.Future[None]":
+        turn = pop()
+        self.queued_count -= 1
+        if not (account.firsts or account.pieces):
+            del self._waiting[account]
+        return turn
+
+    def _dispatch_next(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Exactly one dispatch is scheduled while any request waits."""
+        self._iteration_began_s = self.now_s()
+        loop.call_soon(self._dispatch, loop)
+
+    def _dispatch(self, loop: asyncio.AbstractEventLoop) -> None:
+        now_s, pause_s = self.now_s(), self._pause_s(self.spent_s)
+        self.spent_s = 0.0
+        if pause_s is not None:
+            self._shared_until_s = now_s + SHARED_S
+        if pause_s:
+            loop.call_later(pause_s, self._dispatch_next, loop)
+            return
+        self._quota_s = SHARED_QUOTA_S if self.is_shared else ALONE_QUOTA_S
+        self._grant(max(self._quota_s, ITERATION_SHARE * (now_s - self._iteration_began_s)))
+        if self._waiting:
+            self._dispatch_next(loop)
+
+    def _grant(self, quota_s: float) -> None:
+        """Grant at least one turn, and further ones for as long as they are likely to fit."""
+        due = [(one.used_s, place, one.turn_s(), one) for place, one in enumerate(self._waiting)]
+        heapq.heapify(due)
+        self._clock_s = max(self._clock_s, due[0][0])
+        while due and quota_s > 0:
+            used_s, place, turn_s, account = heapq.heappop(due)
+            if not (turn := self._take(account, account.pop_next)).done():
+                turn.set_result(None)
+                account.used_s += TURN_S_MIN
+                account.turns += 1
+                used_s, quota_s = used_s + turn_s, quota_s - turn_s
+            if account in self._waiting:
+                heapq.heappush(due, (used_s, place, turn_s, account))
