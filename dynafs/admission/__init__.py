@@ -1,4 +1,4 @@
-"""How much memory may client requests use at once?
+"""How much of a node's memory and time may each client use?
 
 Problem: bodies that arrive or leave slowly occupy memory, and a single client address could occupy all of it.
 
@@ -7,5 +7,8 @@ short, the client address with the smallest reservations is served first, and no
 (`sharing`). The buffer of one chunk takes about as much memory as it has bytes (`chunk_buffer`). A request waits for as
 long as the node makes progress, and its API is told of the delay (`delay`).
 
-Tested by properties, among them that no order of requests can deadlock.
+Time is shared by turns on the event loop (`scheduler`, `tickets`), with pauses for the threads of large transfers
+(`thread_share`).
+
+Tested by properties, among them that no order of requests can deadlock, and that nobody starves.
 """
