@@ -58,10 +58,6 @@ class Account:
         self._is_piece_next = queue is self.firsts
         return queue.popleft()
 
-    def pop_last(self) -> "asyncio.Future[None]":
-        """Remove the turn to refuse, if possible of a request that has not begun."""
-        return (self.firsts or self.pieces).pop()
-
     def move_to(self, used_s: float) -> None:
         """Set the virtual time, which is no cost of any turn."""
         self.used_s = self._averaged_s = used_s
@@ -89,6 +85,8 @@ class Scheduler:
         self._last: Account | None = None
         self._clock_s = self._iteration_began_s = 0.0
         self._last_s = self._shared_until_s = -math.inf
+        #: pauses end then, since the transfers of a client that does nothing else would only pause for themselves
+        self._mixed_until_s = -math.inf
         self._quota_s, self.queued_count = ALONE_QUOTA_S, 0
 
     @property
@@ -104,12 +102,13 @@ class Scheduler:
             account = self._accounts[client] = Account()
         return account
 
-    def turn(self, account: Account, *, is_piece: bool = False) -> "asyncio.Future[None] | None":
-        """Return None if a request may go on at once, else what it must await. That may be cancelled, and raises
-        Overloaded if too many wait and this client has most of them."""
+    def turn(self, account: Account, *, is_piece: bool = False, is_body: bool = False) -> "asyncio.Future[None] | None":
+        """Return None if a request may go on at once, else what it must await. That may be cancelled. A first turn
+        raises Overloaded if too many wait and this client has most of them. is_body: the piece is of a transfer."""
         now_s = self.now_s()
         if account is not self._last and now_s < self._last_s + SHARED_S:
-            self._shared_until_s, self._quota_s = now_s + SHARED_S, SHARED_QUOTA_S
+            self._shared_until_s = self._mixed_until_s = now_s + SHARED_S
+            self._quota_s = SHARED_QUOTA_S
         self._last, self._last_s = account, now_s
         if account not in self._waiting:
             if not -CREDIT_S <= (ahead_s := account.used_s - self._clock_s) <= DEBT_S:
@@ -118,6 +117,8 @@ class Scheduler:
                 account.used_s += TURN_S_MIN
                 account.turns += 1
                 return None
+        if not is_body:
+            self._mixed_until_s = now_s + SHARED_S
         return self._enqueue(account, account.pieces if is_piece else account.firsts)
 
     def _enqueue(self, account: Account, queue: "deque[asyncio.Future[None]]") -> "asyncio.Future[None]":
@@ -132,8 +133,9 @@ class Scheduler:
         return turn
 
     def _refuse_one(self) -> None:
+        """A request that has begun is never refused: it would be half done. The limit on connections bounds those."""
         heaviest = max(self._waiting, key=lambda one: (one.queued_count, one.used_s))
-        if not (turn := self._take(heaviest, heaviest.pop_last)).done():
+        if heaviest.firsts and not (turn := self._take(heaviest, heaviest.firsts.pop)).done():
             turn.set_exception(Overloaded("too many requests of this client are waiting; send fewer at a time"))
 
     def _take(self, account: Account, pop: Callable[[], "asyncio.Future[None]"]) -> "asyncio.Future[None]":
@@ -149,7 +151,8 @@ class Scheduler:
         loop.call_soon(self._dispatch, loop)
 
     def _dispatch(self, loop: asyncio.AbstractEventLoop) -> None:
-        now_s, pause_s = self.now_s(), self._pause_s(self.spent_s)
+        now_s = self.now_s()
+        pause_s = self._pause_s(self.spent_s) if now_s < self._mixed_until_s else None
         self.spent_s = 0.0
         if pause_s is not None:
             self._shared_until_s = now_s + SHARED_S

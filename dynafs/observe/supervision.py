@@ -92,7 +92,8 @@ async def _supervise(task: str, work: Callable[[], Awaitable[None]]) -> None:
 
 def name_of(task: "asyncio.Task[Any]") -> str:
     """Return the name of a supervised task, or the function that another task runs."""
-    function: str = task.get_coro().__qualname__  # type: ignore[union-attr]
+    work: Any = task.get_coro()
+    function: str = getattr(work, "__wrapped__", work).__qualname__
     return task.get_name() if function == _supervise.__qualname__ else function
 
 

@@ -10,7 +10,7 @@ import pytest
 from dynafs.config import cgroups
 from dynafs.sim.environment.loop import run_virtually
 from dynafs.threads import pool
-from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN, Pool, compute
+from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN, OWNER, Pool, compute
 
 
 async def test_only_large_work_leaves_the_loop():
@@ -59,3 +59,14 @@ def test_pools_are_sized_for_the_cores_that_may_be_used(tmp_path, monkeypatch, a
     monkeypatch.setattr(os, "sched_getaffinity", lambda _: set(range(allowed)))
     monkeypatch.setattr(os, "register_at_fork", lambda **_: None)
     assert runpy.run_path(pool.__file__)["CORES"] == cores
+
+
+async def test_owners_take_turns():
+    threads, gate, order = Pool("test", 1), threading.Event(), []
+    jobs = [threads.run(gate.wait)]
+    for name in ("a1", "a2", "a3", "b1", "b2", "c1"):
+        OWNER.set(name[0])
+        jobs.append(threads.run(order.append, name))
+    gate.set()
+    await asyncio.gather(*jobs)
+    assert order == ["a1", "b1", "c1", "a2", "b2", "a3"]

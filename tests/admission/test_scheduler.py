@@ -1,0 +1,207 @@
+"""Properties of the fair scheduler, with a clock that only the work of requests moves."""
+
+import asyncio
+import gc
+import weakref
+from collections import Counter
+from contextlib import suppress
+from random import Random
+
+import pytest
+
+from dynafs.admission.scheduler import Scheduler
+from dynafs.admission.tickets import Metered, Ticket, charged, next_turn, used_s
+from dynafs.errors import Overloaded
+from dynafs.observe.supervision import name_of
+
+seeded = pytest.mark.parametrize("seed", range(5))
+
+
+class Node:
+    """order: the client of each turn so far."""
+
+    def __init__(self, pause_s=lambda _: None):
+        self.now_s, self.used_s, self.order = 0.0, Counter(), []
+        self.scheduler = Scheduler(lambda: self.now_s, pause_s)
+
+    def work(self, client, cost_s):
+        self.now_s += cost_s
+        self.used_s[client] += cost_s
+        self.order.append(client)
+
+    def request(self, client, cost_s=0.001, pieces=0, then=None, ticket=None):
+        ticket = ticket or Ticket(self.scheduler)
+
+        async def serve():
+            if (turn := ticket.first_turn(client)) is not None:
+                await turn
+            self.work(client, cost_s)
+            for _ in range(pieces):
+                await asyncio.sleep(0)
+                await ticket.next_turn()
+                self.work("piece", cost_s)
+            return None if then is None else await then()
+
+        return asyncio.create_task(Metered(ticket, serve()))
+
+    async def connection(self, client, cost_s, until_s):
+        while self.now_s < until_s:
+            await self.request(client, cost_s)
+
+
+async def iterate_until(is_reached):
+    for _ in range(20_000):
+        if is_reached():
+            return
+        await asyncio.sleep(0)
+    pytest.fail("a request never gets its turn")
+
+
+async def outcomes(work):
+    done = asyncio.gather(*work, return_exceptions=True)
+    await iterate_until(done.done)
+    return done.result()
+
+
+@seeded
+async def test_shares_are_equal_by_cost_whatever_the_connections(seed):
+    random, node = Random(seed), Node()
+    clients = {name: (random.uniform(0.0005, 0.004), random.randint(6, 64)) for name in range(random.randint(2, 4))}
+    connections = [node.connection(name, cost_s, 1) for name, (cost_s, count) in clients.items() for _ in range(count)]
+    running = asyncio.gather(*connections)
+    await iterate_until(lambda: node.now_s >= 1)
+    assert node.used_s == pytest.approx(dict.fromkeys(clients, 1 / len(clients)), rel=0.1)
+    await running
+
+
+@seeded
+async def test_nobody_starves_beside_floods(seed):
+    random, node = Random(seed), Node()
+    floods = [node.request(random.randrange(3)) for _ in range(600)]
+    for _ in range(8):
+        await outcomes([node.request("modest", random.uniform(0.0001, 0.01))])
+    assert len(node.order) < 300
+    assert not any(await outcomes(floods))
+
+
+@pytest.mark.parametrize(("transfers", "small"), [(4, 400), (60, 20)])
+async def test_small_requests_and_pieces_of_a_client_alternate(transfers, small):
+    node = Node()
+    large = [node.request("one", 0.005, pieces=20) for _ in range(transfers)]
+    await iterate_until(lambda: node.order.count("one") == transfers)
+    node.order.clear()
+    await outcomes([*large, *(node.request("one", 0.005) for _ in range(small))])
+    assert 10 <= node.order[:40].count("piece") <= 30
+
+
+async def test_requests_that_wait_hold_nothing_and_cost_nothing():
+    node, disk = Node(), asyncio.Event()
+    waiting = [node.request("one", then=disk.wait) for _ in range(200)]
+    await iterate_until(lambda: len(node.order) == 200)
+    assert not any(await outcomes([node.request("one"), node.request("other", 10)]))
+    disk.set()
+    await outcomes(waiting)
+    assert node.scheduler.account_of("one").used_s == pytest.approx(0.2, rel=0.1)
+
+
+@seeded
+async def test_no_way_of_ending_leaves_a_turn_behind(seed, monkeypatch):
+    async def fail():
+        raise ConnectionResetError
+
+    monkeypatch.setattr("dynafs.admission.scheduler.QUEUED_MAX", 30)
+    random, requests = Random(seed), []
+    node = Node(lambda _: random.choice([None, 0.0, 1e-9]))
+    tickets = [Ticket(node.scheduler) for _ in range(300)]
+    for ticket in tickets:
+        requests.append(
+            node.request(random.randrange(4), 0.002, random.randrange(3), random.choice([None, fail]), ticket)
+        )
+        if random.random() < 0.3:
+            random.choice(requests[-20:]).cancel()
+        if random.random() < 0.3:
+            await asyncio.sleep(0)
+    ends = {type(one) for one in await outcomes(requests)}
+    assert ends == {type(None), ConnectionResetError, Overloaded, asyncio.CancelledError}
+    await iterate_until(lambda: node.scheduler.queued_count == 0)
+    assert not any(ticket.account for ticket in tickets)
+    assert not any(await outcomes(node.request(number % 4) for number in range(28)))
+
+
+@seeded
+async def test_only_the_heaviest_client_is_refused(seed, monkeypatch):
+    monkeypatch.setattr("dynafs.admission.scheduler.QUEUED_MAX", 40)
+    node, clients = Node(), Random(seed).sample(["heavy"] * 100 + ["a", "b"] * 10, 120)
+    requests = [node.request(client, 0.02) for client in clients]
+    await asyncio.sleep(0)
+    assert node.scheduler.queued_count == 40
+    assert {client for client, error in zip(clients, await outcomes(requests), strict=True) if error} == {"heavy"}
+
+
+async def test_parts_of_a_request_are_not_refused_and_their_waits_count_once(monkeypatch):
+    async def part():
+        await next_turn()
+        node.work("one", 0.01)
+
+    async def parts():
+        await asyncio.gather(*(charged(part()) for _ in range(20)))
+        return ticket.queued_s
+
+    monkeypatch.setattr("dynafs.admission.scheduler.QUEUED_MAX", 4)
+    node = Node()
+    ticket = Ticket(node.scheduler)
+    assert 0 < await node.request("one", then=parts, ticket=ticket) <= node.now_s
+
+
+async def test_a_refusal_is_freed_without_the_garbage_collector(monkeypatch):
+    async def refused(_held):
+        with suppress(Overloaded):
+            await Ticket(node.scheduler).first_turn("one")
+
+    monkeypatch.setattr("dynafs.admission.scheduler.QUEUED_MAX", 1)
+    node, held = Node(), weakref.WeakSet([body := asyncio.Event()])
+    requests = [node.request("one", 1), node.request("one"), asyncio.create_task(refused(body))]
+    del body
+    gc.disable()
+    try:
+        assert not any(await outcomes(requests))
+        assert not held
+    finally:
+        gc.enable()
+
+
+@pytest.mark.parametrize("neighbour", [None, "one", "other"])
+async def test_transfers_cause_pauses_only_beside_other_work(neighbour):
+    pauses = []
+    node = Node(pauses.append)
+    transfers = [node.request("one", pieces=50) for _ in range(4)]
+    await outcomes([*transfers, *(node.request(neighbour) for _ in range(50 if neighbour else 0))])
+    assert bool(pauses) == bool(neighbour)
+
+
+async def test_a_lone_client_has_many_turns_in_each_iteration():
+    node = Node()
+    requests = [node.request("one", 0.0003) for _ in range(200)]
+    for _ in range(12):
+        await asyncio.sleep(0)
+    assert all(one.done() for one in requests)
+
+
+async def test_a_task_that_outlives_its_request_is_not_charged_to_the_next():
+    async def background():
+        await iterate_until(lambda: "next" in node.order)
+        return used_s()
+
+    async def leave_task():
+        return asyncio.create_task(background())
+
+    node = Node()
+    ticket = Ticket(node.scheduler)
+    task = await node.request("first", then=leave_task, ticket=ticket)
+    assert await node.request("next", then=lambda: task, ticket=ticket) == 0
+
+
+async def test_the_task_of_a_request_can_be_listed():
+    request = Node().request("one")
+    assert name_of(request).endswith("serve")
+    await request
