@@ -70,7 +70,6 @@ class RequestLines:
             f"{human_size(one.sent_bytes):>9} out",
             f"{one.duration_ms:6.1f} ms" if one.duration_ms < 10_000 else f"{one.duration_ms / 1000:7.1f} s",
             _subject(one),
-            f"queued {one.queued_ms:.0f} ms" if one.queued_ms >= 1 else "",
             one.error,
             one.denied_by and f"denied: {one.denied_by}",
         ]
@@ -103,6 +102,7 @@ def _details(one: TracedRequest) -> list[str]:
         "version": one.version,
         "range": one.range,
         "user agent": one.user_agent,
+        "queued": f"{one.queued_ms:.1f} ms",
     }
     named = "  ".join(f"{name}: {value}" for name, value in fields.items() if value)
     return [f"    {one.method} {one.target}", f"    {named}"]
