@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        plans: ["", "--copies", "--versions", "--code", "--events", "--absences", "--majorities", "--reclaims"]
+        plans: ["", "--copies", "--versions", "--code", "--events", "--absences", "--majorities", "--reclaims", "--quorums"]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5

@@ -122,7 +122,7 @@ async def test_listing_matches_the_metadata_of_each_file(cluster, session: Clien
 
 
 async def test_buckets_can_have_their_own_policy(cluster, session: ClientSession) -> None:
-    """The policy applies to the bucket's files and cannot be changed. All buckets are listed."""
+    """The policy applies to the bucket's files, and creating it again changes nothing. All buckets are listed."""
     url = f"{cluster.url()}/v1/buckets/wide"
     async with session.put(url, json={"w": 3, "r": 1, "chunk_size_bytes": 65536}) as response:
         assert response.status == 201
@@ -148,9 +148,8 @@ async def test_buckets_can_have_their_own_policy(cluster, session: ClientSession
     await cluster.stop("n3")
     async with session.put(cluster.file_url("wide/g"), data=b"x") as response:
         assert (response.status, (await response.json())["error"]["code"]) == (503, "write_quorum_lost")
-    # W is 3: with one owner down, a read cannot make sure that later reads return the same version, so it fails, too.
     async with session.get(cluster.file_url("wide/f")) as response:
-        assert (response.status, (await response.json())["error"]["code"]) == (503, "read_quorum_lost")
+        assert (response.status, await response.read()) == (200, bytes(200_000))
 
 
 @pytest.mark.parametrize("key", [b"demo\0\xfe\xfe", b"\0\xfe", b"demo", b"demo\0a\0b", b"a/b\0c"])

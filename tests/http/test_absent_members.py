@@ -183,10 +183,11 @@ async def test_the_status_promises_no_rebuild_that_a_bucket_prevents(make_cluste
     other_release(monkeypatch)
     cluster = make_cluster(count=4, healing=AT_ONCE)
     await cluster.start()
-    await run(cluster, "mb strict --r 1 --w 3")
+    await run(cluster, "mb single --r 3 --w 1")
     await cluster.stop("n4")
     found = await wait_for(cluster, "status", "rebuilding the data of n4 is not safe now")
     assert "will be rebuilt" not in found.string
+    assert "is not rebuilt" not in found.string, "the obstacle is named once"
 
 
 async def test_members_that_return_together_get_their_data_back_together(make_cluster, monkeypatch):

@@ -21,7 +21,11 @@ def record(number):
 
 
 @pytest.mark.parametrize("consistency", ["strong", "available"])
-async def test_a_single_node_lists_a_full_page_in_one_round_with_few_calls(make_cluster, session, consistency):
+async def test_a_single_node_lists_a_full_page_in_one_round_with_few_calls(
+    make_cluster, session, consistency, monkeypatch
+):
+    # The requests below come from two clients, but stand for one that is alone.
+    monkeypatch.setattr("dynafs.admission.scheduler.SHARED_S", 0)
     cluster, profiler, s3 = make_cluster(count=1, n=1, r=1, w=1), Profiler(), f"127.0.0.1:{free_port()}"
 
     async def calls_of(url, entry):

@@ -14,6 +14,8 @@ async def test_capacity_fits_on_a_phone(open_page, expect):
     await expect(section).to_contain_text("n1, n2, n3 share a file system")
     free = section.get_by_role("cell").last
     await expect(free).to_contain_text("iB")
+    # Other tests leave lifecycle rules that wait, which the page lists above. The section itself has the page's width.
+    await section.evaluate("one => one.scrollIntoView()")
     await expect(free).to_be_in_viewport(ratio=0.9)
 
 

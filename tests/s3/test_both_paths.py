@@ -172,7 +172,7 @@ def generated(rng):
 
 def comparable(entry):
     """Return a trace or an audit line without what varies. An S3 error has the id of its request."""
-    fields = msgspec.to_builtins(entry) | {"duration_ms": 0, "time": ""}
+    fields = msgspec.to_builtins(entry) | {"duration_ms": 0, "queued_ms": 0, "time": ""}
     return _VARYING.sub("", json.dumps(fields if fields["status"] < 400 else fields | {"sent_bytes": 0}))
 
 

@@ -12,6 +12,7 @@ from tests.contract.sessions import Temporary, issued
 from tests.s3.conftest import SECRET, TOKEN
 from tests.s3.raw_requests import signed
 from tests.s3.test_both_paths import FOR, Node, request
+from tests.support.turns import scheduler_of
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.usefixtures("no_refusal_delay")
@@ -23,7 +24,7 @@ async def node(tmp_path):
     await (node := Node(tmp_path)).start()
     await node.services.access_keys.store(AccessKey(id="other", grants={"*": ("admin",)}), SECRET)
     await node.send(request("PUT", "/aaa/k"))
-    node.scheduler = node.cluster.nodes["n1"].http._exchange.scheduler
+    node.scheduler = scheduler_of(node.cluster.nodes["n1"])
     node.scheduler.now_s = itertools.count(time.monotonic(), 0.005).__next__
     yield node
     await node.cluster.stop()

@@ -70,13 +70,17 @@ async def _nothing(self: Pauses) -> None:
     """Skip a step."""
 
 
+def _never_hold(*_: object) -> None:
+    """Expire objects right after a start, before the node can know of a pause."""
+
+
 AGING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "new-rule-does-not-wait": [(DatedRules, "in_force", _all_in_force)],
     "replaced-rule-stops": [(DatedRules, "in_force", _none_while_one_waits)],
     "wait-dated-by-own-clock": [(RuleDates, "followed", _date_by_own_clock)],
     "pause-not-stored": [(Pauses, "_save", _nothing)],
     "missed-pause-not-learned": [(Pauses, "check", _nothing), (Pauses, "_tell", _nothing)],
-    "expiry-just-after-a-start": [(Pauses, "guard", lambda *_: None), (Pauses, "defers", lambda *_: False)],
+    "expiry-just-after-a-start": [(Pauses, "guard", _never_hold), (Pauses, "defers", lambda *_: False)],
     "replaced-file-expires": [(BucketPass, "_delete", _delete_whatever_is_there)],
     "untagged-file-expires": [(WriteCondition, "failure", _ignore_tags)],
     "expired-by-unchecked-clock": [

@@ -69,11 +69,16 @@ async def _trust_the_quorum(self: Arbiter, session: UploadSession) -> bool:
     return True
 
 
+def _never_under_way(*_: object) -> bool:
+    """Abort an upload without waiting for the completion that is in flight."""
+    return False
+
+
 ASSEMBLING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "upload-completed-twice": [(UploadSessions, "_once", _write_again)],
     "completion-without-attempt": [(Arbiter, "_commit", _commit_unnoted)],
     "abort-without-condition": [(UploadRecords, "delete", _delete_whatever_it_holds)],
-    "abort-does-not-wait": [(Arbiter, "_is_under_way", lambda *_: False)],
+    "abort-does-not-wait": [(Arbiter, "_is_under_way", _never_under_way)],
     "abort-trusts-a-quorum": [(Arbiter, "is_unwritten", _trust_the_quorum)],
     "copy-without-references": [(ReferenceNotifier, "unconfirmed", _refer_to_nothing)],
     "commit-without-deadline": [(Lease, "commit", _commit_whenever)],
