@@ -108,6 +108,8 @@ async def test_deletes_before_and_during_a_downgrade_are_collected(tmp_path, ses
         await cluster.stop()
         await cluster.start(source=old)
         await delete(session, f"{url}/during")
+        # The old node releases the chunk after its response. A stop does not wait for that, but a later write does.
+        assert await put(session, f"{url}/later", b"small") == 201
         assert await get(session, f"{url}/kept") == (200, b"kept" + body)
         await cluster.stop()
         config.write_text(config.read_text().replace("grace_s = 999", "grace_s = 0.5"))
