@@ -22,7 +22,7 @@ from collections.abc import Callable, Hashable
 from dynafs.errors import Overloaded
 
 #: Time for the requests of one iteration: of a client that is alone, and so batches more, and of several.
-ALONE_QUOTA_S, SHARED_QUOTA_S = 0.008, 0.0003
+ALONE_QUOTA_S, SHARED_QUOTA_S = 0.05, 0.0003
 #: Where other work makes iterations long, the quota is this part of the last one.
 ITERATION_SHARE = 0.25
 #: The node counts as shared for this long after the turns of two clients have followed each other.
@@ -74,7 +74,7 @@ class Account:
 class Scheduler:
     """The turns of one node's clients."""
 
-    def __init__(self, now_s: Callable[[], float], pause_s: Callable[[float], float | None]) -> None:
+    def __init__(self, now_s: Callable[[], float], pause_s: Callable[[float], float]) -> None:
         """pause_s: see `ThreadShare`."""
         self.now_s, self._pause_s = now_s, pause_s
         #: what requests have taken since turns were last granted from the queues
@@ -85,13 +85,11 @@ class Scheduler:
         self._last: Account | None = None
         self._clock_s = self._iteration_began_s = 0.0
         self._last_s = self._shared_until_s = -math.inf
-        #: pauses end then, since the transfers of a client that does nothing else would only pause for themselves
-        self._mixed_until_s = -math.inf
         self._quota_s, self.queued_count = ALONE_QUOTA_S, 0
 
     @property
     def is_shared(self) -> bool:
-        """Whether several clients use the node, or small requests and large transfers do."""
+        """Whether several clients use the node."""
         return self.now_s() < self._shared_until_s
 
     def account_of(self, client: Hashable) -> Account:
@@ -102,12 +100,12 @@ class Scheduler:
             account = self._accounts[client] = Account()
         return account
 
-    def turn(self, account: Account, *, is_piece: bool = False, is_body: bool = False) -> "asyncio.Future[None] | None":
+    def turn(self, account: Account, *, is_piece: bool = False) -> "asyncio.Future[None] | None":
         """Return None if a request may go on at once, else what it must await. That may be cancelled. A first turn
-        raises Overloaded if too many wait and this client has most of them. is_body: the piece is of a transfer."""
+        raises Overloaded if too many wait and this client has most of them."""
         now_s = self.now_s()
         if account is not self._last and now_s < self._last_s + SHARED_S:
-            self._shared_until_s = self._mixed_until_s = now_s + SHARED_S
+            self._shared_until_s = now_s + SHARED_S
             self._quota_s = SHARED_QUOTA_S
         self._last, self._last_s = account, now_s
         if account not in self._waiting:
@@ -117,8 +115,6 @@ class Scheduler:
                 account.used_s += TURN_S_MIN
                 account.turns += 1
                 return None
-        if not is_body:
-            self._mixed_until_s = now_s + SHARED_S
         return self._enqueue(account, account.pieces if is_piece else account.firsts)
 
     def _enqueue(self, account: Account, queue: "deque[asyncio.Future[None]]") -> "asyncio.Future[None]":
@@ -152,10 +148,9 @@ class Scheduler:
 
     def _dispatch(self, loop: asyncio.AbstractEventLoop) -> None:
         now_s = self.now_s()
-        pause_s = self._pause_s(self.spent_s) if now_s < self._mixed_until_s else None
+        # A client that is alone would only pause for itself.
+        pause_s = self._pause_s(self.spent_s) if self.is_shared else 0.0
         self.spent_s = 0.0
-        if pause_s is not None:
-            self._shared_until_s = now_s + SHARED_S
         if pause_s:
             loop.call_later(pause_s, self._dispatch_next, loop)
             return

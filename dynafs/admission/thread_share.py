@@ -25,10 +25,10 @@ class ThreadShare:
     def __init__(self) -> None:
         self._run_s = self._earned_s = self._threads_s = 0.0
 
-    def pause_s(self, spent_s: float) -> float | None:
-        """Return how long to pause now, None without large transfers. spent_s: by requests, since the last call."""
+    def pause_s(self, spent_s: float) -> float:
+        """Return how long to pause now. spent_s: by requests, since the last call."""
         if not is_lending():
-            return None
+            return 0.0
         self._run_s += spent_s
         if self._run_s < RUN_S:
             return 0.0

@@ -32,11 +32,11 @@ class Ticket:
         _REQUEST.set((self, self.number))
         return None if (turn := self.scheduler.turn(account)) is None else self._wait(turn)
 
-    async def next_turn(self, *, is_body: bool = True) -> None:
+    async def next_turn(self) -> None:
         """Wait until the request may do a further piece of its work."""
         if self.account is None:
             return
-        if (turn := self.scheduler.turn(self.account, is_piece=True, is_body=is_body)) is not None:
+        if (turn := self.scheduler.turn(self.account, is_piece=True)) is not None:
             await self._wait(turn)
 
     def end_request(self) -> None:
@@ -111,7 +111,7 @@ def _current() -> Ticket | None:
 async def next_turn() -> None:
     """Let other clients go first before a further part of a long request."""
     if (ticket := _current()) is not None:
-        await ticket.next_turn(is_body=False)
+        await ticket.next_turn()
 
 
 def is_shared() -> bool:

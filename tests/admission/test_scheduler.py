@@ -85,7 +85,8 @@ async def test_nobody_starves_beside_floods(seed):
 
 
 @pytest.mark.parametrize(("transfers", "small"), [(4, 400), (60, 20)])
-async def test_small_requests_and_pieces_of_a_client_alternate(transfers, small):
+async def test_small_requests_and_pieces_of_a_client_alternate(transfers, small, monkeypatch):
+    monkeypatch.setattr("dynafs.admission.scheduler.ALONE_QUOTA_S", 0.008)  # so that 40 turns span several iterations
     node = Node()
     large = [node.request("one", 0.005, pieces=20) for _ in range(transfers)]
     await iterate_until(lambda: node.order.count("one") == transfers)
@@ -171,12 +172,12 @@ async def test_a_refusal_is_freed_without_the_garbage_collector(monkeypatch):
 
 
 @pytest.mark.parametrize("neighbour", [None, "one", "other"])
-async def test_transfers_cause_pauses_only_beside_other_work(neighbour):
+async def test_transfers_cause_pauses_only_beside_another_client(neighbour):
     pauses = []
     node = Node(pauses.append)
     transfers = [node.request("one", pieces=50) for _ in range(4)]
     await outcomes([*transfers, *(node.request(neighbour) for _ in range(50 if neighbour else 0))])
-    assert bool(pauses) == bool(neighbour)
+    assert bool(pauses) == (neighbour == "other")
 
 
 async def test_a_lone_client_has_many_turns_in_each_iteration():
