@@ -70,6 +70,8 @@ class Operator:
             case ["quorum", bucket, *options]:
                 numbers = dict(zip(options[::2], map(int, options[1::2]), strict=True))
                 await services.bucket_quorums.change(bucket, numbers.get("--r"), numbers.get("--w"))
+            case ["jobs", "--node", node, "--start", job]:
+                self._world.nodes[node].services.jobs.run_soon(job)
             case ["ring", "transfers", "--wait"]:
                 pass
             case _:

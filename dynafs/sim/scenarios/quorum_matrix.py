@@ -71,9 +71,16 @@ class Matrix:
             await asyncio.sleep(rng.uniform(0, THINK_S))
 
     async def spare_single_copies(self) -> None:
-        """Stop writing with W = 1 before a disk is lost: such a write need not survive that."""
+        """Stop writing with W = 1 before a disk is lost: such a write need not survive that until it is copied."""
+        keys = [one.file.key for one in self._busy if self.buckets[one.bucket].w == 1]
         self._busy = [one for one in self._busy if self.buckets[one.bucket].w > 1]
         await asyncio.sleep(2.0)
+        # An owner that has promised a later stamp refuses the write, and gets it only by repair.
+        await within(120.0, lambda: all(map(self._is_copied, keys)), "a write with W = 1 stays on one owner")
+
+    def _is_copied(self, key: bytes) -> bool:
+        held = {node: self.world.nodes[node].store.read_record(key) for node in self.world.running}
+        return held.pop(VICTIM) in held.values()
 
     async def kill(self) -> None:
         """Kill the victim, and check what is served without it."""
