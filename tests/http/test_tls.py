@@ -6,7 +6,7 @@ import shutil
 import socket
 import ssl
 from asyncio.subprocess import PIPE
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from pathlib import Path
 
 import pytest
@@ -16,9 +16,9 @@ from cryptography import x509
 from dynafs.cli.nodes.dev_certificate import CertificateFiles, prepare_certificate
 from dynafs.errors import ConfigError
 from dynafs.http.connections.certificate import LOOK_INTERVAL_S, ServerCertificate
-from dynafs.http.connections.tls.handshake import EXCHANGES_MAX
 from dynafs.threads.sockets import arrived_bytes
 from tests.http.clocks import skip_ahead
+from tests.http.test_new_connections import client_hello
 from tests.support.ports import free_port
 from tests.support.waiting import WAIT_S_MAX, until
 
@@ -146,11 +146,8 @@ async def test_a_crowd_of_broken_handshakes_leaves_nothing_behind(make_cluster, 
     http = {"tls_certificate": str(files.certificate), "tls_key": str(files.key), "header_timeout_s": 600.0}
     cluster = make_cluster(count=1, n=1, r=1, w=1, http=http)
     await cluster.launch("n1")
-    port, outgoing = cluster.http_ports["n1"], ssl.MemoryBIO()
-    with suppress(ssl.SSLWantReadError):
-        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_bio(ssl.MemoryBIO(), outgoing, server_hostname="a").do_handshake()
-    hello = outgoing.read()
-    messages = [b"", hello[:20], hello, hello + bytes(100), bytes(100)] * EXCHANGES_MAX
+    port, hello = cluster.http_ports["n1"], client_hello()
+    messages = [b"", hello[:20], hello, hello + bytes(100), hello + bytes(5000), bytes(100)] * 50
     crowd = [await asyncio.open_connection("127.0.0.1", port) for _ in messages]
     for (_, writer), message in zip(crowd, messages, strict=True):
         writer.write(message)

@@ -3,6 +3,7 @@
 import asyncio
 import socket
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -11,12 +12,13 @@ from aiohttp import web
 from dynafs.admission.scheduler import Scheduler
 from dynafs.config import HttpSettings, split_address
 from dynafs.config.interfaces import hosts_to_bind
+from dynafs.http.connections.backlog import BACKLOG_COUNT, BATCH_COUNT, waiting_at
 from dynafs.http.connections.certificate import ServerCertificate
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
 from dynafs.http.connections.rejections import Rejections
-from dynafs.http.connections.shared_port import BACKLOG_COUNT, SharedPort
+from dynafs.http.connections.shared_port import SharedPort
 from dynafs.http.connections.tls.handshake import Handshakes
 from dynafs.http.dialect import Dialect
 from dynafs.http.request import ClientRequest
@@ -87,6 +89,8 @@ class Listener:
         self._server = _Server(handler, make_request, connect)
         self._runner = web.ServerRunner(self._server, shutdown_timeout=shutdown_s)
         self._ports: list[asyncio.Server] = []
+        #: duplicates of their sockets
+        self._listening: list[socket.socket] = []
         self._shared: tuple[SharedPort, Callable[[], bool], asyncio.Task[None]] | None = None
         self._share_error = ""
         self._adopting: set[asyncio.Task[None]] = set()
@@ -102,10 +106,19 @@ class Listener:
         """Listen on HOST:PORT; return the port."""
         host, port = split_address(address)
         loop = asyncio.get_running_loop()
-        self._ports.append(
-            await loop.create_server(self._make_protocol, hosts_to_bind(host), port, backlog=BACKLOG_COUNT)
-        )
-        return int(self._ports[-1].sockets[-1].getsockname()[1])
+        server = await loop.create_server(self._accept_more, hosts_to_bind(host), port, backlog=BACKLOG_COUNT)
+        self._ports.append(server)
+        self._listening += [one.dup() for one in server.sockets]
+        return int(server.sockets[-1].getsockname()[1])
+
+    def _accept_more(self) -> asyncio.Protocol:
+        """Return the protocol of a new connection. uvloop accepts one in each iteration, so behind a client that opens
+        hundreds, the next one would wait for as many iterations of a busy loop."""
+        for listening in self._listening:
+            with suppress(OSError):  # the event loop meets it too
+                for accepted in waiting_at(listening, BATCH_COUNT):
+                    self._adopt(accepted)
+        return self._make_protocol()
 
     def share(self, address: str, is_ready: Callable[[], bool]) -> None:
         """Serve HOST:PORT together with other nodes of this machine. Raises OSError."""
@@ -148,9 +161,12 @@ class Listener:
             (port, _, task), self._shared = self._shared, None
             task.cancel()
             port.close()
-            await asyncio.gather(task, *self._adopting, return_exceptions=True)
+            await asyncio.gather(task, return_exceptions=True)
+        while self._listening:
+            self._listening.pop().close()
         while self._ports:
             await stop_accepting(self._ports.pop())
+        await asyncio.gather(*self._adopting, return_exceptions=True)
         if self._tls is not None:
             self._tls.close()
         await self._runner.cleanup()

@@ -14,10 +14,9 @@ from contextlib import ExitStack, suppress
 
 from dynafs.config import split_address
 from dynafs.config.interfaces import socket_addresses
+from dynafs.http.connections.backlog import BACKLOG_COUNT, waiting_at
 from dynafs.http.connections.lent_sockets import lend, retire
 
-#: Connections that the kernel queues for a listening socket.
-BACKLOG_COUNT = 1024
 #: Ready nodes that can announce themselves on one port. Further ones listen all the same.
 BEACONS_MAX = 16
 
@@ -84,17 +83,12 @@ class SharedPort:
         return None
 
     def _accept(self, listening: socket.socket) -> None:
-        for _ in range(BACKLOG_COUNT):
-            try:
-                accepted, _ = listening.accept()
-            except (BlockingIOError, ConnectionAbortedError):
-                return
-            except OSError:
-                # Out of descriptors: wait for the next update instead of spinning.
-                self._loop.remove_reader(listening.fileno())
-                return
-            accepted.settimeout(0)
-            self._adopt(accepted)
+        try:
+            for accepted in waiting_at(listening, BACKLOG_COUNT):
+                self._adopt(accepted)
+        except OSError:
+            # Out of descriptors: wait for the next update instead of spinning.
+            self._loop.remove_reader(listening.fileno())
 
     def _leave(self) -> None:
         while self._listening:

@@ -4,6 +4,9 @@ Problem: clients that never finish a handshake would hold file descriptors that 
 
 Rule: a connection counts from the start, and its handshake has as much time as the headers of a request. A client that
 begins with plain HTTP is told to use HTTPS, within the same limits.
+
+Each iteration of the event loop begins one key exchange for each address. So a client's new connections wait for those
+that it has, and for nobody else's. Go's clients open hundreds that they never need.
 """
 
 import asyncio
@@ -17,8 +20,8 @@ from dynafs.http.connections.tls.session import Session
 from dynafs.http.connections.tls.transport import TlsTransport
 from dynafs.threads.pool import CORES, OWNER, Pool
 
-#: Key exchanges that run in threads or wait for one. The event loop does further ones, and so accepts more slowly.
-EXCHANGES_MAX = 64
+#: The most that waits in memory for a thread. A hello with a post-quantum key has about half of it.
+HELLO_SIZE_BYTES_MAX = 4 << 10
 #: New connections leave a core to those that are established, and take no thread from their hashes.
 _POOL = Pool("handshake", max(CORES - 1, 1))
 
@@ -31,11 +34,33 @@ class Handshakes:
     certificate: ServerCertificate
     timeout_s: float
     unfinished: set["Handshake"] = field(default_factory=set)
-    exchange_count: int = 0
+    #: {address: {a connection that waits for its key exchange: the client's hello}}
+    _waiting: dict[str, dict["Handshake", bytes]] = field(default_factory=dict)
 
     def __call__(self) -> "Handshake":
         """Return the first protocol of a new connection."""
         return Handshake(self)
+
+    def queue(self, address: str, handshake: "Handshake", hello: bytes) -> None:
+        """Begin a key exchange in the address's turn."""
+        if (waiting := self._waiting.get(address)) is not None:
+            waiting[handshake] = hello
+        else:
+            self._waiting[address] = {handshake: hello}
+            self._begin_next(address)
+
+    def _begin_next(self, address: str) -> None:
+        if waiting := self._waiting[address]:
+            asyncio.get_running_loop().call_soon(self._begin_next, address)
+            handshake = next(iter(waiting))
+            handshake.begin_exchange(waiting.pop(handshake))
+        else:
+            del self._waiting[address]
+
+    def remove(self, address: str, handshake: "Handshake") -> None:
+        """Forget a connection that is encrypted or closed."""
+        self.unfinished.remove(handshake)
+        self._waiting.get(address, {}).pop(handshake, None)
 
     def close(self) -> None:
         """Close the connections that are not encrypted yet."""
@@ -69,27 +94,29 @@ class Handshake(asyncio.Protocol):
             self._reply(self._session)
         elif data[:1].isupper():  # as a method begins, and no record
             self._refuse_plain_http()
-        else:
+        elif len(data) > HELLO_SIZE_BYTES_MAX:
             self._session = Session(self._handshakes.certificate.current_context())
-            if not self._begin_exchange(self._session, data):
-                self.data_received(data)
+            self.data_received(data)
+        else:
+            self._tcp.pause_reading()
+            self._handshakes.queue(self._connection.address, self, data)
 
-    def _begin_exchange(self, session: Session, hello: bytes) -> bool:
+    def begin_exchange(self, hello: bytes) -> None:
         """Leave the first step to a thread, if possible: its key exchange and signature can take milliseconds."""
-        if self._handshakes.exchange_count >= EXCHANGES_MAX:
-            return False
+        session = self._session = Session(self._handshakes.certificate.current_context())
+        OWNER.set(self._connection.address)
         try:
-            OWNER.set(self._connection.address)
-            job = _POOL.run(session.shake_hands, hello)
+            _POOL.run(self._exchange, session, hello).add_done_callback(lambda _: self._end_exchange(session))
         except RuntimeError:  # no thread
-            return False
-        self._handshakes.exchange_count += 1
-        self._tcp.pause_reading()
-        job.add_done_callback(lambda _: self._end_exchange(session))
-        return True
+            self._exchange(session, hello)
+            self._end_exchange(session)
+
+    def _exchange(self, session: Session, hello: bytes) -> None:
+        """Skip a connection that was closed while it waited. So the limits on connections bound the queue, too."""
+        if self in self._handshakes.unfinished:
+            session.shake_hands(hello)
 
     def _end_exchange(self, session: Session) -> None:
-        self._handshakes.exchange_count -= 1
         if not self._tcp.is_closing():
             self._tcp.resume_reading()
             self._reply(session)
@@ -110,7 +137,7 @@ class Handshake(asyncio.Protocol):
 
     def _finish(self) -> None:
         self._timer.cancel()
-        self._handshakes.unfinished.remove(self)
+        self._handshakes.remove(self._connection.address, self)
 
     def connection_lost(self, _exc: Exception | None) -> None:
         """The client sends neither TLS nor HTTP, refuses the certificate, takes too long or is gone."""

@@ -1,0 +1,43 @@
+"""A client that opens hundreds of connections does not delay the first one of another."""
+
+import asyncio
+import socket
+import ssl
+from contextlib import ExitStack, suppress
+
+import uvloop
+
+from dynafs.threads.sockets import arrived_bytes
+from tests.support.local_cluster import LocalCluster
+from tests.support.waiting import WAIT_S_MAX
+
+CROWD = 200
+
+
+def client_hello():
+    outgoing = ssl.MemoryBIO()
+    with suppress(ssl.SSLWantReadError):
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_bio(ssl.MemoryBIO(), outgoing, server_hostname="a").do_handshake()
+    return outgoing.read()
+
+
+def test_a_handshake_overtakes_those_of_another_address(tmp_path):
+    async def main():
+        cluster = LocalCluster(tmp_path, count=1, n=1, r=1, w=1, http={"tls_auto": True})
+        with ExitStack() as stack:
+            try:
+                await cluster.launch("n1")
+                hello, clients = client_hello(), []
+                # The event loop stands still meanwhile, so all of them wait in the kernel's queue.
+                for host in ["127.0.0.1"] * CROWD + ["127.0.0.2"]:
+                    address = "127.0.0.1", cluster.http_ports["n1"]
+                    clients.append(stack.enter_context(socket.create_connection(address, WAIT_S_MAX, (host, 0))))
+                    clients[-1].sendall(hello)
+                async with asyncio.timeout(WAIT_S_MAX):
+                    while not arrived_bytes(clients[-1].fileno()):
+                        await asyncio.sleep(0.001)
+                    return sum(arrived_bytes(one.fileno()) > 0 for one in clients)
+            finally:
+                await cluster.stop()
+
+    assert uvloop.run(main()) < CROWD / 4
