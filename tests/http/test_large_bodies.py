@@ -12,7 +12,7 @@ import socket
 import ssl
 import time
 from collections import Counter
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import wraps
 
 import pytest
@@ -246,3 +246,22 @@ def test_a_client_that_leaves_in_mid_download_frees_its_memory(run, tmp_path, ev
 
     with_nodes(run, tmp_path, client)
     assert not [one for one in events if one["event"] == "http.failed"]
+
+
+def test_requests_without_a_body_do_not_shrink_the_pieces_of_an_upload(tmp_path, monkeypatch):
+    rooms, receive = [], LentSocket.receive
+    monkeypatch.setattr(LentSocket, "receive", lambda self, room: (rooms.append(len(room)), receive(self, room))[1])
+    monkeypatch.setattr(intake, "PIECES_SIZE_BYTES", 4 * MIB)
+
+    def client(cluster):
+        with ExitStack() as stack:
+            uploader, *readers = (stack.enter_context(Connection(cluster, 4096)) for _ in range(9))
+            assert uploader.ask("PUT", "files/demo/a", DATA)[0] == 201
+            for reader in readers:
+                reader.socket.sendall(request("GET", "files/demo/a"))
+                assert reader.head()[0] == 200
+            rooms.clear()
+            assert uploader.ask("PUT", "files/demo/b", DATA[::-1])[0] == 201
+
+    with_nodes(uvloop.run, tmp_path, client)
+    assert max(rooms) > MIB

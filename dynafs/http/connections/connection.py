@@ -213,6 +213,8 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
                 self._payload.set_exception(web.RequestPayloadError("the body is malformed"))
         self._payload = payload
         self._become_busy()
+        if not payload.is_eof():
+            self._limits.begin_body(self)
 
     def _stop_header_timer(self) -> None:
         if self._header_timer is not None:
@@ -252,9 +254,9 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
             self._payload.set_exception(web.RequestPayloadError("the trailers are too large"))
 
     @property
-    def busy_count(self) -> int:
-        """The node's connections that have a request."""
-        return self._limits.busy_count
+    def receiving_count(self) -> int:
+        """The node's connections that have a request with a body to receive."""
+        return len(self._limits.receiving)
 
     @property
     def is_reading(self) -> bool:

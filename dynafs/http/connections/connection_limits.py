@@ -64,16 +64,13 @@ class ConnectionLimits:
         self._pending: dict[Limited, int] = {}
         self.pending_size_bytes = 0
         self._refused: dict[Limited, None] = {}
+        #: connections with a request whose body was still to come when it began
+        self.receiving: set[Limited] = set()
 
     @property
     def count(self) -> int:
         """Open connections."""
         return self.total.count
-
-    @property
-    def busy_count(self) -> int:
-        """Connections with a request."""
-        return self.total.count - len(self.total.fresh) - len(self.total.idle)
 
     def admit(self, connection: Limited, host: str, descriptor: int, now_s: float) -> str:
         """Count a new connection; return "" or the limit that rejects it: connections, descriptors or address.
@@ -107,11 +104,18 @@ class ConnectionLimits:
             group.idle.pop(connection, None)
             group.fresh.pop(connection, None)
 
+    def begin_body(self, connection: Limited) -> None:
+        """Count the connection as receiving, until it is idle."""
+        if connection in self._members:
+            self.receiving.add(connection)
+
     def end_request(self, connection: Limited) -> None:
         """Count the connection as idle, the youngest of them: all its requests have responses."""
         address = self._members.get(connection)
         if address is None:
             return
+        if self.receiving:
+            self.receiving.discard(connection)
         for group in self._groups(address):
             group.idle[connection] = None
 
@@ -130,6 +134,7 @@ class ConnectionLimits:
         if address is None:
             return
         self._forget_pending(connection)
+        self.receiving.discard(connection)
         for group in self._groups(address):
             group.count -= 1
             group.fresh.pop(connection, None)

@@ -24,7 +24,7 @@ from dynafs.wire.buffers import copy_into, uncleared_buffer
 TAKEN_SIZE_BYTES_MIN = 64 << 10
 #: A node that is faster than the link never finds that many waiting. So those of the last moments count too.
 RECENT_S = 0.004
-#: No budget covers a piece until its upload has taken it. So the requests of a node share this much, in powers of two.
+#: No budget covers a piece until its upload has taken it. So the uploads of a node share this much, in powers of two.
 PIECES_SIZE_BYTES = 32 << 20
 #: Limits of a share: the least that is hashed in a thread, and a chunk of the default size.
 PIECE_SIZE_BYTES_MIN, PIECE_SIZE_BYTES_MAX = 256 << 10, 4 << 20
@@ -40,8 +40,8 @@ class Connection(Protocol):
     transport: asyncio.Transport | None
 
     @property
-    def busy_count(self) -> int:
-        """The node's connections that have a request."""
+    def receiving_count(self) -> int:
+        """The node's connections that have a request with a body to receive."""
         ...
 
     @property
@@ -99,7 +99,7 @@ class Intake(Parser, ABC):
             self._resume()
 
     def _share_bytes(self) -> int:
-        share_bytes = PIECES_SIZE_BYTES >> (self._connection.busy_count - 1).bit_length()
+        share_bytes = PIECES_SIZE_BYTES >> (self._connection.receiving_count - 1).bit_length()
         return min(max(share_bytes, PIECE_SIZE_BYTES_MIN), PIECE_SIZE_BYTES_MAX)
 
     def _lender(self, wanted_bytes: int) -> Lender | None:
