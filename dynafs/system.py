@@ -16,7 +16,7 @@ KEPT_MEMORY_SIZE_BYTES = 32 << 20
 #: Random bytes read per system call. An upload takes 16; a call for each would cost 2 % of a small PUT.
 RANDOM_SIZE_BYTES = 512
 #: Time for which a busy thread keeps the GIL from one that waits for it. Python's default is 5 ms.
-SWITCH_INTERVAL_S = 0.001
+SWITCH_INTERVAL_S = 0.0002
 #: Bytes of failed requests after which reference cycles are collected, and the share of the time that this may take.
 FAILED_BYTES_MAX, COLLECTION_SHARE_MAX = 64 << 20, 1 / 20
 

@@ -19,6 +19,7 @@ import math
 from collections import deque
 from collections.abc import Callable, Hashable
 
+from dynafs.admission.thread_share import ThreadShare
 from dynafs.errors import Overloaded
 
 #: Time for the requests of one iteration: of a client that is alone, and so batches more, and of several.
@@ -74,9 +75,8 @@ class Account:
 class Scheduler:
     """The turns of one node's clients."""
 
-    def __init__(self, now_s: Callable[[], float], pause_s: Callable[[float], float]) -> None:
-        """pause_s: see `ThreadShare`."""
-        self.now_s, self._pause_s = now_s, pause_s
+    def __init__(self, now_s: Callable[[], float], threads: ThreadShare) -> None:
+        self.now_s, self._threads = now_s, threads
         #: what requests have taken since turns were last granted from the queues
         self.spent_s = 0.0
         self._accounts: dict[Hashable, Account] = {}
@@ -148,13 +148,15 @@ class Scheduler:
 
     def _dispatch(self, loop: asyncio.AbstractEventLoop) -> None:
         now_s = self.now_s()
-        # A client that is alone would only pause for itself.
-        pause_s = self._pause_s(self.spent_s) if self.is_shared else 0.0
+        # A client that is alone pauses its flood of requests for its transfers, but not these for themselves.
+        is_shared = self.is_shared
+        is_contended = is_shared or any(len(one.firsts) > 1 for one in self._waiting)
+        pause_s = self._threads.pause_s(self.spent_s) if is_contended else 0.0
         self.spent_s = 0.0
         if pause_s:
             loop.call_later(pause_s, self._dispatch_next, loop)
             return
-        self._quota_s = SHARED_QUOTA_S if self.is_shared else ALONE_QUOTA_S
+        self._quota_s = SHARED_QUOTA_S if is_shared or self._threads.is_moving() else ALONE_QUOTA_S
         self._grant(max(self._quota_s, ITERATION_SHARE * (now_s - self._iteration_began_s)))
         if self._waiting:
             self._dispatch_next(loop)

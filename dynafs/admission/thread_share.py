@@ -3,39 +3,38 @@
 Problem: such a thread needs the GIL after every system call and TLS record. Beside an event loop that never pauses, it
 waits for that far longer than it works.
 
-Rule: while sockets are lent to threads, queued requests pause in proportion to the time that they have taken. The
-pauses are limited by the processor time that the threads really use, so a transfer over a slow link costs few.
+Rule: while a thread has bytes to move, queued requests pause in proportion to the time that they have taken. A pause
+ends early when no thread has any, so a transfer that waits for its link or for a disk costs the others little.
+
+Alternatives: with a shorter switch interval instead of pauses, transfers took twice as long.
 """
 
-import time
+from collections.abc import Callable
 
-from dynafs.threads.sockets import is_lending
-
-#: Requests run for this long between two pauses. The event loop's timers count whole milliseconds.
-RUN_S, PAUSE_S_MIN, PAUSE_S_MAX = 0.0015, 0.001, 0.02
-#: Seconds of pause for each second of the requests' own steps, which are about two thirds of what they cost.
-PAUSE_FACTOR = 1.5
-#: Seconds of pause that the threads earn with each processor second. Above 1, so that starved ones can catch up.
-EARNING_FACTOR = 2.0
+#: Requests run for this long between two pauses, and are held back for at most that long.
+RUN_S, PAUSE_S_MAX = 0.001, 0.02
+#: A pause is taken in steps. The event loop's timers count whole milliseconds.
+STEP_S = 0.001
+#: Seconds of pause for each second of the requests' own steps. Parsing, TLS and their jobs in threads double those.
+PAUSE_FACTOR = 4.0
 
 
 class ThreadShare:
-    """Decides when the `scheduler` leaves the event loop idle."""
+    """Decides when the `scheduler` leaves the event loop idle. is_moving: whether a thread has bytes to move."""
 
-    def __init__(self) -> None:
-        self._run_s = self._earned_s = self._threads_s = 0.0
+    def __init__(self, is_moving: Callable[[], bool]) -> None:
+        self.is_moving = is_moving
+        self._run_s = self._owed_s = 0.0
 
     def pause_s(self, spent_s: float) -> float:
-        """Return how long to pause now. spent_s: by requests, since the last call."""
-        if not is_lending():
+        """Return how long to pause now; ask again afterwards. spent_s: by requests, since the last call."""
+        if not self.is_moving():
+            self._run_s = self._owed_s = 0.0
+        elif self._owed_s < STEP_S:
+            self._run_s += spent_s
+            if self._run_s >= RUN_S:
+                self._run_s, self._owed_s = 0.0, min(PAUSE_FACTOR * self._run_s, PAUSE_S_MAX)
+        if self._owed_s < STEP_S:
             return 0.0
-        self._run_s += spent_s
-        if self._run_s < RUN_S:
-            return 0.0
-        before_s, self._threads_s = self._threads_s, time.process_time() - time.thread_time()
-        self._earned_s = min(self._earned_s + EARNING_FACTOR * (self._threads_s - before_s), PAUSE_S_MAX)
-        pause_s, self._run_s = min(PAUSE_FACTOR * self._run_s, self._earned_s), 0.0
-        if pause_s < PAUSE_S_MIN:
-            return 0.0
-        self._earned_s -= pause_s
-        return pause_s
+        self._owed_s -= STEP_S
+        return STEP_S

@@ -111,6 +111,7 @@ def _current() -> Ticket | None:
 async def next_turn() -> None:
     """Let other clients go first before a further part of a long request."""
     if (ticket := _current()) is not None:
+        await asyncio.sleep(0)  # a step is charged when it ends
         await ticket.next_turn()
 
 

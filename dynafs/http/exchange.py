@@ -40,6 +40,7 @@ from dynafs.http.request_log import RequestLog
 from dynafs.http.responses import EVENT_STREAM
 from dynafs.services import Services
 from dynafs.system import CYCLE_BACKSTOP
+from dynafs.threads.sockets import is_moving
 
 #: Bytes of a header line besides its name and value: ": " and CRLF.
 HEADER_FRAME_SIZE_BYTES = 4
@@ -56,7 +57,7 @@ class Exchange:
     def __init__(self, services: Services) -> None:
         self._settings, self._key_usage = services.settings.http, services.key_usage
         self._local_nodes = services.local_nodes
-        self.scheduler = Scheduler(time.monotonic, ThreadShare().pause_s)
+        self.scheduler = Scheduler(time.monotonic, ThreadShare(is_moving))
         self.rates = RateLimits(self._settings)
         self._audit = AuditLog(services.settings, services.audit_logs, services.audit.latest)
         self.requests = RequestLog(services, self._audit)

@@ -1,10 +1,8 @@
 """Pools of threads with a cheap hand-over, shared by all nodes of a process."""
 
 import asyncio
-import math
 import os
 import threading
-import time
 from collections import deque
 from collections.abc import Callable, Hashable
 from contextlib import suppress
@@ -40,8 +38,6 @@ class Pool:
 
     def __init__(self, name: str, threads_max: int) -> None:
         self._name, self._threads_max = name, threads_max
-        #: monotonic time of the latest job
-        self.submitted_s = -math.inf
         self._reset()
         os.register_at_fork(after_in_child=self._reset)
 
@@ -70,7 +66,6 @@ class Pool:
             elif self._count < self._threads_max:
                 self._start()
             self._jobs.setdefault(OWNER.get(), deque()).append(job)
-            self.submitted_s = time.monotonic()
         return job.done
 
     def _start(self) -> None:

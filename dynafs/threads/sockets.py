@@ -29,11 +29,13 @@ LENT_MAX = 32
 
 _POOL = Pool("socket", 2 * CORES)
 _free = threading.BoundedSemaphore(LENT_MAX)
+#: The descriptors of the jobs that do not wait for the other side.
+_moving: set[int] = set()
 
 
-def is_lending() -> bool:
-    """Return whether a socket is lent, or was a moment ago."""
-    return time.monotonic() - _POOL.submitted_s < 2 * TURN_S
+def is_moving() -> bool:
+    """Return whether a job has bytes to move: it runs, or waits for a thread, a core or the GIL."""
+    return bool(_moving)
 
 
 class LentSocket:
@@ -77,7 +79,11 @@ class LentSocket:
     def _wait(self, event: int) -> bool:
         poll = select.poll()
         poll.register(self._descriptor, event)
-        return not self.is_turn_over and bool(poll.poll(0 if _POOL.has_backlog else PATIENCE_MS))
+        _moving.discard(self._descriptor)
+        try:
+            return not self.is_turn_over and bool(poll.poll(0 if _POOL.has_backlog else PATIENCE_MS))
+        finally:
+            _moving.add(self._descriptor)
 
 
 class Lender:
@@ -150,6 +156,7 @@ def lend(
     duplicate = -1
     try:
         duplicate = os.dup(descriptor)
+        _moving.add(duplicate)
         return _POOL.run(_with_socket, kind, duplicate, job, arguments)
     except (OSError, RuntimeError):  # no descriptor, or no thread
         _give_back(duplicate)
@@ -166,6 +173,7 @@ def _with_socket(
 
 
 def _give_back(duplicate: int) -> None:
+    _moving.discard(duplicate)
     _free.release()
     with suppress(OSError):
         os.close(duplicate)

@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import time
 import weakref
 from collections import Counter
 from contextlib import suppress
@@ -10,9 +11,11 @@ from random import Random
 import pytest
 
 from dynafs.admission.scheduler import Scheduler
+from dynafs.admission.thread_share import PAUSE_FACTOR, PAUSE_S_MAX, ThreadShare
 from dynafs.admission.tickets import Metered, Ticket, charged, next_turn, used_s
 from dynafs.errors import Overloaded
 from dynafs.observe.supervision import name_of
+from tests.support.waiting import WAIT_S_MAX
 
 seeded = pytest.mark.parametrize("seed", range(5))
 
@@ -20,9 +23,9 @@ seeded = pytest.mark.parametrize("seed", range(5))
 class Node:
     """order: the client of each turn so far."""
 
-    def __init__(self, pause_s=lambda _: None):
+    def __init__(self, is_moving=bool):
         self.now_s, self.used_s, self.order = 0.0, Counter(), []
-        self.scheduler = Scheduler(lambda: self.now_s, pause_s)
+        self.scheduler = Scheduler(lambda: self.now_s, ThreadShare(is_moving))
 
     def work(self, client, cost_s):
         self.now_s += cost_s
@@ -50,11 +53,10 @@ class Node:
 
 
 async def iterate_until(is_reached):
-    for _ in range(20_000):
-        if is_reached():
-            return
+    deadline_s = time.monotonic() + WAIT_S_MAX
+    while not is_reached():
+        assert time.monotonic() < deadline_s, "a request never gets its turn"
         await asyncio.sleep(0)
-    pytest.fail("a request never gets its turn")
 
 
 async def outcomes(work):
@@ -112,7 +114,7 @@ async def test_no_way_of_ending_leaves_a_turn_behind(seed, monkeypatch):
 
     monkeypatch.setattr("dynafs.admission.scheduler.QUEUED_MAX", 30)
     random, requests = Random(seed), []
-    node = Node(lambda _: random.choice([None, 0.0, 1e-9]))
+    node = Node(lambda: random.random() < 0.05)
     tickets = [Ticket(node.scheduler) for _ in range(300)]
     for ticket in tickets:
         requests.append(
@@ -171,13 +173,45 @@ async def test_a_refusal_is_freed_without_the_garbage_collector(monkeypatch):
         gc.enable()
 
 
+@pytest.mark.parametrize("is_moving", [False, True])
 @pytest.mark.parametrize("neighbour", [None, "one", "other"])
-async def test_transfers_cause_pauses_only_beside_another_client(neighbour):
-    pauses = []
-    node = Node(pauses.append)
+async def test_requests_pause_for_transfers_but_those_not_for_themselves(neighbour, is_moving, monkeypatch):
+    loop, pauses = asyncio.get_running_loop(), []
+    monkeypatch.setattr(loop, "call_later", lambda pause_s, *call: (pauses.append(pause_s), loop.call_soon(*call)))
+    node = Node(lambda: is_moving)
     transfers = [node.request("one", pieces=50) for _ in range(4)]
+    await iterate_until(lambda: len(node.order) > 100)
     await outcomes([*transfers, *(node.request(neighbour) for _ in range(50 if neighbour else 0))])
-    assert bool(pauses) == (neighbour == "other")
+    assert bool(pauses) == (is_moving and neighbour is not None)
+
+
+@seeded
+def test_pauses_are_in_proportion_bounded_and_end_with_the_transfer(seed):
+    random, moving = Random(seed), [True]
+    share = ThreadShare(lambda: moving[0])
+
+    def paused_s(spent_s):
+        return share.pause_s(spent_s) + sum(iter(lambda: share.pause_s(0), 0))
+
+    steps_s = [random.uniform(0.0001, 0.004) for _ in range(500)]
+    assert 0.75 * PAUSE_FACTOR < sum(map(paused_s, steps_s)) / sum(steps_s) <= PAUSE_FACTOR
+    assert 0 < paused_s(60) < 1.001 * PAUSE_S_MAX
+    assert share.pause_s(60)
+    moving[0] = False
+    assert not share.pause_s(60)
+    moving[0] = True
+    assert not share.pause_s(0)
+
+
+async def test_the_parts_of_a_request_that_never_waits_let_others_in():
+    async def render():
+        for _ in range(10):
+            node.work("part", 0.001)
+            await next_turn()
+
+    node = Node()
+    await outcomes([node.request("one", then=render), node.request("other")])
+    assert node.order.index("other") < 5
 
 
 async def test_a_lone_client_has_many_turns_in_each_iteration():

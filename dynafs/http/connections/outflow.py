@@ -141,6 +141,7 @@ class Outflow(Pace):
     async def send_cached(self, request: web.BaseRequest, ranges: Sequence[CachedRange]) -> int:
         """A `SendCached`, for use within `send`, in a response of known length. Raises like `recheck`, and
         ConnectionError when the client is gone."""
+        await self._connection.ticket.next_turn()
         await recheck(request)
         return await self._send_in_thread(request, send_ranges, ranges)
 

@@ -14,10 +14,13 @@ from dynafs.storage.index.scans import (
     scan_records,
     sift_records,
 )
+from dynafs.threads.pool import OWNER
 from dynafs.wire.messages.listings import PathRange
 
 #: Pages of at most this many listing rows are read in the event loop, as single records are.
 BRIEF_ROWS_MAX = 4
+#: The same for this node's clients. There the time counts towards their share, and no thread competes for the GIL.
+CLIENT_ROWS_MAX = 128
 
 
 class RecordQueries:
@@ -45,7 +48,7 @@ class RecordQueries:
         paths = PathRange(prefix, delimiter, after, limit)
         read = partial(list_records, self._index, bucket, *paths, is_live=is_live, size_bytes_max=size_bytes_max)
         page = None
-        if is_live and limit <= BRIEF_ROWS_MAX:
+        if is_live and limit <= (BRIEF_ROWS_MAX if OWNER.get() is None else CLIENT_ROWS_MAX):
             # A look whether there are any files costs as little as a look at one of them, and no thread.
             with suppress(ScanTooLong):
                 page = read(is_brief=True)

@@ -1,9 +1,9 @@
 """Checksums of copies and of copied parts. Their bytes do not pass through the node, so they are read for it."""
 
-import asyncio
 from base64 import b64encode
 from contextlib import closing
 
+from dynafs.admission.tickets import next_turn
 from dynafs.files import Version
 from dynafs.files.ranges import ByteRange
 from dynafs.files.version import CHECKSUM_TYPE_FIELD, checksum_field
@@ -39,5 +39,5 @@ async def copied_checksum(
     with closing(await services.gateway.open(source.name, version, [span], client, source.customer_key)) as download:
         async for piece in download.pieces():
             checksum.update(bytes(piece.data))
-            await asyncio.sleep(0)  # cached chunks arrive without a wait, and a large file must not block the node
+            await next_turn()  # cached chunks arrive without a wait, and a large file must not block the node
     return {field: b64encode(checksum.digest()).decode()}
