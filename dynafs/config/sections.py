@@ -227,6 +227,9 @@ class S3Settings(Section, frozen=True):
     domains: tuple[str, ...] = ()
     """Host names of this address whose subdomains are buckets: with "s3.example.com", photos.s3.example.com is bucket
     photos. Clients that put the bucket into the path need none."""
+    localhost_buckets: bool = True
+    """NAME.localhost is the bucket NAME, unless `domains` or `public_url` has that host. If false, only the subdomains
+    of `domains` are buckets."""
     allowed_origins: tuple[str, ...] = ()
     """Web pages whose scripts may use the API in browsers, for example "https://app.example.com"; "*" for all."""
     has_encrypted_disks: bool = False

@@ -122,6 +122,16 @@ async def test_broken_proxies_are_diagnosed(site, tmp_path):
     assert await site.stored() == before
 
 
+async def test_a_proxy_that_fails_clients_which_sign_a_length_of_0_is_named(site, tmp_path):
+    changes = {
+        "refuses": (PASS, f"{PASS} set $seen $request_method$http_content_length; if ($seen = GET0) {{ return 400; }}")
+    }
+    async with site.behind_nginx(tmp_path, changes) as urls:
+        code, found = await site.probe(urls["refuses"])
+    assert (code, found["verdict"]) == (1, "warning")
+    assert "clients that sign Content-Length: 0" in found["problems"][0]["text"]
+
+
 async def test_key_with_few_rights_gets_as_far_as_they_allow(site, tmp_path):
     async with site.client() as client:
         made = await client.make_key("monitor", key_id="mon.itor", grants={"dynafs-probe": ("read", "write")})

@@ -53,15 +53,15 @@ class Raw(NamedTuple):
             writer.write("\r\n".join([*lines, "\r\n"]).encode("utf-8", "surrogateescape") + self.body)
             status, *found = (await reader.readuntil(b"\r\n\r\n")).strip().split(b"\r\n")
             fields = [(name.decode().lower(), value) for name, _, value in (one.partition(b": ") for one in found)]
-            body = await reader.readexactly(int(dict(fields).get("content-length", 0)))
+            body = await reader.readexactly(0 if self.method == "HEAD" else int(dict(fields).get("content-length", 0)))
             return Answer(int(status.split()[1]), fields, body)
         finally:
             writer.close()
 
 
-def signed(scheme, method, target, headers=None, body=b"", bucket=""):
+def signed(scheme, method, target, headers=None, body=b"", bucket="", host=DOMAIN):
     """Return a signed request. bucket: named by the host."""
-    url = f"http://{bucket}.{DOMAIN}{target}" if bucket else f"http://{DOMAIN}{target}"
+    url = f"http://{bucket}.{host}{target}" if bucket else f"http://{host}{target}"
     auth_path = f"/{bucket}{urlsplit(url).path}" if bucket else None
     request = AWSRequest(method, url, headers=headers, data=b"" if "query" in scheme else body, auth_path=auth_path)
     scope = ("s3", "eu-here-1") if scheme.startswith("v4") else ()

@@ -197,6 +197,18 @@ async def test_generated_requests_have_the_same_effects(nodes, rng: random.Rando
         assert len(fast_lines) > 3 * len(HEEDED)
 
 
+async def test_what_other_signers_and_hosts_change_is_the_same(nodes) -> None:
+    fast, general = nodes
+    for raw in (
+        request("PUT", "/aaa/k?content-type=Some.Class", added=[("Content-Type", "a/b")], scheme="v4-query"),
+        request("GET", "/aaa/k", [("Content-Length", "0")]).with_header("Content-Length"),
+        request("DELETE", "/aaa/k", [("Content-Length", "0")]).with_header("Content-Length"),
+        signed("v4", "GET", "/aaa/k", host="s3.minio.localhost"),
+    ):
+        assert await fast.send(raw) == await general.send(raw), raw
+        assert await fast.is_fast(raw), raw
+
+
 async def test_proxies_browsers_and_tracers_get_the_fast_path(nodes) -> None:
     fast, general = nodes
     for added in ON_THE_WAY.values():

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 import pytest
-from aiohttp import ClientSession
+from aiohttp import ClientSession, FormData
 from botocore.exceptions import ClientError
 
 from dynafs.files.cors import Cors, CorsRule
@@ -11,6 +11,7 @@ from dynafs.http.s3.documents import document, parse
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.cors_rules import rules_in
 from tests.s3.conftest import TOKEN, refusal
+from tests.s3.raw_requests import Raw, signed
 
 PAGE = "https://app.example.com"
 RULES = [
@@ -81,6 +82,55 @@ async def test_rules_of_a_bucket(start_s3) -> None:
                 ]
             },
         )
+
+
+@pytest.fixture
+async def open_to_page(start_s3):
+    """Return a server whose settings allow PAGE, and a client that has stored `own/k`."""
+    server = await start_s3(allowed_origins=(PAGE,))
+    s3 = await server.client(rights={"own": ("admin",)})
+    await s3.create_bucket(Bucket="own")
+    await s3.put_object(Bucket="own", Key="k", Body=b"text", ContentDisposition="inline", Metadata={"by": "me"})
+    return server, s3
+
+
+def exposed(value_of) -> set[str]:
+    """Return what a response shows to PAGE. value_of: returns a header."""
+    assert value_of("Access-Control-Allow-Origin") == PAGE
+    assert value_of("Access-Control-Allow-Credentials") is None, "browsers would take the wildcard for a name"
+    return set(value_of("Access-Control-Expose-Headers").split(", "))
+
+
+async def test_a_page_in_the_settings_reads_all_headers_of_a_download(open_to_page) -> None:
+    server, _ = open_to_page
+    for method, headers in (("GET", {}), ("HEAD", {}), ("GET", {"Range": "bytes=0-1"}), ("GET", {"If-Range": '"a"'})):
+        request = signed("v4", method, "/own/k", headers)
+        answer = await request.with_header("Origin", PAGE).send(server.url)
+        assert exposed(answer.value) >= {"Accept-Ranges", "Content-Disposition", "Content-Range", "ETag", "*"}
+        other = await request.with_header("Origin", "https://other.example").send(server.url)
+        assert not [name for name, _ in other.fields if name.startswith("access-control-")]
+
+
+async def test_a_page_in_the_settings_reads_the_response_to_a_form(open_to_page, session) -> None:
+    _, s3 = open_to_page
+    form = await s3.generate_presigned_post("own", "new")
+    for key, status in (("new", 204), ("other", 403)):
+        data = FormData(form["fields"] | {"key": key})
+        data.add_field("file", b"hi", filename="f")
+        async with session.post(form["url"], data=data, headers={"Origin": PAGE}) as response:
+            assert response.status == status
+            assert exposed(response.headers.get) >= {"Location", "ETag", "*"}
+
+
+@pytest.mark.usefixtures("no_refusal_delay")
+@pytest.mark.parametrize(
+    ("target", "status"), [("/own/k", 403), ("/own/%ff", 400), ("/own?prefix=a&prefix=b", 400), ("/healthz", 200)]
+)
+async def test_a_page_in_the_settings_reads_errors_and_probes(open_to_page, target, status) -> None:
+    server, _ = open_to_page
+    answer = await Raw.of("GET", server.url + target, [("Origin", PAGE)]).send(server.url)
+    assert answer.status == status
+    assert exposed(answer.value) >= {"X-Amz-Request-Id", "Retry-After", "Date"}
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,7 @@
 """MinIO's extensions are honoured or refused with 501, and health probes work on the S3 port."""
 
 import aiohttp
+import pytest
 
 from dynafs.access import AccessKey
 from dynafs.http.s3.documents import parse
@@ -46,6 +47,21 @@ async def test_extensions_are_refused_and_change_nothing(two_buckets):
     statuses = {str(one): (await signed("v4", *one).send(server.url)).status for one in REFUSED}
     assert statuses == dict.fromkeys(statuses, 501)
     assert (await s3.get_object(Bucket="aaa", Key="k"))["Body"] == b"aaa"
+
+
+@pytest.mark.parametrize(
+    ("method", "call", "command"),
+    [
+        ("PUT", "add-user?accessKey=app", "dynafs key create NAME --id USER"),
+        ("GET", "user-info?accessKey=app", "dynafs key show"),
+        ("POST", "idp/builtin/policy/attach", "dynafs key allow"),
+        ("PUT", "set-user-or-group-policy?policyName=readwrite&userOrGroup=app", "dynafs key allow"),
+    ],
+)
+async def test_admin_calls_name_the_command_that_does_the_same(own, method, call, command):
+    server, _ = own
+    answer = await signed("v4", method, f"/minio/admin/v3/{call}").send(server.url)
+    assert (answer.status, command in answer.body.decode()) == (501, True)
 
 
 async def test_a_fan_out_form_is_refused(own):

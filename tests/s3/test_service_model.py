@@ -17,6 +17,7 @@ from botocore.handlers import set_list_objects_encoding_type_url
 from multidict import CIMultiDict
 
 import dynafs
+from dynafs.http.s3.hosts import BucketHosts
 from dynafs.http.s3.parsing import parse_request
 from dynafs.http.s3.router import route_of
 from tests.contract.receiver import receiver
@@ -62,7 +63,7 @@ def supported(model):
         target = re.sub(r"\{\w+\+?\}", "name", operation.http["requestUri"])
         if "UploadId" in operation.input_shape.required_members:
             target += "&uploadId=1" if "?" in target else "?uploadId=1"
-        route = route_of(parse_request(operation.http["method"], target, CIMultiDict(), ()))
+        route = route_of(parse_request(operation.http["method"], target, CIMultiDict(), BucketHosts()))
         # These send the same requests as other operations.
         is_alias = operation.deprecated or name == "ListDirectoryBuckets"
         if route.operation is not None and not is_alias:

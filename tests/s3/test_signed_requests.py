@@ -1,5 +1,6 @@
 """A request is carried out as it was signed, wherever it names its bucket and its headers."""
 
+import json
 from datetime import UTC, datetime
 
 import pytest
@@ -103,6 +104,51 @@ async def test_presigned_copies_copy(two_buckets):
         assert (await s3.get_object(Bucket="aaa", Key=str(number)))["Body"] == b"bbb"
     await s3.put_bucket_acl(Bucket="aaa", ACL="public-read-write")
     assert (await Raw.of("PUT", f"{server.url}/aaa/k?x-amz-copy-source=bbb/k").send(server.url)).status == 403
+
+
+@pytest.mark.parametrize("source", ["%2Fbbb%2Fk", "%2fbbb/k", "%2Fbbb%2Fk?versionId=null", "bbb%2Fk", "/bbb/k"])
+async def test_slashes_of_a_copy_source_may_be_encoded(two_buckets, source):
+    server, s3 = two_buckets
+    upload = (await s3.create_multipart_upload(Bucket="aaa", Key="k"))["UploadId"]
+    targets = ("/aaa/k", f"/aaa/k?partNumber=1&uploadId={upload}")
+    copies = [signed("v4", "PUT", target, {"x-amz-copy-source": source}) for target in targets]
+    assert [(await one.send(server.url)).status for one in copies] == [200, 200]
+    assert (await s3.get_object(Bucket="aaa", Key="k"))["Body"] == b"bbb"
+
+    # No spelling gets past a policy.
+    deny = {"Effect": "Deny", "Principal": "*", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::aaa/*"}
+    statement = deny | {"Condition": {"StringLike": {"s3:x-amz-copy-source": "bbb/*"}}}
+    await s3.put_bucket_policy(Bucket="aaa", Policy=json.dumps({"Version": "2012-10-17", "Statement": [statement]}))
+    assert [(await one.send(server.url)).status for one in copies] == [403, 403]
+
+
+@pytest.mark.parametrize(
+    ("query", "header", "stored"),
+    [
+        ("content-type=Minio.DataModel.Args.PresignedPutObjectArgs", ["image/png"], "image/png"),
+        ("content-type=Minio.DataModel.Args.PresignedPutObjectArgs", [], "binary/octet-stream"),
+        ("Content-Type=%5Bobject%20Object%5D", ["image/png"], "image/png"),
+        ("content-type=", ["image/png"], "image/png"),
+        ("content-type=undefined&Content-Type=image%2Fpng", ["text/html"], "image/png"),
+        ("content-type=text%2Fplain%3B%20charset%3Dutf-8", ["text/html"], "text/plain; charset=utf-8"),
+    ],
+)
+async def test_only_a_media_type_in_a_link_is_the_content_type(two_buckets, query, header, stored):
+    server, s3 = two_buckets
+    link = signed("v4-query", "PUT", f"/aaa/k?{query}", body=b"new")
+    assert (await link.with_header("Content-Type", *header).send(server.url)).status == 200
+    assert (await s3.head_object(Bucket="aaa", Key="k"))["ContentType"] == stored
+
+
+async def test_a_signed_content_type_binds_whatever_its_form(two_buckets):
+    server, _ = two_buckets
+    for link, kind in (
+        (signed("v4-query", "PUT", "/aaa/k?content-type=Some.Class", {"Content-Type": "image/png"}), "image/png"),
+        (signed("v4-query", "PUT", "/aaa/k?content-type=binary", {"Content-Type": "binary"}), "binary"),
+        (signed("v2-query", "PUT", "/aaa/k", {"Content-Type": "binary"}), "binary"),
+    ):
+        assert (await link.with_header("Content-Type", "text/html").send(server.url)).status == 403
+        assert (await link.with_header("Content-Type", kind).send(server.url)).status == 200
 
 
 async def test_expected_owner_counts_in_the_query(two_buckets):

@@ -1,7 +1,12 @@
 """A request that means something else is refused; it never runs as the plain operation."""
 
+import re
+
+import botocore.session
+import pytest
+
 from tests.s3.conftest import refusal
-from tests.s3.raw_requests import signed
+from tests.s3.raw_requests import Raw, signed
 
 LONG_AGO = {"If-Unmodified-Since": "Sat, 01 Jan 2000 00:00:00 GMT"}
 COPY = {"x-amz-copy-source": "bbb/k"}
@@ -12,6 +17,7 @@ OTHER_MEANINGS = (
     ("PUT", "versionId=abc", {}, "versionId"),
     ("PUT", "append=true&position=10", {}, "append"),
     ("PUT", "&append", {}, "append"),
+    ("PUT", "1700000000", {}, "1700000000"),
     ("PUT", "x-id=CopyObject", {}, "CopyObject"),
     ("PUT", "", {"Content-Range": "bytes 3-5/6"}, "content-range"),
     ("PUT", "", {"Content-Range": "bytes 0-2/6"}, "content-range"),
@@ -26,6 +32,7 @@ OTHER_MEANINGS = (
     ("DELETE", "", {"Range": "bytes=0-1"}, "range"),
     ("DELETE", "uploadid=abc", {}, "uploadid"),
     ("DELETE", "VersionId=abc", {}, "VersionId"),
+    ("DELETE", "1700000000", {}, "1700000000"),
     ("DELETE", "annotation=1", {}, "annotation"),
     ("DELETE", "partNumber=1", {}, "partNumber"),
     ("DELETE", "tagging&retention", {}, "retention"),
@@ -73,6 +80,36 @@ async def test_a_request_for_a_part_does_not_get_the_list_of_parts(two_buckets):
     server, s3 = two_buckets
     upload = (await s3.create_multipart_upload(Bucket="aaa", Key="k"))["UploadId"]
     assert (await signed("v4", "GET", f"/aaa/k?part&uploadId={upload}&partNumber=1").send(server.url)).status == 501
+
+
+@pytest.mark.parametrize("field", ["1700000000", "v=", "v1.2&download", "session=1&raw"])
+async def test_reads_ignore_unknown_fields(two_buckets, field):
+    server, s3 = two_buckets
+    assert (await Raw.of("GET", f"{server.url}/aaa/k?{field}").send(server.url)).status == 403
+    await s3.put_bucket_acl(Bucket="aaa", ACL="public-read")
+    assert (await Raw.of("GET", f"{server.url}/aaa/k?{field}").send(server.url)).body == b"aaa"
+    assert (await Raw.of("HEAD", f"{server.url}/aaa/k?{field}").send(server.url)).status == 200
+    for target, shown in (
+        ("/bbb/k?", b"bbb"),
+        ("/bbb/k?tagging&", b"<Tagging"),
+        ("/bbb?", b"<Key>k</Key>"),
+        ("/bbb?location&", b"<LocationConstraint"),
+        ("/?", b"<Name>bbb</Name>"),
+    ):
+        answer = await signed("v4", "GET", target + field).send(server.url)
+        assert (answer.status, shown in answer.body) == (200, True), target
+
+
+async def test_no_subresource_of_amazon_is_taken_for_an_unknown_field(two_buckets):
+    server, _ = two_buckets
+    model = botocore.session.get_session().get_service_model("s3")
+    targets = " ".join(model.operation_model(name).http["requestUri"] for name in model.operation_names)
+    names = set(re.findall(r"\?([\w-]+)", targets)) - {"list-type"}
+    assert "torrent" in names
+    for name in names:
+        for path in ("/aaa/k", "/aaa"):
+            body = (await signed("v4", "GET", f"{path}?{name}&1700000000").send(server.url)).body
+            assert (body != b"aaa", b"<ListBucketResult" not in body) == (True, True), name
 
 
 async def test_what_clients_add_keeps_working(two_buckets):

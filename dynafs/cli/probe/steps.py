@@ -29,6 +29,8 @@ BODY_SIZE_BYTES_MAX = 5 << 30
 #: What proxies like to normalize, and to drop.
 ODD_NAME = "a//b/../c+d %2F ü"
 METADATA = {"x-amz-meta-plain": "a", "x-amz-meta-file_name": "b", "x-amz-meta-file.type": "c"}
+#: What some clients sign in a request without a body, and what proxies consume.
+OF_TRANSFER = {"content-length": "0", "connection": "keep-alive"}
 CONTENT = b"<p>Written by dynafs status --probe.</p>\n" * 50
 
 
@@ -113,6 +115,11 @@ class Visit:
         if not head.is_from_node:
             raise diagnosis.unexpected(head)
         self._check_arrival(await self._send(Request("GET", path, headers={**METADATA, "range": "bytes=1-2"})))
+        try:
+            self._check_arrival(await self._send(Request("GET", path, headers=OF_TRANSFER)))
+        except StepFailed as failure:
+            text = f"clients that sign Content-Length: 0 or Connection cannot read: {failure.text}"
+            self._address.warn(text, diagnosis.TRANSFER_CURE)
 
     def _check_arrival(self, response: Response) -> None:
         """Raise StepFailed unless a node has accepted the signature."""

@@ -83,7 +83,7 @@ class PlainApi(Protocol[Read]):
         caller. Raises DynafsError."""
         ...
 
-    def refusal(self, error: DynafsError, read: PlainRead, request_id: str, /) -> tuple[int, dict[str, str], bytes]:
+    def refusal(self, error: DynafsError, read: Read, request_id: str, /) -> tuple[int, dict[str, str], bytes]:
         """Return status, fields and body of the response for an error."""
         ...
 

@@ -147,6 +147,9 @@ _REFUSALS: Mapping[type[errors.DynafsError], tuple[int, str]] = {
     XmlRefused: (400, "MalformedXML"),
 }
 
+#: What a client may get whose endpoint is taken for a bucket, and the bucket in its path for a part of the key.
+_OF_MISTAKEN_HOSTS = ("NoSuchBucket", "InvalidBucketName", "MethodNotAllowed", "AccessDenied")
+
 
 def refusal_of(error: errors.DynafsError) -> S3Refusal:
     """Return what a client gets for an error. Without the right to read, it does not show whether a file exists."""
@@ -190,9 +193,18 @@ def _name_code(error: errors.NameInvalid) -> str:
     return "KeyTooLongError" if " bytes" in error.message else "InvalidArgument"
 
 
-def error_parts(error: errors.DynafsError, path: str = "", request_id: str = "") -> tuple[int, dict[str, str], bytes]:
-    """Return the status, the header fields and the body of the response for an error. path: of the request."""
+def error_parts(
+    error: errors.DynafsError, path: str = "", request_id: str = "", host_bucket: str = ""
+) -> tuple[int, dict[str, str], bytes]:
+    """Return the status, the header fields and the body of the response for an error. path: of the request.
+    host_bucket: its bucket, if the host has named it."""
     status, code, message = refusal_of(error)
+    # Clients compare the messages that are Amazon's, such as that of an expired link.
+    if host_bucket and code in _OF_MISTAKEN_HOSTS and not isinstance(error, S3Error):
+        message += (
+            f"; the bucket {host_bucket!r} comes from the host name. If that host is the endpoint, name it in the "
+            "setting s3.public_url or s3.domains"
+        )
     fields = {"Content-Type": "application/xml"}
     body = {"Code": code, "Message": message, "Resource": path, "RequestId": request_id}
     if isinstance(error, errors.RangeNotSatisfiable):

@@ -23,6 +23,18 @@ _BUCKET_OPERATIONS: Mapping[str, str] = {
     "replication-metrics": "replication is not supported; copy the bucket with `dynafs mirror`",
 }
 _FILE_OPERATIONS = {"lambdaArn": "object lambdas are not supported; transform the object in the client"}
+_ATTACH = "`dynafs key allow KEY '*' read,write` or `dynafs key policy set KEY FILE`"
+#: {end of the path of an admin call that scripts make to set up users: the command that does the same}
+_COMMANDS: Mapping[str, str] = {
+    "add-user": "`dynafs key create NAME --id USER --secret-stdin`",
+    "add-service-account": "`dynafs key create NAME --allow BUCKET=read,write`",
+    "user-info": "`dynafs key show KEY`",
+    "list-users": "`dynafs key list`",
+    "add-canned-policy": "`dynafs key policy set KEY FILE`",
+    "attach": _ATTACH,
+    "set-user-or-group-policy": _ATTACH,
+}
+_ALL_COMMANDS = "`dynafs key`, `dynafs quota`, `dynafs ring` and /metrics"
 _ELEMENT_NAME = re.compile(r"[A-Za-z0-9._-]+")
 
 
@@ -34,10 +46,11 @@ async def check_is_s3(services: Services, request: S3Request) -> None:
         if name in operations:
             raise S3Error("NotImplemented", operations[name])
     if not request.is_virtual_hosted and _API_PATH.match(request.path) and not await _names_file(services, request):
+        command = _COMMANDS.get(request.path.rpartition("/")[2], _ALL_COMMANDS)
         raise S3Error(
             "NotImplemented",
-            "this is dynafs, which lacks MinIO's admin and metrics APIs; import users and policies with "
-            "`dynafs key import-minio`, and use `dynafs key`, `dynafs quota`, `dynafs ring` and /metrics",
+            f"this is dynafs, which lacks MinIO's admin and metrics APIs; use {command}, and import existing users "
+            "and policies with `dynafs key import-minio`",
         )
 
 

@@ -16,15 +16,14 @@ from multidict import CIMultiDict
 
 from dynafs.access.signature_v4 import QUERY_FIELDS_CACHED_MAX
 from dynafs.errors import NameInvalid
-from dynafs.http.access.origins import authority_of, origin_form
+from dynafs.http.access.origins import origin_form
 from dynafs.http.fields import TOKEN, Headers, check_single
 from dynafs.http.forwarded import forwarded_part
 from dynafs.http.routing.parameters import decoded
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.header_names import HeaderNames, sort_names
+from dynafs.http.s3.hosts import BucketHosts, bucket_of
 
-#: Hosts under it are buckets without any setting: BUCKET.localhost is this machine (RFC 6761 section 6.3).
-LOCAL_DOMAIN = "localhost"
 #: What no value of a header field may contain.
 CONTROL = re.compile("[\x00-\x08\x0a-\x1f\x7f\ud800-\udfff]")
 #: {query field: header field that it replaces in the response}
@@ -76,6 +75,8 @@ _LINK_SIGNATURE = re.compile("&X-Amz-Signature=([0-9a-f]{64})(?=&|\\Z)")
 _SINGLE_VALUED = PARAMETERS | {"uploadId", "list-type"}
 _CONTENT_HEADERS = ("content-type", "content-md5")
 _CHECKSUM_PREFIXES = ("x-amz-checksum-", "x-amz-sdk-checksum-")
+#: How a media type begins (RFC 9110 section 8.3.1).
+_MEDIA_TYPE = re.compile(f"{TOKEN.pattern}/{TOKEN.pattern}")
 
 
 class Scheme(IntEnum):
@@ -89,6 +90,8 @@ class Scheme(IntEnum):
 
 
 Pairs = tuple[tuple[str, str], ...]
+#: Their content types in the query and in the header may differ: all of the query is signed, or nothing is.
+_LINKS = (Scheme.V4_QUERY, Scheme.NONE)
 
 
 class S3Request(msgspec.Struct, frozen=True):
@@ -132,8 +135,8 @@ class _Query(msgspec.Struct, frozen=True):
     hoisted: Mapping[str, str]
 
 
-def parse_request(method: str, target: str, headers: Headers, domains: tuple[str, ...]) -> S3Request:
-    """Return what a request says. domains: whose subdomains are buckets. Raises S3Error, RequestInvalid."""
+def parse_request(method: str, target: str, headers: Headers, known: BucketHosts) -> S3Request:
+    """Return what a request says. Raises S3Error, RequestInvalid."""
     names = sort_names(tuple(headers))
     # Only the length counts every line: newer versions of multidict yield a repeated name once.
     if names.total < len(headers):
@@ -156,10 +159,10 @@ def parse_request(method: str, target: str, headers: Headers, domains: tuple[str
     # Without a signature nothing vouches for a forwarded host, and a cache would keep the response under Host.
     is_cacheable = scheme is Scheme.NONE and method in ("GET", "HEAD")
     forwarded = [] if is_cacheable or "X-Forwarded-Host" not in headers else _forwarded_hosts(headers)
-    host_bucket = _bucket_of(hosts[0], domains) or (_bucket_of(forwarded[0], domains) if forwarded else "")
+    host_bucket = bucket_of(hosts[0], known) or (bucket_of(forwarded[0], known) if forwarded else "")
     hosts += forwarded
     if len(hosts) > 1:
-        hosts = [one for one in hosts if _bucket_of(one, domains) == host_bucket]
+        hosts = [one for one in hosts if bucket_of(one, known) == host_bucket]
     bucket, key = host_bucket, path[1:]
     if not host_bucket:
         bucket, _, key = key.partition("/")
@@ -251,6 +254,8 @@ def _split_query(pairs: Sequence[tuple[str, str]], scheme: Scheme) -> tuple[dict
                 raise S3Error("InvalidArgument", f"{name[:100]!r}: use a valid header name, and a printable value")
             # The signers of version 2 leave out Unicode spaces at the ends, too.
             text = value.strip() if scheme is Scheme.V2_QUERY else value.strip(" \t")
+            if lower == "content-type" and scheme in _LINKS and not _MEDIA_TYPE.match(text):
+                continue  # MinIO's library for .NET puts the name of a class there
             is_ambiguous = hoisted.setdefault(lower, text) != text
         else:
             is_ambiguous = fields.setdefault(name, value) != value and name in _SINGLE_VALUED
@@ -264,7 +269,7 @@ def _merged(headers: Headers, hoisted: Mapping[str, str], scheme: Scheme) -> Hea
     found = CIMultiDict(headers)
     for name, value in hoisted.items():
         # HTTP libraries add a content type of their own, which is harmless where the whole query is signed.
-        is_default = name == "content-type" and scheme in (Scheme.V4_QUERY, Scheme.NONE)
+        is_default = name == "content-type" and scheme in _LINKS
         if found.get(name, value) != value and not is_default:
             raise S3Error("AccessDenied", f"the header {name[:100]} differs from its value in the query")
         found[name] = value
@@ -275,16 +280,6 @@ def _forwarded_hosts(headers: Headers) -> list[str]:
     """Return the host that the client used according to the first proxy, without and with the forwarded port."""
     host, port = (forwarded_part(headers, part) for part in ("Host", "Port"))
     return [host, f"{host}:{port}"] if port else [host]
-
-
-@lru_cache(maxsize=512)
-def _bucket_of(host: str, domains: tuple[str, ...]) -> str:
-    """Return the bucket that a host names, empty if it names none."""
-    authority = authority_of(host)
-    if authority is None or authority.is_ip:
-        return ""
-    endings = (f".{one}" for one in (*domains, LOCAL_DOMAIN))
-    return next((authority.host.removesuffix(one) for one in endings if authority.host.endswith(one)), "")
 
 
 def _name_in(raw: str) -> str:

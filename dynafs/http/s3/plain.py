@@ -1,6 +1,7 @@
 """Plain reads of S3 clients: GetObject, HeadObject, ListObjects and ListObjectsV2."""
 
 from collections.abc import Mapping
+from typing import Protocol
 
 from dynafs.access import Action
 from dynafs.errors import DynafsError, NotFound
@@ -9,7 +10,6 @@ from dynafs.http.access.callers import Callers
 from dynafs.http.exchange import Exchange
 from dynafs.http.plain.header_section import head_size_bytes_max
 from dynafs.http.plain.plain_reads import PlainRead, plain_s3_read
-from dynafs.http.plain.plain_writes import PlainWrite
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.plain.whole_files import FoundFile
 from dynafs.http.recording.record import RequestRecord, Subject
@@ -21,6 +21,7 @@ from dynafs.http.s3.errors import S3, error_parts
 from dynafs.http.s3.exact_attributes import exact_values
 from dynafs.http.s3.files.objects import ObjectOperations
 from dynafs.http.s3.header_names import KEY_HEADERS
+from dynafs.http.s3.hosts import BucketHosts
 from dynafs.http.s3.listing import ListingOperations
 from dynafs.http.s3.minio import API_BUCKET
 from dynafs.http.s3.parsing import OVERRIDES, PARAMETERS, S3Request, parse_request
@@ -43,6 +44,15 @@ class S3Read(PlainRead, frozen=True, kw_only=True):
     parsed: S3Request
     route: S3Route
     operation: str
+
+
+class Parsed(Protocol):
+    """A plain read or write."""
+
+    @property
+    def parsed(self) -> S3Request:
+        """Its head."""
+        ...
 
 
 def is_plain(parsed: S3Request, query: frozenset[str]) -> bool:
@@ -72,7 +82,7 @@ class S3Reads:
         self._objects, self._authenticator = ObjectOperations(services), Authenticator(callers)
         self._pages, listings = Pages(services), ListingOperations(services)
         self._listings = {"ListObjects": listings.list_objects, "ListObjectsV2": listings.list_objects_v2}
-        self._domains = services.settings.s3.domains
+        self._hosts = BucketHosts.of(services.settings.s3)
         self.head_size_bytes_max = head_size_bytes_max(services.settings.http)
 
     def parse(self, data: bytes) -> S3Read | None:
@@ -80,7 +90,7 @@ class S3Reads:
         if (read := plain_s3_read(data, self.head_size_bytes_max)) is None:
             return None
         try:
-            parsed = parse_request(read.method, read.path, read.headers, self._domains)
+            parsed = parse_request(read.method, read.path, read.headers, self._hosts)
         except DynafsError:
             return None
         route = route_of(parsed)
@@ -115,13 +125,11 @@ class S3Reads:
         preconditions = read_conditions_of(S3Head(parsed, sender, access)) if read.has_preconditions else None
         return FoundFile(name, version, fields, sender.caller, preconditions, checksums)
 
-    def refusal(
-        self, error: DynafsError, request: PlainRead | PlainWrite, request_id: str
-    ) -> tuple[int, dict[str, str], bytes]:
+    def refusal(self, error: DynafsError, request: Parsed, request_id: str) -> tuple[int, dict[str, str], bytes]:
         """Return status, fields and body of the response for an error."""
-        path = request.path.partition("?")[0]
-        status, fields, body = error_parts(error, path, request_id)
-        return status, fields | way_to_native(self._services.settings, path), b"" if request.method == "HEAD" else body
+        parsed, path = request.parsed, request.parsed.path
+        status, fields, body = error_parts(error, path, request_id, parsed.bucket if parsed.is_virtual_hosted else "")
+        return status, fields | way_to_native(self._services.settings, path), b"" if parsed.method == "HEAD" else body
 
     def completed(self, fields: Mapping[str, str], request_id: str) -> dict[str, str]:
         """Return the fields of a response with those that all of them have."""

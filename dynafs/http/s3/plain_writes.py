@@ -26,6 +26,7 @@ from dynafs.http.s3.call import S3Head
 from dynafs.http.s3.errors import S3
 from dynafs.http.s3.files.deletion import DeletionOperations
 from dynafs.http.s3.files.objects import ObjectOperations
+from dynafs.http.s3.hosts import BucketHosts
 from dynafs.http.s3.parsing import S3Request, parse_request
 from dynafs.http.s3.permissions import access_of
 from dynafs.http.s3.plain import S3Reads, is_plain
@@ -45,10 +46,10 @@ _PLAIN_QUERY = frozenset({"x-id"})
 class _Attempt:
     """One plain write."""
 
-    __slots__ = ("connection", "is_handed_over", "page_fields", "record", "write")
+    __slots__ = ("connection", "is_handed_over", "page_fields", "parsed", "record", "write")
 
     def __init__(self, write: PlainWrite, parsed: S3Request, connection: DirectConnection, request_id: str) -> None:
-        self.write, self.connection = write, connection
+        self.write, self.parsed, self.connection = write, parsed, connection
         subject = Subject(_OPERATIONS[write.method].name, parsed.bucket, parsed.key)
         self.record = RequestRecord(
             request_id, S3, connection, write.method, write.path, write.headers, subject, time.monotonic(), OBJECTS
@@ -110,7 +111,7 @@ class S3Writes:
     def __init__(self, services: Services, exchange: Exchange, authenticator: Authenticator, api: S3Reads) -> None:
         """api: makes responses."""
         self._services, self._exchange, self._authenticator, self._api = services, exchange, authenticator, api
-        self._objects, self._domains = ObjectOperations(services), services.settings.s3.domains
+        self._objects, self._hosts = ObjectOperations(services), BucketHosts.of(services.settings.s3)
         self._deletions, self._pages = DeletionOperations(services), Pages(services)
         self._body_size_bytes_max = min(BODY_SIZE_BYTES_MAX, services.settings.cluster.inline_limit_bytes)
 
@@ -120,7 +121,7 @@ class S3Writes:
         if write is None or self._services.local_nodes.is_founding:
             return None
         try:
-            parsed = parse_request(write.method, write.path, write.headers, self._domains)
+            parsed = parse_request(write.method, write.path, write.headers, self._hosts)
         except DynafsError:
             return None
         is_taken = route_of(parsed) == _ROUTES[write.method] and is_plain(parsed, _PLAIN_QUERY)
@@ -138,14 +139,14 @@ class S3Writes:
         except DynafsError as error:
             if attempt.can_be_left:
                 return None
-            status, fields, body = self._api.refusal(with_bucket(error, record.subject), write, request_id)
+            status, fields, body = self._api.refusal(with_bucket(error, record.subject), attempt, request_id)
             self._exchange.fail_write(record, status, error)
         except asyncio.CancelledError:
             requests.add_abandoned(record)
             raise
         except Exception as unexpected:  # noqa: BLE001  it is logged
             record.error = requests.add_failure(unexpected, record)
-            status, fields, body = self._api.refusal(record.error, write, request_id)
+            status, fields, body = self._api.refusal(record.error, attempt, request_id)
         finally:
             heartbeat.stop()
         record.status, record.sent_bytes = status, len(body)

@@ -209,6 +209,12 @@ _OWN = frozenset(subresource for _, _, subresource in OPERATIONS if subresource)
 _SUBRESOURCES = _OWN | INSTEAD.keys()
 #: In the URL of a file, `events` is a field of the client's own.
 _OF_FILES = _SUBRESOURCES - {"events"}
+#: Further subresources of Amazon and of MinIO. With a value, such a field is the client's own.
+_FOREIGN = frozenset({
+    "abac", "annotation", "default-storage-class", "metadataAnnotationTable", "metadataConfiguration",
+    "metadataInventoryTable", "metadataJournalTable", "metadataTable", "part", "renameObject", "replication-check",
+    "replication-reset", "replication-reset-status", "session",
+})  # fmt: skip
 #: Clients send parameters of listings even if they are empty, including those of other stores.
 _LISTINGS = frozenset({"list-type", "versions", "events"})
 #: Actions whose path is the prefix in the query.
@@ -226,7 +232,7 @@ class S3Route(msgspec.Struct, frozen=True):
 def route_of(request: S3Request) -> S3Route:
     """Return what a request asks for."""
     kind = "object" if request.key else "bucket" if request.bucket else "service"
-    subresource = "" if request.query.keys() <= PARAMETERS else _subresource_in(request.query, kind)
+    subresource = "" if request.query.keys() <= PARAMETERS else _subresource_in(request, kind)
     is_copy = request.method == "PUT" and "X-Amz-Copy-Source" in request.headers and subresource in ("", "uploadId")
     operation = OPERATIONS.get((_COPY if is_copy else request.method, kind, subresource))
     if kind == "bucket" and subresource in CONFIGURATIONS and (general := _ON_CONFIGURATIONS.get(request.method)):
@@ -328,12 +334,19 @@ class S3Router:
             raise
 
 
-def _subresource_in(query: Mapping[str, str], kind: str) -> str:
-    """Return the subresource that a query names. An unknown field without a value counts as one, and several are joined
-    into a name that no operation has: to ignore any of them would run another request."""
+def _subresource_in(request: S3Request, kind: str) -> str:
+    """Return the subresource that a query names. Several are joined into a name that no operation has: to ignore any of
+    them would run another request. So an unknown field without a value counts as one too, but not in a read, which
+    harms nothing, and whose URL often has a timestamp for caches."""
+    query = request.query
     found = [name for name in query if name in (_OF_FILES if kind == "object" else _SUBRESOURCES)]
     if _LISTINGS.isdisjoint(found):
-        found += [name for name, value in query.items() if not (value or name in PARAMETERS or is_ignored(name))]
+        is_read = request.method in ("GET", "HEAD")
+        found += [
+            name
+            for name, value in query.items()
+            if not value and (name in _FOREIGN if is_read else not (name in PARAMETERS or is_ignored(name)))
+        ]
     return "&".join(sorted(set(found)))
 
 

@@ -27,6 +27,7 @@ from dynafs.http.s3.authentication import Authenticator
 from dynafs.http.s3.call import S3Call
 from dynafs.http.s3.errors import S3, error_parts
 from dynafs.http.s3.forms import FormUploads, is_form
+from dynafs.http.s3.hosts import BucketHosts
 from dynafs.http.s3.minio import check_is_s3
 from dynafs.http.s3.parsing import parse_request
 from dynafs.http.s3.permissions import access_of
@@ -38,8 +39,10 @@ from dynafs.http.s3.subresources.cors import Pages
 from dynafs.http.wrong_port import way_to_native
 from dynafs.services import Services
 
-#: Header fields for the script of the web page that sent a request, set once its bucket is known.
+#: Header fields for the script of the web page that sent a request.
 PAGE_FIELDS = web.RequestKey("page_fields", dict[str, str])
+#: The bucket of a request, if its host has named it.
+_HOST_BUCKET = web.RequestKey("host_bucket", str)
 
 _ON_OBJECTS = frozenset({"GetObject", "HeadObject", "PutObject", "DeleteObject"})
 
@@ -82,7 +85,7 @@ class S3Server:
         self._settings, own = services.settings.s3, surroundings
         self._services, self._exchange, self._callers = services, own.exchange, own.callers
         self._authenticator, self._router = Authenticator(own.callers), S3Router(services)
-        self._pages = Pages(services)
+        self._pages, self._hosts = Pages(services), BucketHosts.of(self._settings)
         self._forms = FormUploads(services, own.exchange, own.callers)
         self._sts = sts.StsEndpoint(services, own.exchange, self._authenticator)
         http, requests = services.settings.http, own.exchange.requests
@@ -118,6 +121,9 @@ class S3Server:
         return self._writes.take(data) if data.startswith((b"PUT ", b"DELETE ")) else self._reads.take(data)
 
     async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
+        if "Origin" in request.headers and request.method != "OPTIONS":
+            # For the responses that come before the bucket is known.
+            request[PAGE_FIELDS] = self._pages.fields_by_settings(request.headers["Origin"])
         return await self._exchange.respond(request, self._answer, self._refuse)
 
     async def _answer(self, request: ClientRequest) -> web.StreamResponse:
@@ -126,7 +132,9 @@ class S3Server:
                 self._exchange.check_form(request)
         if "Transfer-Encoding" in request.headers:
             check_transfer_coding(request.headers["Transfer-Encoding"], request.version)
-        parsed = parse_request(request.method, request.raw_path, request.headers, self._settings.domains)
+        parsed = parse_request(request.method, request.raw_path, request.headers, self._hosts)
+        if parsed.is_virtual_hosted:
+            request[_HOST_BUCKET] = parsed.bucket
         if await is_probe(self._services, self._callers, parsed, request.client):
             subject_of(request).operation = f"GET {parsed.path}"
             await self._exchange.admit(request, UNKNOWN, is_limited=False)
@@ -157,7 +165,7 @@ class S3Server:
         if request.dialect is sts.STS:
             return sts.error_response(error, request.request_id)
         path = request.raw_path.partition("?")[0]
-        status, fields, body = error_parts(error, path, request.request_id)
+        status, fields, body = error_parts(error, path, request.request_id, request.get(_HOST_BUCKET, ""))
         if request.method == "HEAD" or status == HTTPStatus.NOT_MODIFIED:
             body = b""
         return web.Response(status=status, headers=fields | way_to_native(self._services.settings, path), body=body)

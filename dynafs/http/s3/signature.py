@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from functools import lru_cache
 from hashlib import sha256
-from itertools import product, starmap
+from itertools import islice, product, starmap
 from operator import itemgetter
 from urllib.parse import quote, unquote_to_bytes
 
@@ -40,7 +40,16 @@ LIFETIME_S_MAX = 7 * 24 * 3600
 #: Hash of an empty body.
 EMPTY_SHA256 = sha256(b"").hexdigest()
 #: What clients send as Accept-Encoding; proxies replace it (the Go SDK signs it).
-_ENCODINGS = ("identity", "gzip", "")
+_ENCODINGS = ("identity", "gzip", "", "gzip, deflate")
+#: {header about one connection, which a proxy consumes or replaces: what clients send}. Keep-Alive has no usual value.
+_OF_CONNECTION = {
+    "connection": ("keep-alive", "Keep-Alive", "close"),
+    "expect": ("100-continue", "100-Continue"),
+    "te": ("trailers",),
+    "transfer-encoding": ("chunked",),
+}
+#: Bounds the work for a wrong signature. Clients behind proxies need far fewer.
+_VARIANTS_MAX = 256
 #: Headers that need no signature: the hash is signed in another place, and CloudFront adds an id.
 _HARMLESS = ("x-amz-content-sha256", "x-amz-cf-id")
 _LAST_SIGNATURE = re.compile(", ?Signature=([0-9a-f]{64})")
@@ -76,11 +85,25 @@ class SignatureV4(msgspec.Struct, frozen=True):
 def _variants(request: S3Request, fields: dict[str, str]) -> Iterator[tuple[str, dict[str, str]]]:
     """Yield (path, {header: value}) as the client may have signed them, the likeliest first."""
     encodings = dict.fromkeys((fields["accept-encoding"], *_ENCODINGS)) if "accept-encoding" in fields else ("",)
-    for spaced in _spacings(fields):
-        for path in _paths(request.path):
-            for host, encoding in product(request.hosts, encodings):
-                changed = {"host": host, "accept-encoding": encoding}
-                yield path, {name: changed.get(name, value) for name, value in spaced.items()}
+    for restored in _restorations(request.headers, fields):
+        for spaced in _spacings(fields):
+            for path in _paths(request.path):
+                for host, encoding in product(dict.fromkeys(request.hosts), encodings):
+                    changed = {"host": host, "accept-encoding": encoding, **restored}
+                    yield path, {name: changed.get(name, value) for name, value in spaced.items()}
+
+
+def _restorations(headers: Headers, fields: dict[str, str]) -> Iterator[dict[str, str]]:
+    """Yield what the signed headers about the transfer may have said before a proxy; first, that none has changed."""
+    yield {}
+    usual = {name: values for name, values in _OF_CONNECTION.items() if name in fields}
+    # Only a request with neither header has no body (RFC 9112 section 6.3), so a signed length stays binding.
+    if "content-length" in fields and "Content-Length" not in headers and "Transfer-Encoding" not in headers:
+        usual["content-length"] = ("0",)
+    if usual:
+        choices = (dict.fromkeys(filter(None, (fields[name], *values))) for name, values in usual.items())
+        for chosen in product(*choices):
+            yield dict(zip(usual, chosen, strict=True))
 
 
 def _spacings(fields: dict[str, str]) -> Iterator[dict[str, str]]:
@@ -177,13 +200,13 @@ def is_signed(claim: SignatureV4, secret: str, request: S3Request, payload: str)
     # Fast path: nothing was changed on the way.
     if sent.get("host") in request.hosts and matches(request.path, sent):
         return True
-    if any(starmap(matches, _variants(request, sent))):
+    if any(starmap(matches, islice(_variants(request, sent), _VARIANTS_MAX))):
         return True
     if sum(name == "events" for name, _ in pairs) < 2:
         return False
     # minio-go signs the values of a repeated field in the order in which it sends them.
     query = "&".join(map("=".join, sorted(starmap(encoded_field, pairs), key=itemgetter(0))))
-    return any(starmap(matches, _variants(request, sent)))
+    return any(starmap(matches, islice(_variants(request, sent), _VARIANTS_MAX)))
 
 
 def check_signed_headers(claim: SignatureV4, request: S3Request) -> None:

@@ -15,8 +15,10 @@ from dynafs.services import Services
 
 #: Seconds for which a browser does not ask again, for pages in the settings.
 PREFLIGHT_LIFETIME_S = 3600
+#: The wildcard stands for all headers, such as those of metadata. The names are for clients that do not know it.
 _EXPOSED = (
-    "ETag, Content-Range, X-Amz-Request-Id, X-Amz-Mp-Parts-Count, Last-Modified, X-Amz-Version-Id, X-Amz-Delete-Marker"
+    "ETag, Content-Range, X-Amz-Request-Id, X-Amz-Mp-Parts-Count, Last-Modified, X-Amz-Version-Id, "
+    "X-Amz-Delete-Marker, Accept-Ranges, Content-Disposition, Content-Encoding, Date, Location, Retry-After, *"
 )
 
 
@@ -55,8 +57,10 @@ class Pages:
         """Return the header fields with which a browser gives the response to the page; none for other pages."""
         origin, method = headers["Origin"], headers.get("Access-Control-Request-Method", method)
         rule = await self._rule(bucket, origin, method)
-        if rule is not None:
-            return rule.fields(origin)
+        return self.fields_by_settings(origin) if rule is None else rule.fields(origin)
+
+    def fields_by_settings(self, origin: str) -> dict[str, str]:
+        """Return the same for a request that no rule of a bucket fits."""
         if self._is_in_settings(origin):
             return {
                 "Access-Control-Allow-Origin": origin,
