@@ -52,17 +52,19 @@ async def serve(
     *,
     watch: Callable[[Services], Awaitable[None]] | None = None,
     origins: dict[str, Origin] | None = None,
+    is_provisioning: bool = False,
 ) -> bool:
     """Run a node until `stopped` is set or an operator orders a restart; return whether it should start again.
 
     on_started: runs in the background once the node listens; the node is not ready before it ends.
     alongside, watch: run from then until the node stops. first_copies: of the node's machine. origins: of the settings.
+    is_provisioning: S3 serves nothing until `on_started` resets this in the node's status.
     """
     restarted = asyncio.Event()
     node = Node(settings, restart=restarted.set, check_restart=check_restart)
     node.attach()
     asyncio.get_running_loop().set_exception_handler(partial(_on_loop_failure, node))
-    node.status.is_starting = on_started is not None
+    node.status.is_starting, node.status.is_provisioning = on_started is not None, is_provisioning
     node.status.first_copies = first_copies or FirstCopies()
     node.status.setting_origins = origins or {}
     waits: list[asyncio.Future[Any]] = [asyncio.create_task(event.wait()) for event in (stopped, restarted)]

@@ -30,6 +30,8 @@ class SelfStatus:
         self._http, self._is_draining = "", False
         #: the node listens, but is still creating its first key and buckets
         self.is_starting = False
+        #: S3 serves nothing, because that key or those buckets may be missing
+        self.is_provisioning = False
         self.first_copies = FirstCopies()
         self.master_key = MasterKeyStatus()
         #: {SECTION.FIELD: where it came from}; empty unless `dynafs serve` runs the node

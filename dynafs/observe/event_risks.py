@@ -80,6 +80,7 @@ NO_RISK = {
     "library.warned": "nothing has failed",
     "loop.troubled": "an exception would be `task.failed`",
     "node.memory_limit_low": "a node that is killed loses no acknowledged write",
+    "node.folder_ignored": "it concerns a bucket that is yet to be made",
     "node.not_provisioned": "it concerns a key or bucket that is yet to be made",
     "node.option_ignored": "the cluster keeps more replicas than the option asks for",
     "node.weak_secret": "it concerns who can log in, not what is stored",

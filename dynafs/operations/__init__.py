@@ -12,7 +12,7 @@ Map:
   `capacity`, `health_metrics`, `changes`.
 - The verdict and its advice: `verdict`, `next_step`, `remedies`, `loop_advice`.
 - Problems: `ring_problems`, `absence_problems`, `clock_problems`, `failure_problems`, `fork_problems`, `link_problems`,
-  `bucket_problems`, `overdue_jobs`, `past_losses`, `paused_expiry`, `rollback_report`.
+  `bucket_problems`, `former_keys`, `overdue_jobs`, `past_losses`, `paused_expiry`, `rollback_report`.
 - The census: `census`, `range_count`, `record_scans`, `copy_count`, `census_report`.
 - One object, and lost ones: `copies`, `explain`, `chunk_survey`, `whereabouts`, `lost_objects`, `loss_watch`.
 - The ring and its changes: `ring_report`, `ring_changes`, `plan_report`, `room`, `data_sizes`, `more_copies`,

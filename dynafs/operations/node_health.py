@@ -20,6 +20,7 @@ from dynafs.jobs.job import JobRegistry
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.failures import Failing, Failures, sendable
 from dynafs.operations.copies import CopyInspector
+from dynafs.operations.former_keys import FormerKey
 from dynafs.operations.node_reports import decode_report
 from dynafs.operations.node_status import NodeReport, StatusSurvey
 from dynafs.operations.timetable import Timetable, Timetables
@@ -97,6 +98,8 @@ class NodeHealth(msgspec.Struct, frozen=True):
     deleted: Waiting = Waiting()
     release: str = ""
     timetable: Timetable = Timetable()
+    former_keys: list[FormerKey] = []
+    is_provisioning: bool = False
 
 
 class Survey(NamedTuple):
@@ -218,6 +221,8 @@ class OwnHealth(NamedTuple):
     deleted: Callable[[], Waiting]
     unreached: Callable[[], Mapping[str, Mapping[str, str]]]
     timetable: Callable[[], Timetable]
+    former_keys: Callable[[], list[FormerKey]]
+    is_provisioning: Callable[[], bool]
 
 
 class HealthSurvey:
@@ -261,6 +266,8 @@ class HealthSurvey:
             deleted=own.deleted(),
             release=__version__,
             timetable=own.timetable(),
+            former_keys=own.former_keys(),
+            is_provisioning=own.is_provisioning(),
             moving=[job for job, one in repairs.items() if one.is_moving(stall_s)],
             stalled={job: error for job, one in repairs.items() if (error := one.stall(stall_s))},
         )
@@ -282,6 +289,10 @@ class HealthSurvey:
         """Return the latest census of a node. Raises DynafsError if the node does not answer."""
         answer = await self._cluster.call(node, ReadHealth(lists_lacking=True))
         return decode_report(answer.body, NodeHealth).census
+
+    async def is_provisioning(self, node: str) -> bool:
+        """Return whether a node has yet to create its first key or buckets. Raises DynafsError."""
+        return decode_report((await self._cluster.call(node, ReadHealth())).body, NodeHealth).is_provisioning
 
     async def _healths(self, nodes: Sequence[str], request: ReadHealth) -> dict[str, NodeHealth]:
         async def ask(node: str) -> NodeHealth:

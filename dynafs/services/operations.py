@@ -27,6 +27,7 @@ from dynafs.operations.date_confirmation import DateConfirmer
 from dynafs.operations.disk_status import obstacle_problems
 from dynafs.operations.encryption import EncryptionControl
 from dynafs.operations.fork_problems import split_problem, unmet_problem
+from dynafs.operations.former_keys import FormerKey, former_key_problems
 from dynafs.operations.health_metrics import HealthMetrics
 from dynafs.operations.loss_watch import LossWatch
 from dynafs.operations.lost_objects import LossSearch
@@ -115,6 +116,7 @@ class OperationServices(PlacementServices):
         """Create what watches the nodes."""
         #: set by whoever has started the node, and knows its machine
         self.more_nodes: MoreNodes | None = None
+        self.former_keys: list[FormerKey] = []
         self._past_losses = PastLosses(self.cluster, self.disk, self._ground.remains)
         self.loss_search = LossSearch(self.cluster, self.files, self.chunks, self.uploads, self._store)
         self._losses = LossWatch(self.cluster, self._store, self.chunks, self.loss_search, self.jobs)
@@ -141,6 +143,8 @@ class OperationServices(PlacementServices):
             aside=self._past_losses.aside,
             deleted=self._waiting,
             timetable=self.absences.timetable,
+            former_keys=lambda: self.former_keys,
+            is_provisioning=lambda: self.status.is_provisioning,
         )
         self.health = HealthSurvey(self.cluster, self.clock, self.surveyor, self.inspector, own)
         self.changes = Changes(self.health, self.newcomers, self.node_jobs, self.activity.log, self.usage)
@@ -242,6 +246,9 @@ class OperationServices(PlacementServices):
         """Survey all nodes, and return whether the data is safe. with_space: also what takes space unseen."""
         survey, refusal = await self.survey(), self.register.refusal
         more = await self.access_problems(with_roles=True) if has_quorum(survey, self.own_quorum) else []
+        if former := [one for health in survey.healths.values() for one in health.former_keys]:
+            with suppress(QuorumError):
+                more += await former_key_problems(self.access_keys, former, self.clock.wall_ms())
         more += MasterKeys(survey.reports, self.keyring.stored).problems()
         more += hidden_problems(survey)
         skew_ms = self.settings.cluster.max_clock_skew_ms

@@ -241,7 +241,7 @@ class DataDirectory:
             mode = stat.S_IMODE(directory.stat().st_mode) if exists(directory) else 0
             if not mode & OTHERS:
                 continue
-            is_shared = directory == self.path and any(not _is_ours(entry.name) for entry in self.path.iterdir())
+            is_shared = directory == self.path and any(not is_ours(entry.name) for entry in self.path.iterdir())
             if not is_shared:
                 # Only the owner may, and a file system without modes refuses or ignores it.
                 with suppress(OSError):
@@ -299,10 +299,11 @@ class DataDirectory:
         self.close()
 
 
-def _is_ours(name: str) -> bool:
-    return name in (*OUR_ENTRIES, POSITION_FILE) or name.startswith(
-        (ASIDE_PREFIX, NODE_FOLDER_PREFIX, "index.aside-", "audit.log.")
-    )
+def is_ours(name: str) -> bool:
+    """Return whether a node may have an entry of this name in its data directory."""
+    if name.startswith(NODE_FOLDER_PREFIX):
+        return name.removeprefix(NODE_FOLDER_PREFIX).isdecimal()
+    return name in (*OUR_ENTRIES, POSITION_FILE) or name.startswith((ASIDE_PREFIX, "index.aside-", "audit.log."))
 
 
 def make_durably(path: Path) -> None:

@@ -67,11 +67,11 @@ class Machine:
             self.process.terminate()
             assert await self.process.wait() == 0
 
-    async def run(self, *arguments, **variables):
+    async def run(self, *arguments, data=None, **variables):
         """Return the exit code and all output of a command with the machine's variables."""
         variables = self.variables | {"DYNAFS_URL": self.url, "DYNAFS_TOKEN": self.token, "COLUMNS": "200"} | variables
-        process = await start_command(*arguments, stdout=PIPE, stderr=PIPE, variables=variables)
-        out, err = await process.communicate()
+        process = await start_command(*arguments, stdin=data and PIPE, stdout=PIPE, stderr=PIPE, variables=variables)
+        out, err = await process.communicate(data)
         return process.returncode, (out + err).decode()
 
     async def ok(self, *arguments, **variables):
@@ -102,14 +102,19 @@ class Machine:
     @contextmanager
     def slow_disk(self, disk):
         """Hold up the start of one directory's node. Enter before the machine starts."""
-        folder = self.log.with_suffix(".slow")
-        folder.mkdir()
-        (folder / "sitecustomize.py").write_text(SLOW_DISK.format(option=f"--data={disk}", gate=str(folder / "gate")))
-        self.variables["PYTHONPATH"] = f"{ROOT}:{folder}"
+        gate = self.log.with_suffix(".gate")
+        self.customize(SLOW_DISK.format(option=f"--data={disk}", gate=str(gate)))
         try:
             yield
         finally:
-            (folder / "gate").touch()
+            gate.touch()
+
+    def customize(self, code):
+        """Run some code at the start of each of the machine's processes."""
+        folder = self.log.with_suffix(".site")
+        folder.mkdir()
+        (folder / "sitecustomize.py").write_text(code)
+        self.variables["PYTHONPATH"] = f"{ROOT}:{folder}"
 
     def client(self) -> DynafsClient:
         return DynafsClient(self.url, self.token, is_ring_aware=False)

@@ -16,6 +16,7 @@ import msgspec
 
 from dynafs.cli.nodes.chosen_host import OwnHost, host_in, own_host
 from dynafs.cli.nodes.enrollment import Enrollment, host_towards
+from dynafs.cli.nodes.habits import folder_warnings, minio_warnings
 from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, HOST_FILE, KEPT_FILE, SECRET_FILE, TOKEN_FILE, ManagedDirectory
 from dynafs.cli.nodes.memory import with_fitting_cache
 from dynafs.cli.nodes.provisioning import Provisions, new_access_key
@@ -101,7 +102,11 @@ class Launch(msgspec.Struct, frozen=True):
 
     def warnings(self) -> list[str]:
         """Return likely mistakes that do not prevent a start."""
-        return [] if self.data is None else misspelled_variables(os.environ)
+        return [] if self.data is None else [*misspelled_variables(os.environ), *minio_warnings(os.environ)]
+
+    def folder_warnings(self) -> list[str]:
+        """Return a warning for each folder in the directory that was probably meant as a bucket."""
+        return [] if self.data is None else folder_warnings(self.data, Provisions.of(os.environ, Problems()).buckets)
 
     def settings(self) -> Settings:
         """Return the validated settings without writing anything. Secrets that do not exist yet are placeholders."""
@@ -199,8 +204,9 @@ class Launch(msgspec.Struct, frozen=True):
                 elif name == SECRET_FILE and not token and (table.seeds or len(table.members) > 1):
                     problems.add("cluster.secret", f"all nodes need the same one; set {variable} or {variable}_FILE")
         has_key = lexists(managed.path / ACCESS_KEY_FILE)
-        is_founding = "members" in kept["cluster"] and not managed.has_data
-        if Provisions.of(os.environ, problems).key is None and is_founding and not has_key:
+        wanted = Provisions.of(os.environ, problems)
+        needs_key = "members" in kept["cluster"] and (wanted.is_always or not managed.has_data)
+        if wanted.key is None and needs_key and not has_key:
             new[ACCESS_KEY_FILE] = new_access_key()
         settings = settings_from(tables, file, environment, problems)
         enrollment.check(settings)

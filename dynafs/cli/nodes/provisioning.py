@@ -1,13 +1,20 @@
 """The first access key and buckets of a managed node.
 
-Each is created once, so a restart does not bring back a revoked key or a deleted bucket.
+Each is created once, so a restart does not bring back a revoked key or a deleted bucket. With DYNAFS_PROVISION=always,
+the variables are the present state instead: every start restores them, and revokes the keys of earlier starts.
+
+S3 serves no request before that is done. Every node of a machine keeps its own record of it, because they
+share a port, and any of them may be the first to listen.
 """
 
 import asyncio
 import secrets
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import NamedTuple, Self
+
+from msgspec.structs import replace
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, Credential, check_key_id, check_secret
 from dynafs.access.key import FIRST_KEY_ID, weak_secret_warning
@@ -15,23 +22,43 @@ from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, PROVISIONED_FILE, ManagedD
 from dynafs.config.path_checks import exists
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import secret_in
-from dynafs.errors import BucketClosing, NotFound, OutcomeUnknown, Overloaded, QuorumError
+from dynafs.errors import BucketClosing, DynafsError, NotFound, OutcomeUnknown, Overloaded, QuorumError
 from dynafs.files.name import check_bucket
 from dynafs.gateway.authorization import ROOT_KEY
 from dynafs.observe.events import get_logger
+from dynafs.operations.former_keys import FormerKey
 from dynafs.services import Services
 
 log = get_logger()
 
 ID_VARIABLE, SECRET_VARIABLE, BUCKETS_VARIABLE = "DYNAFS_ACCESS_KEY_ID", "DYNAFS_SECRET_ACCESS_KEY", "DYNAFS_BUCKETS"
+MODE_VARIABLE, ONCE, ALWAYS = "DYNAFS_PROVISION", "once", "always"
+FIRST_KEY_NAME = "first key"
 RETRY_S = 0.2
+#: How long S3 waits for a founder that does not answer, or for a quorum if all has been created before.
+WAIT_S = 10.0
+_KEY, _BUCKET = "key ", "bucket "
+#: In the record while the variables, and not the generated key, are the administrator.
+_DECLARED = "declared"
 
 
 class Provisions(NamedTuple):
-    """What the environment asks for."""
+    """What the environment asks for. generated: the key in the directory, whether or not it is asked for."""
 
     key: Credential | None
     buckets: list[str]
+    is_always: bool = False
+    generated: Credential | None = None
+
+    @property
+    def is_declared(self) -> bool:
+        """Whether the key is that of the variables."""
+        return self.key not in (None, self.generated)
+
+    @property
+    def entries(self) -> list[str]:
+        """What the directory's record has once all of it exists."""
+        return [*(_BUCKET + bucket for bucket in self.buckets), *([_KEY + self.key.key_id] if self.key else [])]
 
     @classmethod
     def of(cls, environment: Mapping[str, str], problems: Problems) -> Self:
@@ -45,7 +72,9 @@ class Provisions(NamedTuple):
         buckets = environment.get(BUCKETS_VARIABLE, "").replace(",", " ").split()
         for bucket in buckets:
             problems.check(BUCKETS_VARIABLE, lambda text, _: check_bucket(text), bucket)
-        return cls(Credential(key_id, secret) if key_id else None, buckets)
+        if (mode := environment.get(MODE_VARIABLE) or ONCE) not in (ONCE, ALWAYS):
+            problems.add(MODE_VARIABLE, f"use {ONCE} or {ALWAYS}")
+        return cls(Credential(key_id, secret) if key_id else None, buckets, mode == ALWAYS)
 
 
 def secret_warnings(environment: Mapping[str, str]) -> list[str]:
@@ -64,50 +93,175 @@ def provisions_of(managed: ManagedDirectory, environment: Mapping[str, str]) -> 
     problems, path = Problems(), managed.path / ACCESS_KEY_FILE
     wanted = Provisions.of(environment, problems)
     problems.raise_if_any()
-    if wanted.key is not None or not exists(path):
+    if not exists(path):
         return wanted
     key_id, _, secret = path.read_text(errors="replace").strip().partition(".")
-    return Provisions(Credential(key_id, secret) if secret else None, wanted.buckets)
+    generated = Credential(key_id, secret) if secret else None
+    return wanted._replace(key=wanted.key or generated, generated=generated)
+
+
+def _record_in(managed: ManagedDirectory) -> list[str]:
+    return managed.read_json(PROVISIONED_FILE, list[str]) or []
+
+
+async def _record(managed: ManagedDirectory, entries: Iterable[str], without: Collection[str] = ()) -> None:
+    kept = [one for one in dict.fromkeys([*_record_in(managed), *entries]) if one not in without]
+    await asyncio.to_thread(managed.write_json, PROVISIONED_FILE, kept)
+
+
+def _is_recorded(managed: ManagedDirectory, wanted: Provisions) -> bool:
+    return set(wanted.entries).issubset(_record_in(managed))
+
+
+def is_pending(managed: ManagedDirectory, wanted: Provisions) -> bool:
+    """Return whether `provision` may have something to do. Raises StoreRefused, OSError."""
+    return wanted.is_always or not _is_recorded(managed, wanted)
 
 
 async def provision(services: Services, managed: ManagedDirectory, wanted: Provisions) -> None:
-    """Create what has not been created before, waiting for a quorum. Raises DynafsError, OSError."""
+    """Create what is due, waiting for a quorum. Raises DynafsError, OSError."""
+    is_founder = any(member.node == services.settings.node.name for member in services.settings.cluster.members)
     # A node that joined later cannot know what has been revoked or deleted since the cluster was founded.
-    if all(member.node != services.settings.node.name for member in services.settings.cluster.members):
+    if not (is_founder or wanted.is_always or services.status.first_copies.founder):
         return
-    if not exists(managed.path / PROVISIONED_FILE):
-        while services.disk.is_blank and (wanted.key or wanted.buckets):  # noqa: ASYNC110
+    if not is_founder:
+        await services.local_nodes.wait_for_copies()
+    elif not exists(managed.path / PROVISIONED_FILE):
+        while services.disk.is_blank and wanted.entries:  # noqa: ASYNC110
             await asyncio.sleep(RETRY_S)
         # Nor can a founder that lost this record with its disk.
         if services.disk.is_lost:
             (managed.path / ACCESS_KEY_FILE).unlink(missing_ok=True)
-            return
+            if not (wanted.is_always and wanted.is_declared):
+                return
+
+    def serve_s3() -> None:
+        services.status.is_provisioning = False
+
+    if _is_recorded(managed, wanted):
+        # Some reads need no quorum.
+        asyncio.get_running_loop().call_later(WAIT_S, serve_s3)
+    failure: Exception | None = None
+    try:
+        await _at_quorum(partial(_apply, services, managed, wanted, is_founder=is_founder))
+    except (DynafsError, OSError) as error:
+        failure = error
+    serve_s3()
+    await _at_quorum(partial(_review, services, managed, wanted))
+    if failure is not None:
+        raise failure
+
+
+async def _apply(services: Services, managed: ManagedDirectory, wanted: Provisions, *, is_founder: bool) -> None:
+    if wanted.is_always:
+        await _restore(services, managed, wanted, is_founder=is_founder)
+    elif is_founder:
+        await _create(services, managed, wanted)
+    if not is_founder:
+        await _await_founder(services, managed, wanted)
+
+
+async def _at_quorum(step: Callable[[], Awaitable[None]]) -> None:
     while True:
         with suppress(QuorumError, OutcomeUnknown, Overloaded, BucketClosing):
-            await _create(services, managed, wanted)
+            await step()
             return
         await asyncio.sleep(RETRY_S)
 
 
 async def _create(services: Services, managed: ManagedDirectory, wanted: Provisions) -> None:
-    done = managed.read_json(PROVISIONED_FILE, list[str]) or []
+    done = _record_in(managed)
     for bucket in wanted.buckets:
-        if (entry := f"bucket {bucket}") not in done:
+        if _BUCKET + bucket not in done:
             await services.buckets.find_or_make(bucket)
-            done.append(entry)
-    if wanted.key is not None and (entry := f"key {wanted.key.key_id}") not in done:
-        key = AccessKey(
-            id=wanted.key.key_id, name="first key", created_unix_ms=services.clock.wall_ms(), rights=ROOT_KEY.rights
-        )
+    if wanted.key is not None and _KEY + wanted.key.key_id not in done:
         try:
-            await services.access_keys.show(key.id)
+            await services.access_keys.show(wanted.key.key_id)
         except NotFound:
-            await services.access_keys.store(key.with_grant("*", ("admin",)), wanted.key.secret)
-        done.append(entry)
-    await asyncio.to_thread(managed.write_json, PROVISIONED_FILE, done)
-    known = wanted.key and await services.access_keys.find(wanted.key.key_id)
-    if wanted.key and known and known.secret != wanted.key.secret:
+            await services.access_keys.store(_new_key(services, wanted.key), wanted.key.secret)
+    await _record(managed, wanted.entries)
+
+
+def _new_key(services: Services, credential: Credential) -> AccessKey:
+    return _as_administrator(AccessKey(id=credential.key_id, created_unix_ms=services.clock.wall_ms()))
+
+
+def _as_administrator(key: AccessKey) -> AccessKey:
+    return replace(key, name=FIRST_KEY_NAME, rights=ROOT_KEY.rights, expires_unix_ms=0).with_grant("*", ("admin",))
+
+
+async def _await_founder(services: Services, managed: ManagedDirectory, wanted: Provisions) -> None:
+    """Wait for the first node of the machine. Only it knows whether something is yet to be created."""
+    founder, deadline_s = services.status.first_copies.founder, services.clock.monotonic_s() + WAIT_S
+    is_due = founder not in ("", services.cluster.me) and not _is_recorded(managed, wanted)
+    while is_due and services.clock.monotonic_s() < deadline_s:
+        with suppress(DynafsError):
+            if not await services.health.is_provisioning(founder):
+                break
+            deadline_s = services.clock.monotonic_s() + WAIT_S
+        await asyncio.sleep(RETRY_S)
+    await _record(managed, wanted.entries)
+
+
+async def _restore(services: Services, managed: ManagedDirectory, wanted: Provisions, *, is_founder: bool) -> None:
+    """Nobody has asked for a generated key, so it stays as its operator leaves it, unless it replaces another."""
+    done = _record_in(managed)
+    if (key := wanted.key) is not None and wanted.is_declared:
+        # First, so that a later start revokes this key even if this one is interrupted. A full disk must not keep the
+        # earlier one alive.
+        with suppress(OSError):
+            await _record(managed, [_KEY + key.key_id, _DECLARED])
+        if await _replace_earlier(services, managed, key):
+            (managed.path / ACCESS_KEY_FILE).unlink(missing_ok=True)
+    elif key is not None and is_founder and (_DECLARED in done or _KEY + key.key_id not in done):
+        await _replace_earlier(services, managed, key)
+        await _record(managed, [_KEY + key.key_id], without=[_DECLARED])
+    for bucket in wanted.buckets:
+        await services.buckets.find_or_make(bucket)
+    if is_founder or wanted.is_declared:
+        await _record(managed, wanted.entries)
+
+
+async def _replace_earlier(services: Services, managed: ManagedDirectory, credential: Credential) -> bool:
+    """Make a key the administrator, and revoke the earlier ones. Return False if its id is that of another key."""
+    keys = services.access_keys
+
+    def restored(found: AccessKey | None) -> AccessKey | None:
+        key = found or _new_key(services, credential)
+        # A mistyped id must not take over the key of an application.
+        if key.name != FIRST_KEY_NAME:
+            return None
+        key = _as_administrator(key)
+        return key if keys.secret_of(key) == credential.secret else keys.with_secret(key, credential.secret)
+
+    if (key := await keys.change(credential.key_id, restored)) is None or key.name != FIRST_KEY_NAME:
+        return False
+    for key_id in _earlier_ids(managed, credential):
+        with suppress(NotFound):
+            if (await keys.show(key_id)).name == FIRST_KEY_NAME:
+                await keys.revoke(key_id)
+                log.info("node.key_replaced", former=key_id, key=credential.key_id)
+    return True
+
+
+def _earlier_ids(managed: ManagedDirectory, present: Credential) -> list[str]:
+    ids = [entry.removeprefix(_KEY) for entry in _record_in(managed) if entry.startswith(_KEY)]
+    return [one for one in ids if one != present.key_id]
+
+
+async def _review(services: Services, managed: ManagedDirectory, wanted: Provisions) -> None:
+    """Tell the log and the status where the keys differ from the variables, which people take for the truth."""
+    if (present := wanted.key) is None:
+        return
+    former = []
+    if (known := await services.access_keys.find(present.key_id)) and known.secret != present.secret:
         reason = f"key {known.key.id} exists and keeps its secret; `dynafs key set-secret` changes it"
         log.warning("node.not_provisioned", reason=reason)
+        former.append(FormerKey.of(known.key, "secret" if known.key.name == FIRST_KEY_NAME else "taken"))
     elif known and (warning := weak_secret_warning(known.secret)):
-        log.warning("node.weak_secret", reason=f"{SECRET_VARIABLE}: {warning}")
+        log.warning("node.weak_secret", reason=f"key {known.key.id}: {warning}")
+    for key_id in _earlier_ids(managed, present):
+        known = await services.access_keys.find(key_id)
+        if known and known.key.name == FIRST_KEY_NAME and Credential(key_id, known.secret) != wanted.generated:
+            former.append(FormerKey.of(known.key))
+    services.former_keys = former if wanted.is_declared else []

@@ -22,7 +22,7 @@ from dynafs.cli.nodes.managed import ManagedDirectory
 from dynafs.cli.nodes.memory import warn_of_memory_limit
 from dynafs.cli.nodes.origins import origins_of
 from dynafs.cli.nodes.own_ports import taken_ports
-from dynafs.cli.nodes.provisioning import provision, provisions_of
+from dynafs.cli.nodes.provisioning import is_pending, provision, provisions_of
 from dynafs.cli.nodes.seat import seat_in
 from dynafs.cli.nodes.supervised import SupervisorLink
 from dynafs.cli.output import EXIT_USAGE, fail
@@ -55,6 +55,8 @@ def run_launch(launch: Launch) -> None:
     route_logs()
     for warning in launch.warnings():
         get_logger().warning("node.variable_ignored", reason=warning)
+    for warning in launch.folder_warnings():
+        get_logger().warning("node.folder_ignored", reason=warning)
     for warning in warnings:
         get_logger().warning("node.option_ignored", reason=warning)
     for home in dict.fromkeys((Path(settings.node.data_dir), index_home_of(settings))):
@@ -109,7 +111,23 @@ async def _serve(settings: Settings, launch: Launch) -> bool:
     seat = seat_in(launch.data) if launch.data is not None and is_supervised() else None
     check, first_copies = InstalledVersion(launch, settings).check, seat.roster.first_copies if seat else None
     watch, origins = LoopWatch(launch, settings).run, origins_of(launch, settings)
-    return await serve_node(settings, stopped, check, on_started, alongside, first_copies, watch=watch, origins=origins)
+    return await serve_node(
+        settings,
+        stopped,
+        check,
+        on_started,
+        alongside,
+        first_copies,
+        watch=watch,
+        origins=origins,
+        is_provisioning=managed is not None and _is_provisioning(managed),
+    )
+
+
+def _is_provisioning(managed: ManagedDirectory) -> bool:
+    with suppress(DynafsError, OSError):  # `_welcome` reports it, and the node serves all the same
+        return is_pending(managed, provisions_of(managed, os.environ))
+    return False
 
 
 async def _welcome(managed: ManagedDirectory, services: Services, *, is_new: bool) -> None:
@@ -118,6 +136,8 @@ async def _welcome(managed: ManagedDirectory, services: Services, *, is_new: boo
         await provision(services, managed, provisions_of(managed, os.environ))
     except (DynafsError, OSError) as error:
         get_logger().error("node.not_provisioned", reason=message_with_cure(error))
+    finally:
+        services.status.is_provisioning = False
     await services.local_nodes.wait_for_copies()
     if is_new and is_supervised():
         await services.local_nodes.wait_for_disks(is_founder=bool(services.settings.cluster.members))

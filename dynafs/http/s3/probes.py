@@ -9,7 +9,7 @@ import asyncio
 from aiohttp import web
 
 from dynafs.access import Action
-from dynafs.errors import DynafsError
+from dynafs.errors import DynafsError, Overloaded
 from dynafs.http.access.callers import Callers
 from dynafs.http.access.proxies import Peer
 from dynafs.http.s3.parsing import S3Request, Scheme
@@ -22,6 +22,8 @@ READINESS = frozenset({"/readyz", "/minio/health/cluster", "/minio/health/cluste
 PROBE_PATHS = LIVENESS | READINESS
 #: Kubernetes gives a probe one second, and must not restart a node because its peers hang.
 LOOKUP_TIMEOUT_S = 0.5
+#: Scripts take liveness for readiness, and not all of their clients retry. So a request waits this long for the start.
+START_WAIT_S, START_PAUSE_S = 2.0, 0.01
 
 
 async def is_probe(services: Services, callers: Callers, request: S3Request, peer: Peer) -> bool:
@@ -30,6 +32,8 @@ async def is_probe(services: Services, callers: Callers, request: S3Request, pee
         return False
     if request.scheme is not Scheme.NONE or request.is_virtual_hosted:
         return False
+    if services.status.is_provisioning:
+        return True
     try:
         async with asyncio.timeout(LOOKUP_TIMEOUT_S):
             everyone = access_of(services, await callers.everyone(), peer, request, "")
@@ -51,3 +55,14 @@ async def probe_response(services: Services, request: S3Request) -> web.StreamRe
         elif services.readiness() != "ready":
             status = 503
     return web.Response(status=status, headers={"Cache-Control": "no-store"})
+
+
+async def wait_for_start(services: Services) -> None:
+    """Return when the first access key and the declared buckets exist. Raises Overloaded: clients retry after that,
+    but not after an unknown key or bucket."""
+    try:
+        async with asyncio.timeout(START_WAIT_S):
+            while services.status.is_provisioning:  # noqa: ASYNC110
+                await asyncio.sleep(START_PAUSE_S)
+    except TimeoutError:
+        raise Overloaded("the node is starting, and its first access key or buckets do not exist yet") from None

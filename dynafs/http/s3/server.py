@@ -33,7 +33,7 @@ from dynafs.http.s3.parsing import parse_request
 from dynafs.http.s3.permissions import access_of
 from dynafs.http.s3.plain import S3Reads, SandboxedS3Reads, completed
 from dynafs.http.s3.plain_writes import S3Writes
-from dynafs.http.s3.probes import is_probe, probe_response
+from dynafs.http.s3.probes import is_probe, probe_response, wait_for_start
 from dynafs.http.s3.router import S3Router, route_of
 from dynafs.http.s3.subresources.cors import Pages
 from dynafs.http.wrong_port import way_to_native
@@ -116,7 +116,7 @@ class S3Server:
         self._listener.follow_readiness()
 
     def _take(self, data: bytes) -> Respond | None:
-        if self._exchange.rates.is_on:
+        if self._exchange.rates.is_on or self._services.status.is_provisioning:
             return None
         return self._writes.take(data) if data.startswith((b"PUT ", b"DELETE ")) else self._reads.take(data)
 
@@ -139,6 +139,8 @@ class S3Server:
             subject_of(request).operation = f"GET {parsed.path}"
             await self._exchange.admit(request, UNKNOWN, is_limited=False)
             return await probe_response(self._services, parsed)
+        if self._services.status.is_provisioning:
+            await wait_for_start(self._services)
         route, subject = route_of(parsed), subject_of(request)
         subject.bucket, subject.file = parsed.bucket, parsed.key
         subject.operation = "" if route.operation is None else route.operation.name

@@ -20,7 +20,7 @@ from dynafs.http.connections.tls.session import Session
 from dynafs.http.connections.tls.transport import TlsTransport
 from dynafs.threads.pool import CORES, OWNER, Pool
 
-#: The most that waits in memory for a thread. A hello with a post-quantum key has about half of it.
+#: The most that waits in memory for a thread, twice a hello with a post-quantum key. The loop reads more at once.
 HELLO_SIZE_BYTES_MAX = 4 << 10
 #: New connections leave a core to those that are established, and take no thread from their hashes.
 _POOL = Pool("handshake", max(CORES - 1, 1))
