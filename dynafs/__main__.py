@@ -10,7 +10,7 @@ def run() -> None:
     # Loading the rest of the program takes a while; Ctrl-C during that time ends the process without a traceback.
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
-    if sys.argv[1:2] == ["serve"] and sys.platform == "linux":
+    if sys.argv[1:2] in (["serve"], ["minio"]) and sys.platform == "linux":
         # Before the imports, so that a reload that races with the start does not stop the node.
         signal.signal(signal.SIGHUP, signal.SIG_IGN)
     # Otherwise the garbage collector searches the modules while they load and at exit, which a short command notices.

@@ -77,6 +77,7 @@ TASKS = {
         Entry("share", "files.share:share", "Print a link to one object that works without a key."),
     ),
     "Running nodes": (
+        Entry("minio", "minio.server.command:minio_app", "Run a node with MinIO's command line and variables."),
         Entry("join-token", "operating.join_token:join_token", "Print a single-use token for `dynafs serve --join`."),
         Entry("config", "inspection.config:config_app", "Show or check the settings of nodes."),
         Entry("logs", "inspection.logs:logs", "Show the recent log events of all nodes."),
@@ -107,7 +108,7 @@ ENTRIES = {entry.name: entry for entries in TASKS.values() for entry in entries}
 #: {command: subcommands in the order of their use}. Typer would list one that has subcommands itself last.
 _LISTED_FIRST = {"ring": ("stage", "plan", "commit", "transfers", "status", "check")}
 #: These commands and their subcommands run a node or use its disks. All others only talk to a cluster.
-LINUX_ONLY = ("serve", "dev", "config check", "credentials", "storage", "attach", "machine init-disk")
+LINUX_ONLY = ("serve", "minio", "dev", "config check", "credentials", "storage", "attach", "machine init-disk")
 
 
 def load(name: str) -> Any:

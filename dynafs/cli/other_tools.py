@@ -56,7 +56,8 @@ _COMMAND_ADVICE = {
     "event events webhook webhooks notification notifications": (
         "dynafs target defines a webhook, dynafs notify sends events to it, and dynafs watch prints them"
     ),
-    "server start run init": "dynafs serve runs a node",
+    "server": "dynafs serve runs a node, and dynafs minio server does so with MinIO's command line",
+    "start run init": "dynafs serve runs a node",
     "login token": "dynafs credentials prints the addresses and secrets of a local node",
     "admin": "see dynafs status, dynafs key and dynafs ring",
     "user users keys accesskey": "see dynafs key",

@@ -41,8 +41,9 @@ def fill_secrets(raw: dict[str, Any], source: Path, environment: Mapping[str, st
         elif file and isinstance(file, str):
             table[field] = read_secret(f"{name}_file", Path(file), problems)
     http = raw.get("http")
-    if isinstance(http, dict) and http.get("tls_key") and isinstance(http["tls_key"], str):
-        check_private("http.tls_key", Path(http["tls_key"]), problems)
+    key = http.get("tls_key") if isinstance(http, dict) and not http.get("allow_readable_key") else None
+    if key and isinstance(key, str):
+        check_private("http.tls_key", Path(key), problems)
 
 
 def secret_in(environment: Mapping[str, str], variable: str, problems: Problems) -> str:
@@ -53,9 +54,10 @@ def secret_in(environment: Mapping[str, str], variable: str, problems: Problems)
     return read_secret(f"{variable}_FILE", user_path(file), problems) if file else value
 
 
-def read_secret(field: str, path: Path, problems: Problems) -> str:
+def read_secret(field: str, path: Path, problems: Problems, *, is_private: bool = True) -> str:
     """Return the secret in a file, without the newline at its end; "" after a problem."""
-    check_private(field, path, problems)
+    if is_private:
+        check_private(field, path, problems)
     try:
         with path.open("rb") as file:
             data = file.read(SIZE_BYTES_MAX + 1)

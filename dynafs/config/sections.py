@@ -152,6 +152,8 @@ class HttpSettings(Section, frozen=True):
     changes. Empty: HTTP without TLS."""
     tls_key: str = ""
     """PEM file with the private key of the certificate, without a password."""
+    allow_readable_key: bool = False
+    """Accept a tls_key that every user of the machine can read, such as one in a container that has no other user."""
     tls_auto: bool = False
     """Without tls_certificate: serve HTTPS with a certificate from the cluster's own authority, which the node issues
     and renews itself. Clients trust ca.pem in the data directory."""

@@ -32,7 +32,7 @@ def check_no_other_store(home: Path) -> None:
             return  # a store that exists must keep starting
         for pattern, program in MARKERS.items():
             if found := next(glob.iglob(pattern, root_dir=folder), None):  # noqa: PTH207  Path.glob raises some errors
-                guide = "from-minio.md" if program == "MinIO" else "operating/mirror.md"
+                guide = "from-minio.md#copy-an-old-volume" if program == "MinIO" else "operating/mirror.md"
                 raise StoreRefused(
                     f"{folder} is a data directory of {program} (it has {found}), whose format dynafs cannot read; "
                     f"choose a directory outside it, and copy the objects with `dynafs mirror` while {program} runs "

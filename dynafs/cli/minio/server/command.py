@@ -1,0 +1,109 @@
+"""`dynafs minio server`. It imports a node's code late; see `main`."""
+
+import os
+import sys
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from dynafs import __version__
+from dynafs.cli.options import directory_path, is_given
+from dynafs.cli.output import EXIT_USAGE, fail
+from dynafs.cli.terminal import err
+from dynafs.errors import ConfigError, DynafsError
+from dynafs.system import loading_modules
+
+minio_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None)
+
+CertificatesOption = Annotated[
+    Path | None,
+    typer.Option(
+        "--certs-dir",
+        "-S",
+        metavar="DIRECTORY",
+        parser=directory_path,
+        help="Serve HTTPS if it has public.crt and private.key. Default: ~/.minio/certs.",
+    ),
+]
+ConfigOption = Annotated[Path | None, typer.Option("--config-dir", "-C", parser=directory_path, hidden=True)]
+JsonLogOption = Annotated[bool, typer.Option("--json", help="Write the log as JSON.")]
+IdleOption = Annotated[bool, typer.Option("--quiet", "--anonymous", "--compat", "--no-compat", hidden=True)]
+#: `serve` would take them for its options, which MinIO's command line has replaced.
+_REPLACED = ("DYNAFS_DATA", "DYNAFS_LISTEN")
+
+
+def _print_version(wanted: bool) -> None:
+    if wanted:
+        typer.echo(f"dynafs {__version__}")
+        raise typer.Exit
+
+
+@minio_app.callback()
+def minio(
+    certs_dir: CertificatesOption = None,
+    config_dir: ConfigOption = None,
+    as_json: JsonLogOption = False,
+    idle: IdleOption = False,
+    _version: Annotated[
+        bool, typer.Option("--version", "-v", callback=_print_version, is_eager=True, help="Print the version.")
+    ] = False,
+) -> None:
+    """Accept MinIO's global options before its command, too."""
+
+
+@minio_app.command("server")
+def server(
+    context: typer.Context,
+    drives: Annotated[
+        list[str] | None,
+        typer.Argument(metavar="DIRECTORY...", help="Local directories, such as /data or /disk{1...4}."),
+    ] = None,
+    address: Annotated[str, typer.Option("--address", metavar="[HOST]:PORT", help="Of S3. Default: :9000.")] = "",
+    console: Annotated[
+        str, typer.Option("--console-address", metavar="[HOST]:PORT", help="Of the console. Default: a free port.")
+    ] = "",
+    certs_dir: CertificatesOption = None,
+    config_dir: ConfigOption = None,
+    as_json: JsonLogOption = False,
+    idle: IdleOption = False,
+) -> None:
+    """Run `dynafs serve` with MinIO's command line, variables and defaults.
+
+    Unlike `dynafs serve`, it serves plain HTTP on all addresses and to pages of any origin. MINIO_ROOT_USER and
+    MINIO_ROOT_PASSWORD are the administrator, and changing them revokes the earlier pair. Empty folders become buckets.
+    """
+    with loading_modules():
+        from dynafs.cli.minio.server.translator import Options, translate  # noqa: PLC0415
+        from dynafs.cli.nodes.errors import message_with_cure  # noqa: PLC0415
+
+    root, before = context.find_root(), context.parent.params if context.parent else {}
+    for option in ("data", "url", "token", "ca"):
+        if is_given(root, option):
+            fail(f"dynafs minio server has no option --{option}", EXIT_USAGE)
+    config_dir = config_dir or before.get("config_dir")
+    certs_dir = certs_dir or before.get("certs_dir")
+    if certs_dir is None and config_dir is not None and (config_dir / "certs").exists():
+        certs_dir = config_dir / "certs"
+    is_json = as_json or bool(before.get("as_json")) or is_given(root, "as_json")
+    try:
+        found, directories = translate(Options(drives or [], address, console, certs_dir, is_json), os.environ)
+    except ConfigError as error:
+        fail("dynafs cannot start in place of this MinIO:", EXIT_USAGE, error.problems)
+    except (DynafsError, OSError) as error:
+        fail(message_with_cure(error), EXIT_USAGE)
+    if idle or before.get("idle"):
+        found.ignore(
+            "--quiet, --anonymous and --compat", "they have no equivalent; DYNAFS_LOG_LEVEL=warning makes the log quiet"
+        )
+    err.say(f"dynafs {__version__} starts in place of MinIO.")
+    for line in found.translated:
+        err.say(f"translated: {line}")
+    for line in found.ignored:
+        err.say(f"ignored: {line}")
+    for name in [name for name in os.environ if name.startswith("MINIO_") or name in _REPLACED]:
+        del os.environ[name]
+    os.environ.update(found.variables)
+    # A node restarts itself, and checks an upgrade, with these arguments and this environment.
+    sys.argv[1:] = ["serve", *(f"--data={path}" for path in directories)]
+    root.command.main(sys.argv[1:], standalone_mode=False)

@@ -1,0 +1,106 @@
+"""MinIO's drives, which become data directories, and the folders in them, which become buckets."""
+
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from functools import partial
+from itertools import islice
+from pathlib import Path
+from typing import NamedTuple
+
+from dynafs.cli.minio.server.translation import Translation
+from dynafs.cli.nodes.habits import folders_in
+from dynafs.cli.nodes.machine.disks import DiskCalls
+from dynafs.cli.nodes.managed import ManagedDirectory
+from dynafs.cli.nodes.provisioning import BUCKETS_VARIABLE
+from dynafs.config.defaults import MACHINE_NODES_MAX
+from dynafs.config.path_checks import exists
+from dynafs.config.user_files import user_path
+from dynafs.errors import StoreRefused
+from dynafs.files.name import check_bucket
+from dynafs.ring.names import excerpt
+from dynafs.storage.directory import is_ours
+from dynafs.storage.other_stores import check_no_other_store
+
+_RANGE = re.compile(r"\{([0-9]{1,6})\.\.\.([0-9]{1,6})\}")
+
+
+def directories_of(found: Translation, arguments: Sequence[str]) -> list[Path]:
+    """Return the directories in the arguments, or else in MINIO_VOLUMES."""
+    source, volumes = found.choose("DIR", " ".join(arguments), "MINIO_VOLUMES")
+    words = arguments or volumes.split()
+    if not (words and all(words)):
+        found.problems.add("DIR", "name a directory for the data, as in: dynafs minio server /data")
+        return []
+    if remote := next((word for word in words if "://" in word), None):
+        advice = "start one machine with its own directories, and add others with `dynafs join-token`"
+        found.problems.add(source, f"{excerpt(remote)} is a remote drive; {advice} (operating/cluster.md)")
+        return []
+    names = list(islice((name for word in words for name in _expanded(word)), MACHINE_NODES_MAX + 1))
+    if len(names) > MACHINE_NODES_MAX:
+        found.problems.add(source, f"name at most {MACHINE_NODES_MAX} directories")
+    elif wrong := next((name for name in names if re.search(r"\{.*\.\..*\}", name)), None):
+        found.problems.add(source, f"{excerpt(wrong)}: write a range with three dots and rising numbers, as {{1...4}}")
+    found.translated.append(f"{source} -> " + " ".join(f"--data {name}" for name in names))
+    return [user_path(name) for name in names]
+
+
+def _expanded(word: str) -> Iterator[str]:
+    """Yield the names that /disk{1...4} or /disk{01...16} stands for."""
+    if (span := _RANGE.search(word)) is None or int(span[1]) > int(span[2]):
+        yield word
+        return
+    for number in range(int(span[1]), int(span[2]) + 1):
+        yield from _expanded(f"{word[: span.start()]}{number:0{len(span[1])}}{word[span.end() :]}")
+
+
+class _Contents(NamedTuple):
+    """folders: see `folders_in`. is_new: no node has used the directory."""
+
+    folders: dict[str, bool]
+    is_new: bool = False
+    refusal: StoreRefused | None = None
+
+
+def _contents_of(directories: Sequence[Path]) -> dict[Path, _Contents]:
+    """Leave out disks that fail or hang: `serve` starts without them, or says why it cannot."""
+    found, calls = {}, DiskCalls()
+    for data in directories:
+        with suppress(StoreRefused, OSError):
+            found[data] = calls.run(data, partial(_look_into, data))
+    for contents in found.values():
+        if contents.refusal is not None:
+            raise contents.refusal
+    return found
+
+
+def _look_into(data: Path) -> _Contents:
+    try:
+        check_no_other_store(data)
+    except StoreRefused as refusal:
+        return _Contents({}, refusal=refusal)
+    managed = ManagedDirectory(data)
+    return _Contents(folders_in(data), is_new=not (managed.has_data or exists(managed.path)))
+
+
+def translate_buckets(found: Translation, directories: Sequence[Path]) -> list[Path]:
+    """Declare a bucket for each empty folder. Return those folders that have to go, because a node needs their name.
+    Raises StoreRefused for another store's data."""
+    sources, in_the_way = dict[str, str](), []
+    for entry in found.take("MINIO_DEFAULT_BUCKETS").replace(",", " ").replace(";", " ").split():
+        bucket, _, policy = entry.partition(":")
+        found.problems.check("MINIO_DEFAULT_BUCKETS", lambda text, _: check_bucket(text), bucket)
+        sources[bucket] = "MINIO_DEFAULT_BUCKETS"
+        if policy not in ("", "none"):
+            found.ignore(f"the policy in {excerpt(entry)}", "the bucket is private; `mc anonymous set` opens it")
+    for data, contents in _contents_of(directories).items():
+        for name, is_empty in contents.folders.items():
+            if is_empty and (contents.is_new or not is_ours(name)):
+                sources[name] = "empty folders"
+                in_the_way += [data / name] if is_ours(name) else []
+            elif not is_ours(name):
+                found.ignore(f"the folder {data / name}", "its files are no objects; `dynafs put -r` uploads them")
+    if sources:
+        buckets = dict.fromkeys([*found.own(BUCKETS_VARIABLE).replace(",", " ").split(), *sources])
+        found.set(" and ".join(dict.fromkeys(sources.values())), BUCKETS_VARIABLE, ",".join(buckets))
+    return in_the_way

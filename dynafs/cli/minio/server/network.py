@@ -1,0 +1,93 @@
+"""MinIO's addresses, host names and certificates."""
+
+import os
+from collections.abc import Sequence
+from pathlib import Path
+
+from dynafs.cli.minio.server.translation import Translation
+from dynafs.cli.nodes.own_ports import bind_error
+from dynafs.config import joined, split_address
+from dynafs.config.defaults import GOSSIP_PORT, LOOPBACK, PEER_PORT
+from dynafs.config.interfaces import EVERY_HOST
+from dynafs.config.secret_files import is_exposed
+from dynafs.config.user_files import user_path
+from dynafs.ring.names import excerpt, is_address
+
+MINIO_PORT = 9000
+CERTIFICATE, KEY, USUAL_CERTIFICATES = "public.crt", "private.key", "~/.minio/certs"
+#: Ports that nobody has chosen are looked for in these blocks, below those that the kernel hands out. A block has a
+#: machine's ports for peers, for gossip, and for the console.
+BLOCKS, CONSOLE_IN_BLOCK = range(20_000, 32_000, 300), 200
+_S3, _HTTP, _PEERS = "DYNAFS_S3_LISTEN", "DYNAFS_HTTP_LISTEN", "DYNAFS_NODE_LISTEN"
+
+
+def translate_addresses(found: Translation, address: str, console: str, node_count: int) -> None:
+    """Set the three addresses of a node. Several servers can run on one machine if only their S3 ports differ."""
+    for variable, (source, text) in (
+        (_S3, found.choose("--address", address, "MINIO_ADDRESS")),
+        (_HTTP, found.choose("--console-address", console, "MINIO_CONSOLE_ADDRESS")),
+    ):
+        own = f"[{EVERY_HOST}]{text}" if text.startswith(":") else text
+        if is_address(own):
+            found.set(source, variable, own)
+        elif text:
+            found.problems.add(source, f"use HOST:PORT or :PORT, not {excerpt(text)}")
+    found.default(_S3, joined(EVERY_HOST, MINIO_PORT))
+    if not is_address(found.own(_S3)):
+        return  # `serve` says what is wrong
+    host, port = split_address(found.own(_S3))
+    # Servers that start at the same time look in different places first.
+    turn, first = divmod(port, len(BLOCKS))
+    shift = turn % max(GOSSIP_PORT - PEER_PORT - node_count, 1)
+    blocks = [block + shift for block in (*BLOCKS[first:], *BLOCKS[:first])]
+    is_usual = port == MINIO_PORT
+    if not found.own(_HTTP):
+        consoles = [MINIO_PORT + 1] * is_usual + [block + CONSOLE_IN_BLOCK for block in blocks]
+        found.default(_HTTP, _first_free(host, consoles, range(node_count + (node_count > 1))))
+    if found.take("MINIO_BROWSER").lower() == "off" and is_address(found.own(_HTTP)):
+        # The commands need this port, too.
+        found.set("MINIO_BROWSER", _HTTP, joined(LOOPBACK, split_address(found.own(_HTTP))[1]))
+    if not found.own(_PEERS):
+        offsets = [number + above for number in range(node_count) for above in (0, GOSSIP_PORT - PEER_PORT)]
+        found.variables[_PEERS] = _first_free(LOOPBACK, [PEER_PORT] * is_usual + blocks, offsets)
+
+
+def _first_free(host: str, ports: list[int], offsets: Sequence[int]) -> str:
+    """Return an address at which all offsets are free; if there is none, the first, so that `serve` reports it."""
+    free = (port for port in ports if not any(bind_error(joined(host, port + one)) for one in offsets))
+    return joined(host, next(free, ports[0]))
+
+
+def translate_names(found: Translation) -> None:
+    """Set the host names of S3, and the pages that may use it."""
+    if domains := found.take("MINIO_DOMAIN").replace(",", " ").split():
+        hosts = (split_address(one)[0] if is_address(one) else one for one in domains)
+        found.set("MINIO_DOMAIN", "DYNAFS_S3_DOMAINS", ",".join(dict.fromkeys(hosts)))
+    for name, variable in (
+        ("MINIO_SERVER_URL", "DYNAFS_S3_PUBLIC_URL"),
+        ("MINIO_API_CORS_ALLOW_ORIGIN", "DYNAFS_S3_ALLOWED_ORIGINS"),
+    ):
+        if value := found.take(name):
+            found.set(name, variable, value)
+    found.default("DYNAFS_S3_ALLOWED_ORIGINS", "*")
+    found.default("DYNAFS_S3_LOCALHOST_BUCKETS", "false")
+
+
+def translate_certificate(found: Translation, chosen: Path | None) -> None:
+    """Serve HTTPS if a folder has a certificate, and otherwise plain HTTP. Raises OSError."""
+    source, folder = "--certs-dir" if chosen else USUAL_CERTIFICATES, (chosen or user_path(USUAL_CERTIFICATES))
+    certificate, key = folder.absolute() / CERTIFICATE, folder.absolute() / KEY
+    if chosen and not (chosen.is_dir() and os.access(chosen, os.R_OK | os.X_OK)):
+        found.problems.add(source, f"{chosen} is no folder that this user can read; without it, S3 would be plain HTTP")
+    elif os.path.lexists(certificate) != os.path.lexists(key):
+        found.problems.add(source, f"{folder} needs both {CERTIFICATE} and {KEY}; without them, S3 would be plain HTTP")
+    elif os.path.lexists(certificate):
+        found.set(source, "DYNAFS_HTTP_TLS_CERTIFICATE", str(certificate))
+        found.set(source, "DYNAFS_HTTP_TLS_KEY", str(key))
+        if is_exposed(key):
+            found.set(f"the mode of {KEY}", "DYNAFS_HTTP_ALLOW_READABLE_KEY", "true")
+    else:
+        found.default("DYNAFS_HTTP_ALLOW_PLAIN", "true")
+    for further in sorted(folder.glob(f"[!.]*/{CERTIFICATE}")) if os.access(folder, os.R_OK | os.X_OK) else ():
+        if further.parent.name != "CAs":
+            found.ignore(str(further), f"a node has one certificate; list all names in {certificate}")

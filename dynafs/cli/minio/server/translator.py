@@ -1,0 +1,46 @@
+"""The whole translation, in an order in which a refused start has changed nothing."""
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from dynafs.cli.minio.server.credentials import apply_image_defaults, translate_credentials
+from dynafs.cli.minio.server.drives import directories_of, translate_buckets
+from dynafs.cli.minio.server.network import translate_addresses, translate_certificate, translate_names
+from dynafs.cli.minio.server.translation import Translation
+from dynafs.cli.minio.server.variables import judge_the_rest, read_variable_file
+from dynafs.cli.nodes.login import login_command
+from dynafs.cli.nodes.provisioning import ID_VARIABLE
+
+
+class Options(NamedTuple):
+    """MinIO's command line."""
+
+    drives: Sequence[str]
+    address: str
+    console_address: str
+    certificates: Path | None
+    is_json: bool
+
+
+def translate(options: Options, environment: Mapping[str, str]) -> tuple[Translation, list[Path]]:
+    """Return the translation and the data directories. Raises ConfigError, StoreRefused, OSError."""
+    found = Translation(environment)
+    apply_image_defaults(found)
+    read_variable_file(found)
+    directories = directories_of(found, options.drives)
+    translate_credentials(found)
+    translate_addresses(found, options.address, options.console_address, len(directories))
+    translate_certificate(found, options.certificates)
+    translate_names(found)
+    in_the_way = translate_buckets(found, directories)
+    if options.is_json:
+        found.set("--json", "DYNAFS_LOG_FORMAT", "json")
+    judge_the_rest(found)
+    found.problems.raise_if_any()
+    for folder in in_the_way:
+        folder.rmdir()
+    if not (found.own(ID_VARIABLE) or environment.get(f"{ID_VARIABLE}_FILE")):
+        command = login_command(directories[0])
+        found.translated.append(f"no MINIO_ROOT_USER -> a generated key instead of minioadmin; `{command}` prints it")
+    return found, directories
