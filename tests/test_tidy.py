@@ -161,6 +161,7 @@ UNREAD = {
     "token_file": "config sets http.token from it",
     "insecure": "config refuses a public address without it; there is nothing left to decide",
     "allow_plain": "config refuses a public address without it or TLS",
+    "allow_readable_key": "config refuses such a key without it",
 }
 
 
