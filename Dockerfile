@@ -12,7 +12,26 @@ COPY pyproject.toml README.md LICENSE ./
 COPY dynafs ./dynafs
 RUN python -m pip wheel --no-deps --no-build-isolation --wheel-dir /wheels .
 
-# Run: those wheels, an unprivileged user, one volume.
+# In place of MinIO's image: docker build --target minio -t dynafs-minio .
+# It runs as root, since Docker makes missing bind mounts as root. `user:` works on a directory of that user.
+FROM ${BASE} AS minio
+# Health checks call curl. Start scripts expect sh to be bash, as in: sh -c 'mkdir -p /data/{a,b} && ...'
+RUN apt-get update && apt-get install --yes --no-install-recommends curl && rm -r /var/lib/apt/lists/* \
+    && ln -sf bash /bin/sh
+COPY --from=build /wheels /wheels
+RUN python -m pip install --no-cache-dir --no-index --find-links /wheels "dynafs[s3,mirror]" && rm -r /wheels
+COPY configs/minio-image/ /usr/bin/
+VOLUME /data
+# S3 alone: proxies and CI services choose among the exposed ports.
+EXPOSE 9000
+STOPSIGNAL SIGTERM
+# For other commands, such as `docker exec CONTAINER dynafs status`. The server takes its directory from its arguments.
+ENV DYNAFS_DATA=/data
+HEALTHCHECK --interval=2s --timeout=5s --start-period=10s --retries=5 CMD ["mc", "ready", "local"]
+ENTRYPOINT ["/usr/bin/docker-entrypoint.sh"]
+CMD ["server", "/data"]
+
+# Run: those wheels, an unprivileged user, one volume. It is the last stage, so that `docker build .` gives this image.
 FROM ${BASE}
 RUN groupadd --gid 10001 dynafs && useradd --uid 10001 --gid dynafs --no-create-home dynafs \
     && mkdir -m 700 /data && chown dynafs:dynafs /data

@@ -62,7 +62,8 @@ async def test_one_command_gives_a_private_node_that_can_be_operated(tmp_path):
 
 
 async def test_image_starts_with_credentials_and_buckets_from_its_environment(tmp_path):
-    dockerfile, data, secret = (ROOT / "Dockerfile").read_text(), tmp_path / "volume", "a-secret-from-a-file"
+    dockerfile = (ROOT / "Dockerfile").read_text().rpartition("\nFROM ")[2]
+    data, secret = tmp_path / "volume", "a-secret-from-a-file"
     health_check, arguments = map(json.loads, re.findall(r"CMD (.*)", dockerfile.replace("\\\n", "")))
     variables = dict(one.split("=") for one in re.search(r"^ENV (.*)", dockerfile, re.MULTILINE)[1].split())
     assert variables == {"DYNAFS_DATA": "/data", "DYNAFS_LISTEN": "::"}

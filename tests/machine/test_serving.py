@@ -18,7 +18,7 @@ from tests.support.websites import fetch
 
 async def health_check_of_the_image(data):
     text = (ROOT / "Dockerfile").read_text().replace("\\\n", "")
-    _, *arguments = json.loads(text.partition("\nHEALTHCHECK")[2].partition("CMD")[2].splitlines()[0])
+    _, *arguments = json.loads(text.rpartition("\nHEALTHCHECK")[2].partition("CMD")[2].splitlines()[0])
     # Docker hands its own proxy to every container.
     variables = {"DYNAFS_DATA": data, "http_proxy": f"http://127.0.0.1:{free_port()}"}
     return await (await asyncio.create_subprocess_exec(sys.executable, *arguments, env=variables)).wait()

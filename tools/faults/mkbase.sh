@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # mkbase.sh python:VERSION-slim-RELEASE OUT.tar: a stand-in for that image, so that the Dockerfile can be built where no image
 # registry can be reached. It is this machine's Debian release, with conda-forge's Python in /usr/local, since Debian has only
-# one version. This machine's CA bundle and pip settings are baked in.
+# one version. This machine's CA bundle, pip settings and apt sources are baked in.
 set -euo pipefail
 [[ $1 =~ ^python:([0-9.]+)-slim ]] || { echo "cannot make a stand-in for $1, only for python:VERSION-slim" >&2; exit 2; }
 version=${BASH_REMATCH[1]} out=$2
@@ -13,7 +13,7 @@ micromamba create --yes --quiet --no-rc --override-channels --channel conda-forg
   --prefix "$PYTHON_FILES" --relocate-prefix /usr/local "python=$version" pip
 sources=/etc/apt/sources.list.d/debian.sources
 [ -e "$sources" ] || sources=/etc/apt/sources.list
-mmdebstrap --quiet --variant=essential --mode=root --include=passwd,libstdc++6,netbase,tzdata \
+mmdebstrap --quiet --variant=essential --mode=root --include=apt,passwd,libstdc++6,netbase,tzdata \
   --aptopt='Acquire::Check-Valid-Until "false"' --dpkgopt=force-unsafe-io \
   --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/man/*' \
   --dpkgopt='path-exclude=/usr/share/locale/*' \
