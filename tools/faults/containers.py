@@ -1,14 +1,20 @@
 #!/usr/bin/env python3
 """Build the unmodified Dockerfile and run the compose cluster, with TLS and secrets in files: PUT, GET, what containers
 may not do, kill -9 of a container's process, `docker stop`, two more containers that join, and come back at each
-other's address.
+other's address. Then build the target minio, and run Compose files that were written for MinIO on it and on the real
+MinIO, and the recipe that copies an old volume (minio_compose).
 
     tools/dev stress containers [--keep] [--local-base]
+    tools/dev stress containers --only minio           or `cluster`, or some checks of minio: --only tls move
+    tools/dev stress containers --minio-image IMAGE    the checks of minio on an image that your own daemon has
 
 Needs root on Debian. Runs a private docker daemon, with its own data and in its own namespaces: the host's firewall,
 forwarding and any other daemon stay as they are. If the image registry cannot be reached, a base image made from Debian
 packages and conda-forge's Python replaces the original (mkbase.sh, which needs micromamba). --local-base does not ask
-a registry.
+a registry. MinIO and mc are installed from conda-forge, also with micromamba.
+
+--minio-image needs neither root nor Debian, but Docker with Compose, and openssl. It publishes no port, and removes
+what it makes.
 """
 
 import argparse
@@ -24,10 +30,12 @@ import sys
 import time
 import urllib.error
 import urllib.request
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from ipaddress import IPv4Address
 from pathlib import Path
 
+from tools.faults.minio_compose.checks import CHECKS, check_image
+from tools.faults.minio_compose.engine import real_programs
 from tools.faults.private_network import RUN, run_in_private_network
 from tools.faults.progress import check, print_step
 
@@ -44,6 +52,8 @@ PACKAGES = {
 SECRETS = WORK / "secrets"
 PROJECT = "dynafs-test"
 NODES = {"n1": 8081, "n2": 8082, "n3": 8083}
+PARTS = ("cluster", "minio")
+MINIO_IMAGE = "dynafs-minio"
 
 
 class Docker:
@@ -291,40 +301,60 @@ def stop_drains(docker: Docker) -> None:
     check("it closed its data last", "node.stopped" in log.strip().rpartition("\n")[2])
 
 
-def build_and_exercise(*, is_local: bool) -> None:
+def check_cluster(docker: Docker) -> None:
+    docker.run("docker", "build", "--network", "host", "-t", "dynafs:latest", str(ROOT))
+    user = docker.run("docker", "inspect", "-f", "{{.Config.User}}", "dynafs:latest").strip()
+    check("docker build of the unmodified Dockerfile gives the unprivileged image", user == "dynafs")
+    # A run that was killed leaves its containers and volumes.
+    docker.compose("--profile", "more", "down", "-v", "-t", "0")
+    docker.compose("up", "-d", "--no-build")
+    try:
+        exercise(docker)
+        grow(docker)
+    finally:
+        docker.compose("--profile", "more", "down", "-v", "-t", "15")
+
+
+def build_and_exercise(parts: Sequence[str], *, is_local: bool) -> None:
     docker = Docker()
     try:
         docker.start()
         print_step("private dockerd is up")
         import_base(docker, is_local=is_local)
-        docker.run("docker", "build", "--network", "host", "-t", "dynafs:latest", str(ROOT))
-        check(
-            "docker build of the unmodified Dockerfile",
-            bool(docker.run("docker", "images", "-q", "dynafs:latest").strip()),
-        )
-        # A run that was killed leaves its containers and volumes.
-        docker.compose("--profile", "more", "down", "-v", "-t", "0")
-        docker.compose("up", "-d", "--no-build")
-        try:
-            exercise(docker)
-            grow(docker)
-        finally:
-            docker.compose("--profile", "more", "down", "-v", "-t", "15")
+        if "cluster" in parts:
+            check_cluster(docker)
+        if names := minio_checks(parts):
+            docker.run("docker", "build", "--network", "host", "--target", "minio", "-t", MINIO_IMAGE, str(ROOT))
+            print_step("built the target minio")
+            check_image(MINIO_IMAGE, names, docker.environment)
     finally:
         docker.stop()
     print_step("all container checks passed")
+
+
+def minio_checks(parts: Sequence[str]) -> list[str]:
+    return [name for name in CHECKS if name in parts or "minio" in parts]
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--keep", action="store_true", help="keep the daemon's data for a faster next run")
     parser.add_argument("--local-base", action="store_true", help="make a stand-in for the base image")
+    parser.add_argument("--only", nargs="+", choices=[*PARTS, *CHECKS], default=PARTS, help="run only these parts")
+    parser.add_argument("--minio-image", metavar="IMAGE", help="build nothing, and check this image of your own daemon")
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
     arguments = parser.parse_args()
+    if arguments.minio_image:
+        if not (names := minio_checks(arguments.only)):
+            parser.error("--minio-image cannot run the cluster")
+        check_image(arguments.minio_image, names, os.environ)
+        return
     if arguments.inside:
-        build_and_exercise(is_local=arguments.local_base)
+        build_and_exercise(arguments.only, is_local=arguments.local_base)
         return
     check_requirements()
+    if minio_checks(arguments.only):
+        real_programs()  # if they cannot be installed, say so before the builds
     WORK.mkdir(parents=True, exist_ok=True)
     if not SECRETS.exists():
         subprocess.run([ROOT / "configs/make-secrets.sh", "--containers", SECRETS], check=True)
