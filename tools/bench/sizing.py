@@ -1,5 +1,11 @@
-"""The memory and disk space of one node, for docs/reference/sizing.md: `tools/dev bench sizing`."""
+"""The memory and disk space of one node, for docs/reference/sizing.md: `tools/dev bench sizing`.
 
+With --start: the time from a first start to the first stored object, and the idle memory, of `dynafs minio server`
+beside MinIO. That needs ip, unshare and the right to create user namespaces. MinIO is taken from PATH, or installed
+from conda-forge with micromamba.
+"""
+
+import argparse
 import asyncio
 import os
 import tempfile
@@ -7,6 +13,7 @@ from pathlib import Path
 
 from dynafs.client import DynafsClient
 from tests.support.processes import ProcessCluster
+from tools.bench import first_object
 
 #: (number of files, bytes of each)
 LOADS = ((5000, 1 << 10), (1000, 100 << 10), (16, 16 << 20))
@@ -44,7 +51,20 @@ async def measure(folder: Path, count: int, size_bytes: int) -> str:
     return f"{count} x {size_bytes} B: index {index} B, segments {segments} B each; memory {idle} to {peak} MiB"
 
 
-if __name__ == "__main__":
+def main() -> None:
+    """Measure and print."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--start", action="store_true", help="compare a first start with MinIO's instead")
+    parser.add_argument("--rounds", type=int, default=5, help="with --start: turns of each store")
+    parser.add_argument("--idle-seconds", type=float, default=15, help="with --start: the wait before memory is read")
+    chosen = parser.parse_args()
+    if chosen.start:
+        first_object.compare(chosen.rounds, chosen.idle_seconds)
+        return
     for load in LOADS:
         with tempfile.TemporaryDirectory() as scratch:
             print(asyncio.run(measure(Path(scratch), *load)))
+
+
+if __name__ == "__main__":
+    main()
