@@ -68,6 +68,7 @@ TYPED_TOOLS = (
     "tools/migration",
     "tools/reference/surface.py",
     "tools/reference/surface_listing.py",
+    "tools/release",
     "tools/round_trip",
 )
 #: These take a second, so that their failure is worth stopping for.
