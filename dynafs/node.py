@@ -8,12 +8,13 @@ from typing import Any
 
 import msgspec
 
+from dynafs.admin.space.directories import Directories
 from dynafs.aiohttp_internals import check_aiohttp
 from dynafs.attach import Prompt
+from dynafs.background.compaction.checkpointing import Checkpointer
 from dynafs.config import Settings, joined, split_address
 from dynafs.config.client_addresses import client_address
 from dynafs.config.time_limits import TimeLimits
-from dynafs.healing.checkpointing import Checkpointer
 from dynafs.http import HttpServer, take_descriptors
 from dynafs.http.webhooks import HttpWebhooks
 from dynafs.member_finder import GOSSIP_FACT, MemberFinder
@@ -38,7 +39,6 @@ from dynafs.ring.machines import Location
 from dynafs.ring.node_keys import fingerprint
 from dynafs.ring.transition import RingState
 from dynafs.services import Ground, Services
-from dynafs.space.directories import Directories
 from dynafs.storage import open_store_in
 from dynafs.storage.checkpoints import CheckpointWriter
 from dynafs.storage.directory import GENERATION_SIZE_BYTES, KEY_SIZE_BYTES, DataDirectory

@@ -1,7 +1,7 @@
 """Pins: the uploads whose chunks the transfers of one node are reading or writing now.
 
 The collection grace protects a transfer without knowing of it. Whoever frees space sooner must ask for these
-(`dynafs.reclaim`). A pin does not extend the grace.
+(`dynafs.background.reclaim`). A pin does not extend the grace.
 """
 
 from typing import Self

@@ -1,7 +1,7 @@
 """Releases of references: notify the owners of chunks when an upload has been replaced or abandoned.
 
 An owner keeps a chunk as long as any upload refers to it. A release only makes the owner check sooner;
-`healing.garbage_collection` decides whether the chunk is removed.
+`garbage_collection.job` decides whether the chunk is removed.
 """
 
 import asyncio

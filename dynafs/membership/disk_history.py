@@ -102,7 +102,7 @@ class DiskHistory:
 
     @property
     def must_sweep(self) -> bool:
-        """Whether `healing.zombies` has yet to go through the records."""
+        """Whether `rejoin.zombies` has yet to go through the records."""
         return self.is_rolled_back and not self._state.is_swept
 
     @property

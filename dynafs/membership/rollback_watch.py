@@ -6,10 +6,10 @@ files that were deleted since.
 Rule: a node reports the position of its disk to its peers after it has stored changes, and when it stops. While it is
 idle it repeats its last report, which only a peer that has forgotten it stores, so that disks can spin down.
 Each peer replies with the position that it remembers. If that is not part of the disk's history, the
-disk counts as lost (`healing.refill`). The same holds if the store itself finds writes missing (`storage.progress`). A
+disk counts as lost (`resync.refill`). The same holds if the store itself finds writes missing (`storage.progress`). A
 cold copy may or may not be the latest state, so it answers no reads until every peer has been asked.
 If a peer remembers a run that the disk has never seen, the disk may be a replaced one that is started to rescue files:
-it is set aside before that peer can send it a delete (`healing.rescue`).
+it is set aside before that peer can send it a delete (`repair.rescue`).
 
 Alternatives: a position in every acknowledgement would leave no gap, but costs the coordinator a sync per write.
 Waiting for all peers at every start would keep a cluster down after a power cut that one machine did not survive.

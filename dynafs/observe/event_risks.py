@@ -4,7 +4,7 @@ Problem: nobody reads the log of a cluster that says it is healthy.
 
 Rule: every such event is in one of the two tables. If it can mean that an object is lost or has too few replicas, the
 status must say so for as long as that holds; `observe.failures` is the shortest way there. An event of level error is
-presumed to mean that. `tests/operations/test_event_risks.py` checks the tables against the source.
+presumed to mean that. `tests/admin/status/test_event_risks.py` checks the tables against the source.
 """
 
 #: {event: words with which the status reports it, or the state that it leaves}

@@ -6,7 +6,7 @@ an acknowledged version with it, even a locked one. So does a later head, if the
 
 Rule: a node whose review finds that a quorum has lost its disks merges with care until it has all records again. The
 version of the head that loses becomes a row. Its stamp is as old as the version, so a removal or a later row wins.
-`healing.histories` then spreads the rows and corrects the heads. A disk that is older than the grace of tombstones may
+`scrub.histories` then spreads the rows and corrects the heads. A disk that is older than the grace of tombstones may
 hold versions whose removal is forgotten. It is set aside, and keeps one that the winner has followed only if it is
 locked, or if its row may have gone with the lost disks. A version that both sides have written keeps its lock
 (`files.history.forked_locks`).

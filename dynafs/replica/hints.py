@@ -32,7 +32,7 @@ class HintBook:
         self._stored_bytes = 0
         #: {record or chunk: its hints that are not durable yet}
         self._pending: Counter[tuple[object, ...]] = Counter()
-        #: differs after each start and each handoff of a record; see `healing.manifest_scan`
+        #: differs after each start and each handoff of a record; see `garbage_collection.manifest_scan`
         self.handoff_token = clock.random_bytes(TOKEN_SIZE_BYTES)
         #: called when the write of a hint has ended
         self.on_written: Callable[[Hint], None] = lambda _: None

@@ -1,5 +1,6 @@
 """The services that all APIs call."""
 
+from dynafs.admin.provisioning.catalog import Catalog
 from dynafs.catalog.point_in_time import PastReader
 from dynafs.config import Settings
 from dynafs.contents.own_writes import OwnWriteReader
@@ -7,7 +8,6 @@ from dynafs.gateway import Authorizer, FileGateway, MultipartGateway
 from dynafs.gateway.deletion import DeletionGateway
 from dynafs.gateway.history import HistoryGateway
 from dynafs.gateway.planner import Planner
-from dynafs.provisioning.catalog import Catalog
 from dynafs.services.ground import Ground
 from dynafs.services.requests import RequestServices
 

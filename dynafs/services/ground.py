@@ -4,13 +4,14 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
+from dynafs.admin.space.directories import Directories
 from dynafs.auditing.logs import AuditLogs
+from dynafs.background.repair.rescue import RescueGuard
+from dynafs.background.scrub.former_positions import former_entries
+from dynafs.background.scrub.record_walk import last_walk_ms
 from dynafs.causality import Stamp
 from dynafs.config import Settings
 from dynafs.config.time_limits import TimeLimits
-from dynafs.healing.former_positions import former_entries
-from dynafs.healing.record_walk import last_walk_ms
-from dynafs.healing.rescue import RescueGuard
 from dynafs.jobs.budget import Budget
 from dynafs.jobs.cluster_throttle import ClusterThrottle
 from dynafs.jobs.job import JobRegistry
@@ -36,7 +37,6 @@ from dynafs.replica.fence import Fence
 from dynafs.replica.hints import HintBook
 from dynafs.replica.stamps import StampSource
 from dynafs.ring import Ring
-from dynafs.space.directories import Directories
 from dynafs.storage.remains import Remains
 
 

@@ -3,57 +3,57 @@
 from contextlib import suppress
 from pathlib import Path
 
+from dynafs.admin.census.loss_watch import LossWatch
+from dynafs.admin.census.lost_objects import LossSearch
+from dynafs.admin.encryption.control import EncryptionControl
+from dynafs.admin.encryption.master_keys import MasterKeys, master_key_status
+from dynafs.admin.encryption.store_key_changes import StoreKeyChanges
+from dynafs.admin.encryption.unreadable_files import UnreadableCount
+from dynafs.admin.inspection.bucket_metrics import BucketMetrics
+from dynafs.admin.inspection.logs import LogSurvey
+from dynafs.admin.inspection.settings import SettingsSurvey
+from dynafs.admin.maintenance.date_confirmation import DateConfirmer
+from dynafs.admin.maintenance.restart_check import RestartChecks
+from dynafs.admin.notices.herald import Herald
+from dynafs.admin.provisioning.cluster import ClusterSwitches
+from dynafs.admin.provisioning.provisioner import Provisioner
+from dynafs.admin.space.meter import SpaceMeter, Waiting
+from dynafs.admin.space.survey import SpaceSurvey
+from dynafs.admin.status.absence_problems import hidden_problems
+from dynafs.admin.status.bucket_problems import with_quorums
+from dynafs.admin.status.changes import Changes
+from dynafs.admin.status.fork_problems import split_problem, unmet_problem
+from dynafs.admin.status.past_losses import PastLosses
+from dynafs.admin.status.ring_problems import access_key_problems, detour_problems, refusal_problem, setting_problems
+from dynafs.admin.status.verdict import Standards, has_quorum, verdict_of
+from dynafs.admin.survey.disk_status import obstacle_problems
+from dynafs.admin.survey.former_keys import FormerKey, former_key_problems
+from dynafs.admin.survey.health_metrics import HealthMetrics
+from dynafs.admin.survey.node_health import Directory, HealthSurvey, MoreNodes, OwnHealth, Survey, assertion_problems
+from dynafs.admin.survey.node_reports import ActivitySurvey, AuditSurvey, KeyUsage, NodeJobs
+from dynafs.admin.targets.target_control import TargetControl
+from dynafs.admin.targets.target_sealing import TargetSealing
+from dynafs.admin.tracing.collectors import TraceCollectors
+from dynafs.admin.tracing.traces import Traces
 from dynafs.api.operating.status import ClusterStatus, Problem
 from dynafs.auditing.scan import LogScanner
 from dynafs.auditing.search import AuditSearch
+from dynafs.background.reclaim.confirmation import Confirmation
+from dynafs.background.reclaim.control import ReclaimControl
+from dynafs.background.reclaim.reclaimer import Reclaimer
+from dynafs.background.reclaim.watch import BacklogWatch
 from dynafs.config import Settings
 from dynafs.errors import QuorumError
-from dynafs.inspection.bucket_metrics import BucketMetrics
-from dynafs.inspection.logs import LogSurvey
-from dynafs.inspection.settings import SettingsSurvey
 from dynafs.listening.listeners import Listeners
 from dynafs.listening.mailboxes import Mailboxes
 from dynafs.membership.peer_watch import PeerWatch
-from dynafs.notices.herald import Herald
 from dynafs.observe import metrics
 from dynafs.observe.activity import ActivityLog
 from dynafs.observe.failures import sendable
 from dynafs.observe.recent_entries import RecentEntries
 from dynafs.observe.request_tap import RequestTap
-from dynafs.operations.absence_problems import hidden_problems
-from dynafs.operations.bucket_problems import with_quorums
-from dynafs.operations.changes import Changes
-from dynafs.operations.date_confirmation import DateConfirmer
-from dynafs.operations.disk_status import obstacle_problems
-from dynafs.operations.encryption import EncryptionControl
-from dynafs.operations.fork_problems import split_problem, unmet_problem
-from dynafs.operations.former_keys import FormerKey, former_key_problems
-from dynafs.operations.health_metrics import HealthMetrics
-from dynafs.operations.loss_watch import LossWatch
-from dynafs.operations.lost_objects import LossSearch
-from dynafs.operations.master_keys import MasterKeys, master_key_status
-from dynafs.operations.node_health import Directory, HealthSurvey, MoreNodes, OwnHealth, Survey, assertion_problems
-from dynafs.operations.node_reports import ActivitySurvey, AuditSurvey, KeyUsage, NodeJobs
-from dynafs.operations.past_losses import PastLosses
-from dynafs.operations.restart_check import RestartChecks
-from dynafs.operations.ring_problems import access_key_problems, detour_problems, refusal_problem, setting_problems
-from dynafs.operations.store_key_changes import StoreKeyChanges
-from dynafs.operations.target_control import TargetControl
-from dynafs.operations.target_sealing import TargetSealing
-from dynafs.operations.unreadable_files import UnreadableCount
-from dynafs.operations.verdict import Standards, has_quorum, verdict_of
-from dynafs.provisioning.cluster import ClusterSwitches
-from dynafs.provisioning.provisioner import Provisioner
-from dynafs.reclaim.confirmation import Confirmation
-from dynafs.reclaim.control import ReclaimControl
-from dynafs.reclaim.reclaimer import Reclaimer
-from dynafs.reclaim.watch import BacklogWatch
 from dynafs.services.ground import Ground
 from dynafs.services.placement import PlacementServices
-from dynafs.space.meter import SpaceMeter, Waiting
-from dynafs.space.survey import SpaceSurvey
-from dynafs.tracing.collectors import TraceCollectors
-from dynafs.tracing.traces import Traces
 from dynafs.wire import features
 
 

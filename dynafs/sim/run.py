@@ -6,11 +6,11 @@ from dataclasses import dataclass, field
 from functools import partial
 from itertools import count
 
+from dynafs.background.expiry.pauses import START_HOLD_S
 from dynafs.causality import Stamp
 from dynafs.config.sections import DAY_S
 from dynafs.coordinator.backdated_delete import BACKDATED_MS_MAX
 from dynafs.errors import DynafsError
-from dynafs.expiry.pauses import START_HOLD_S
 from dynafs.files import BucketPolicy
 from dynafs.files.name import EVENTS_BUCKET
 from dynafs.sim.absences.limits import EnoughStayIn

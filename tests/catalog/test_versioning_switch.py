@@ -14,7 +14,7 @@ from dynafs.files.versioning import UNVERSIONED, VERSIONING, DefaultRetention, R
 from dynafs.node import Node
 from dynafs.quorum import QuorumPolicy
 from dynafs.storage.directory import read_identity
-from tests.rebalance.test_more_copies import add, commit, stage_joins
+from tests.background.rebalance.test_more_copies import add, commit, stage_joins
 from tests.support.local_cluster import REQUEST_S
 from tests.support.lost_nodes import change_ring, request, run, wait_for
 from tests.support.waiting import until

@@ -331,8 +331,8 @@ async def test_generated_secrets_rights_and_rotation(store):
 
 
 async def test_a_long_apply_takes_several_requests(store, monkeypatch):
-    monkeypatch.setattr("dynafs.provisioning.provisioner.REQUEST_S_MAX", 0)
-    monkeypatch.setattr("dynafs.provisioning.catalog.PAGE_BUCKETS", 2)
+    monkeypatch.setattr("dynafs.admin.provisioning.provisioner.REQUEST_S_MAX", 0)
+    monkeypatch.setattr("dynafs.admin.provisioning.catalog.PAGE_BUCKETS", 2)
     await store.apply('[keys.ops]\nrights = ["operate"]\ngrants."*" = ["admin"]\nsecret_env = "WEBSITE_SECRET"')
     text = "keys.ops = { rights = [], grants = {} }\n" + "".join(f"[buckets.b{i}]\n" for i in range(5))
     assert (await store.apply(text, token=f"ops.{SECRET}")).count("+ buckets") == 5

@@ -125,10 +125,10 @@ async def test_count_follows_tags_and_says_when_it_is_cut_short(client, monkeypa
     async with client.request("PUT", "/v1/tags/logs/tagged", statuses=(204,), data=b'{"tags": {"a": "b"}}'):
         pass
     await client.set_lifecycle("logs", Lifecycle((LifecycleRule(id="a", tags={"a": "b"}, expire_on=date(2020, 1, 1)),)))
-    monkeypatch.setattr("dynafs.expiry.due_count.PAGE_ROWS", 1)
+    monkeypatch.setattr("dynafs.background.expiry.due_count.PAGE_ROWS", 1)
     due = json.loads(await said(client, "lifecycle logs --dry-run --json"))["due"]
     assert (due["objects"], due["size_bytes"], due["is_complete"]) == (1, 5, True)
-    monkeypatch.setattr("dynafs.expiry.due_count.COUNT_S_MAX", 0)
+    monkeypatch.setattr("dynafs.background.expiry.due_count.COUNT_S_MAX", 0)
     assert "not all of logs could be counted" in await said(client, "lifecycle logs --dry-run")
 
 

@@ -22,7 +22,7 @@ async def test_wait_for_copies_ends_at_the_deadline_and_names_what_is_missing(
             assert response.status == 201
         await cluster.start("n3")
         # A census has to end before the deadline; its pauses for late copies would take half of the time.
-        monkeypatch.setattr("dynafs.operations.copy_count.PAUSES_S", (0.0,))
+        monkeypatch.setattr("dynafs.admin.census.copy_count.PAUSES_S", (0.0,))
         messages = []
         # The shorter one last: its census continues after the timeout, and the next census would wait for it.
         for timeout_s in (8.0, 0.0):

@@ -3,9 +3,9 @@
 import os
 from types import SimpleNamespace
 
+from dynafs.admin.export.keys import ExportKeys
 from dynafs.contents.files import FileReader
 from dynafs.events.event import Actor
-from dynafs.export.keys import ExportKeys
 from dynafs.files import FileName
 from dynafs.files.file_key import FileKey, wrap_key
 from dynafs.files.policy import BucketPolicy

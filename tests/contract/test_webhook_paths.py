@@ -3,6 +3,7 @@
 import msgspec
 import pytest
 
+from dynafs.admin.notices.ledger import LEDGER_FACT
 from dynafs.api.notifications import TargetSpec
 from dynafs.api.spec import Spec
 from dynafs.client import DynafsClient
@@ -10,7 +11,6 @@ from dynafs.coordinator.commit import UNSTAMPED
 from dynafs.files import Version, VersionKind
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.files.write_condition import WriteCondition
-from dynafs.notices.ledger import LEDGER_FACT
 from tests.cli.in_process import dynafs
 from tests.contract.deployment import TOKEN, deploy
 from tests.contract.receiver import receiver

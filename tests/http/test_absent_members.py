@@ -9,8 +9,8 @@ import pytest
 
 from dynafs.api.operating.ring_changes import SetZone
 from dynafs.api.operating.status import Problem
+from dynafs.background.rejoin.return_review import ReturnReview
 from dynafs.config.time_limits import TimeLimits
-from dynafs.healing.return_review import ReturnReview
 from dynafs.services import Services
 from tests.support import coding
 from tests.support.local_cluster import shares_cluster

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 from aiohttp import ClientResponse, ClientSession
 
+from dynafs.admin.status import changes
 from dynafs.client import DynafsClient
-from dynafs.operations import changes
 from tests.support.waiting import WAIT_S_MAX
 
 TOKEN = "a-token-of-good-length"

@@ -8,8 +8,8 @@ import time
 
 import msgspec
 
+from dynafs.background.expiry.pauses import START_HOLD_S
 from dynafs.config import HealingSettings
-from dynafs.expiry.pauses import START_HOLD_S
 from dynafs.files import FileName
 from dynafs.sim.aging import set_rules
 from dynafs.sim.client import Target

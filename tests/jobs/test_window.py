@@ -5,8 +5,8 @@ import random
 
 import pytest
 
+from dynafs.background.anti_entropy.tree_comparison import LISTING_BYTES
 from dynafs.errors import PeerTimeout
-from dynafs.healing.tree_comparison import LISTING_BYTES
 from dynafs.jobs.cluster_throttle import REPAIR_SHARE_MIN
 from dynafs.jobs.job import Job, JobStatus
 from dynafs.jobs.window import WINDOW_BYTES_MAX, Move, Window

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from dynafs.admin.export.run import export_files
 from dynafs.client import DynafsClient
-from dynafs.export.run import export_files
 from dynafs.files import FileName
 from dynafs.storage import posix_root
-from tests.rebalance.test_rebalancer import commit, post, wait_over
+from tests.background.rebalance.test_rebalancer import commit, post, wait_over
 from tests.support.file_requests import get, put
 from tests.support.live_files import copy_live
 from tests.support.waiting import WAIT_S_MAX, until

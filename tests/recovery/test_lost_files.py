@@ -10,8 +10,8 @@ import pytest
 from dynafs.storage.index_home import open_directory
 from dynafs.storage.offline_repair import rebuild_index
 from dynafs.storage.recovery import indexed_key
+from tests.admin.status.test_next_steps import follow
 from tests.cli.in_process import dynafs
-from tests.operations.test_next_steps import follow
 from tests.support import coding
 from tests.support.live_files import copy_live
 from tests.support.lost_nodes import request, run

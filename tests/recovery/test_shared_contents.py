@@ -3,7 +3,7 @@
 import asyncio
 import os
 
-from tests.operations.test_census import census
+from tests.admin.census.test_census import census
 from tests.support.file_requests import get, put
 from tests.support.processes import PatientCluster
 

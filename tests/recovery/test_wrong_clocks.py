@@ -6,6 +6,7 @@ from contextlib import suppress
 
 import pytest
 
+from dynafs.admin.maintenance.date_confirmation import utc_date
 from dynafs.api.buckets import NewBucket
 from dynafs.client import DynafsClient
 from dynafs.errors import BucketClosing, DynafsError
@@ -13,7 +14,6 @@ from dynafs.files import FileName
 from dynafs.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.files.versioning import DefaultRetention, RetentionMode
 from dynafs.membership.last_run import LAST_RUN_FACT
-from dynafs.operations.date_confirmation import utc_date
 from tests.support.clocks import let_time_pass, set_wall_clocks
 from tests.support.waiting import until
 
@@ -221,7 +221,7 @@ async def test_correction_keeps_the_ceiling_that_an_older_release_reads(make_clu
 
 @pytest.mark.parametrize("jumps", [False, True])
 async def test_restart_during_a_walk_neither_invents_nor_hides_a_jump(make_cluster, monkeypatch, jumps):
-    monkeypatch.setattr("dynafs.healing.record_walk.PAGE_RECORDS", 1)
+    monkeypatch.setattr("dynafs.background.scrub.record_walk.PAGE_RECORDS", 1)
     monkeypatch.setattr("dynafs.jobs.schedule.POSITION_INTERVAL_S", 0)
     cluster = make_cluster(count=1, n=1, r=1, w=1)
     await cluster.start()

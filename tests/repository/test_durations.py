@@ -53,7 +53,7 @@ def test_a_change_of_any_package_adds_tests():
     assert covering(["tests/cli/test_get.py", "tests/page/conftest.py"]) == ("tests/cli/test_get.py", "tests/page/")
 
 
-@pytest.mark.parametrize("package", ["replica", "causality", "operations", "peers", "jobs", "wire"])
+@pytest.mark.parametrize("package", ["replica", "causality", "admin", "peers", "jobs", "wire"])
 def test_a_change_of_a_simulated_package_adds_the_simulator(package):
     assert "tests/sim/" in covering([f"dynafs/{package}/module.py"])
 

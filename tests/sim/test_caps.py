@@ -2,7 +2,7 @@
 
 import pytest
 
-from dynafs.healing import garbage_collection
+from dynafs.background.garbage_collection import job as garbage_collection
 from dynafs.sim.environment.caps import CAPS, CODING_CAPS, SMALL_STRIPES, capped, namespaces_with
 from dynafs.sim.run import run_plan  # noqa: F401  loads all services
 

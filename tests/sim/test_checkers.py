@@ -5,12 +5,12 @@ import math
 
 import pytest
 
+from dynafs.admin.survey.node_status import StatusSurvey
+from dynafs.background.anti_entropy.job import AntiEntropy
+from dynafs.background.scrub.job import Scrubber
 from dynafs.causality import Stamp
 from dynafs.files import Record, Version, VersionKind
-from dynafs.healing.anti_entropy import AntiEntropy
-from dynafs.healing.scrub import Scrubber
 from dynafs.jobs.tasks import BoundedTasks
-from dynafs.operations.node_status import StatusSurvey
 from dynafs.sim.checks.checkers import (
     Converged,
     Linearizable,

@@ -118,7 +118,7 @@ def test_members_share_a_census(trouble, monkeypatch):
         assert helpers == set(world.names) - {"n1", *old}
 
     if trouble == "short steps":
-        monkeypatch.setattr("dynafs.operations.range_count.STEP_S", 0)
+        monkeypatch.setattr("dynafs.admin.census.range_count.STEP_S", 0)
     with capped({"SLICE_RECORDS": 32}):
         on_cluster(test)()
 

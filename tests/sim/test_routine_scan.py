@@ -30,7 +30,7 @@ def test_manifest_scan_is_slow_unless_space_is_needed(monkeypatch, is_disk_filli
 
     monkeypatch.setattr(scan_counts, "RecordReads", watch)
     monkeypatch.setattr(SimClock, "processor_s", processor_s)
-    monkeypatch.setattr("dynafs.healing.use_reader.PAGE_RECORDS", 1)
+    monkeypatch.setattr("dynafs.background.garbage_collection.use_reader.PAGE_RECORDS", 1)
     scan_counts.counts_per_node(3)
     # Reads 30 to 60 of the first scan, whose first second is free.
     took_s = times_s[60] - times_s[30]

@@ -7,8 +7,8 @@ from contextlib import ExitStack, closing
 
 import pytest
 
+from dynafs.admin.export.source import Source
 from dynafs.errors import StoreCorrupt
-from dynafs.export.source import Source
 from dynafs.ports.progress import Position
 from dynafs.storage.checkpoints import read_all_rows
 from dynafs.storage.index import log_padding

@@ -2,7 +2,7 @@
 
 import random
 
-from dynafs.healing.compaction import Compactor
+from dynafs.background.compaction.job import Compactor
 from dynafs.jobs.job import JobRegistry
 from dynafs.jobs.throttle import Throttle
 from dynafs.system import SystemClock

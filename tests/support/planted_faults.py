@@ -3,8 +3,8 @@
 import aiohttp
 import msgspec
 
-from dynafs.healing.compaction import Compactor
-from dynafs.operations.node_health import HealthSurvey
+from dynafs.admin.survey.node_health import HealthSurvey
+from dynafs.background.compaction.job import Compactor
 from dynafs.peers.lanes import Dialer
 from dynafs.ports import Answer
 

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
+from dynafs.admin.export.source import Source
 from dynafs.errors import StoreError
-from dynafs.export.source import Source
 from dynafs.storage import LocalStore
 from dynafs.storage.disk import Batch, Index
 from dynafs.storage.index.read_only_index import ReadOnlyIndex

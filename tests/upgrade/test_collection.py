@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from tests.healing.test_garbage_collection import delete
+from tests.background.garbage_collection.test_garbage_collection import delete
 from tests.support.file_requests import get, put
 from tests.support.processes import PatientCluster
 from tests.support.releases import release

@@ -8,7 +8,7 @@ import pytest
 
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
-from tests.space.stock import MIB, by_bucket, leave_upload
+from tests.admin.space.stock import MIB, by_bucket, leave_upload
 from tests.support.lost_nodes import change_ring, run, wait_for
 from tests.support.processes import PatientCluster
 from tests.support.releases import release, run_released

@@ -7,23 +7,23 @@ from itertools import count
 
 import pytest
 
+from dynafs.admin.export.restore_report import changes_undone
+from dynafs.background.garbage_collection.candidates import Candidates
+from dynafs.background.garbage_collection.manifest_scan import ManifestScan
+from dynafs.background.garbage_collection.use_reader import UseReader
 from dynafs.client import DynafsClient
 from dynafs.errors import QuotaExceeded, ServerRefused
-from dynafs.export.restore_report import changes_undone
 from dynafs.files import FileName
 from dynafs.files.history.changes import Purge
 from dynafs.files.quota import Quota
 from dynafs.files.versioning import VersioningMode
 from dynafs.gateway import BodyInfo, Write
-from dynafs.healing.candidates import Candidates
-from dynafs.healing.manifest_scan import ManifestScan
-from dynafs.healing.use_reader import UseReader
 from dynafs.ports import Reference
 from dynafs.sim.client import pieces_of
 from dynafs.wire.segments import chunk_id_of
+from tests.admin.census.test_census import census
+from tests.background.garbage_collection.test_missing_references import QUICK, SINGLE
 from tests.cli.in_process import dynafs
-from tests.healing.test_missing_references import QUICK, SINGLE
-from tests.operations.test_census import census
 from tests.recovery.test_export import export, files_in
 from tests.support.waiting import until
 
@@ -99,7 +99,7 @@ async def test_overwrites_and_renames_free_no_quota(bucket):
 
 
 async def test_census_and_explain_find_damage_in_an_old_version(bucket, session, monkeypatch):
-    monkeypatch.setattr("dynafs.operations.copy_count.PAUSES_S", [0.0])
+    monkeypatch.setattr("dynafs.admin.census.copy_count.PAUSES_S", [0.0])
     old_marker, _, marker = await bucket.delete(), await bucket.put(b"x"), await bucket.delete()
     bucket.cluster.rows("n1").delete("chunks", chunk_id_of(LARGE))
     report = await census(session, bucket.url)
@@ -120,7 +120,7 @@ async def test_census_and_explain_find_damage_in_an_old_version(bucket, session,
 
 
 async def test_command_limits_the_number_of_versions(bucket, monkeypatch):
-    monkeypatch.setattr("dynafs.expiry.versions.PAGE_VERSIONS", 2)
+    monkeypatch.setattr("dynafs.background.expiry.versions.PAGE_VERSIONS", 2)
     ids = [await bucket.put(b"x") for _ in range(6)]
     others = [await bucket.put(b"x", "other") for _ in range(5)]
     only, _ = await bucket.put(b"x", "former"), await bucket.delete("former")

@@ -13,12 +13,12 @@ from subprocess import DEVNULL, PIPE
 
 import msgspec
 
+from dynafs.admin.maintenance.restart_check import CHECK_TIMEOUT_S
 from dynafs.api.operating.nodes import RestartCheck
 from dynafs.cli.nodes.interpreter import own_command, own_environment
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.start_check import StartCheck, listening_addresses
 from dynafs.config import Settings, split_address
-from dynafs.operations.restart_check import CHECK_TIMEOUT_S
 from dynafs.wire.handshake import VERSIONS_APART_MAX, WIRE_VERSION
 
 #: Prints a StartCheck for a rollback to 0.1.0, which has no `--check`. Arguments: settings file, "1" for --insecure.

@@ -15,6 +15,7 @@ from collections import deque
 from contextlib import suppress
 from typing import NamedTuple
 
+from dynafs.admin.survey.node_health import MoreNodes
 from dynafs.cli.nodes.idle_cores import Unused, idle_cores, unused_s
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.memory import has_memory_for
@@ -27,7 +28,6 @@ from dynafs.http.request import OBJECTS
 from dynafs.jobs.job import JobRegistry
 from dynafs.observe import metrics
 from dynafs.observe.failures import sendable
-from dynafs.operations.node_health import MoreNodes
 from dynafs.services import Services
 from dynafs.storage.directory import SETTINGS_FILE
 

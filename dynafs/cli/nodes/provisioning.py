@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, Credential, check_key_id, check_secret
 from dynafs.access.key import FIRST_KEY_ID, weak_secret_warning
+from dynafs.admin.survey.former_keys import FormerKey
 from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, PROVISIONED_FILE, ManagedDirectory
 from dynafs.config.path_checks import exists
 from dynafs.config.problems import Problems
@@ -26,7 +27,6 @@ from dynafs.errors import BucketClosing, DynafsError, NotFound, OutcomeUnknown, 
 from dynafs.files.name import check_bucket
 from dynafs.gateway.authorization import ROOT_KEY
 from dynafs.observe.events import get_logger
-from dynafs.operations.former_keys import FormerKey
 from dynafs.services import Services
 
 log = get_logger()

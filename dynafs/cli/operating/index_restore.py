@@ -4,11 +4,11 @@ from collections import deque
 from pathlib import Path
 from secrets import token_hex
 
+from dynafs.admin.export.restore_report import changes_undone, unreadable_files
 from dynafs.cli.output import confirm
 from dynafs.cli.terminal import out
 from dynafs.config import Settings
 from dynafs.errors import StoreCorrupt, StoreRefused
-from dynafs.export.restore_report import changes_undone, unreadable_files
 from dynafs.membership.stored_ring import is_single_copy, ring_on_disk
 from dynafs.storage.checkpoints import Checkpoint, checkpoints_in, read_all_rows
 from dynafs.storage.directory import GENERATION_SIZE_BYTES

@@ -161,9 +161,9 @@ def export(
 
     Exit code 0: complete; 1: objects are or may be missing; 2: the export was refused or did not finish.
     """
-    from dynafs.export.keys import master_keys_in, read_key  # noqa: PLC0415
-    from dynafs.export.run import export_files  # noqa: PLC0415
-    from dynafs.export.target import REPORT_FILE  # noqa: PLC0415
+    from dynafs.admin.export.keys import master_keys_in, read_key  # noqa: PLC0415
+    from dynafs.admin.export.run import export_files  # noqa: PLC0415
+    from dynafs.admin.export.target import REPORT_FILE  # noqa: PLC0415
 
     counts, size_bytes = Counter[str](), 0
     try:

@@ -11,5 +11,5 @@ file share a change of its head (`purges`).
 Alternatives: a tombstone that is stamped just above the judged version would need no promise, but could appear below a
 conditional write that has relied on that version.
 
-Tested by `sim/scenarios/waves.py` with planted bugs, and by counts of round trips in `tests/expiry`.
+Tested by `sim/scenarios/waves.py` with planted bugs, and by counts of round trips in `tests/background/expiry`.
 """

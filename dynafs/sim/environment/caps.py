@@ -11,11 +11,9 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
 #: Manifest pages are a stored format, so the packages that read and write them are not among these.
-PACKAGES = tuple(
-    f"dynafs.{name}." for name in ("catalog", "expiry", "healing", "jobs", "operations", "rebalance", "replica")
-)
+PACKAGES = tuple(f"dynafs.{name}." for name in ("admin", "background", "catalog", "jobs", "replica"))
 PACKAGES += ("dynafs.coordinator.batch_delete", "dynafs.coordinator.blind_write", "dynafs.events.")
-PACKAGES += ("dynafs.storage.commit_lane", "dynafs.reclaim.")
+PACKAGES += ("dynafs.storage.commit_lane",)
 PACKAGES += ("dynafs.coordinator.bulk.",)
 PACKAGES += (
     "dynafs.contents.chunker",

@@ -4,10 +4,10 @@ from collections.abc import Collection, Iterable, Sequence
 from contextlib import ExitStack
 from typing import Any, cast
 
+from dynafs.admin.export.keys import ExportKeys, decrypted
+from dynafs.admin.export.merged import MergedSources
+from dynafs.admin.export.source import Source
 from dynafs.errors import DynafsError
-from dynafs.export.keys import ExportKeys, decrypted
-from dynafs.export.merged import MergedSources
-from dynafs.export.source import Source
 from dynafs.files import Version
 from dynafs.membership.ring_register import STATE_FACT
 from dynafs.ring.transition import RingState

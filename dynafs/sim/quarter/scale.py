@@ -12,10 +12,10 @@ from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from types import ModuleType
 
-from dynafs.healing import refill
+from dynafs.admin.census import loss_watch
+from dynafs.background.rebalance import rebalancer
+from dynafs.background.resync import refill
 from dynafs.membership import peer_watch, rollback_watch
-from dynafs.operations import loss_watch
-from dynafs.rebalance import rebalancer
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.peers import SimPeers
 from dynafs.sim.environment.world import KIB, World

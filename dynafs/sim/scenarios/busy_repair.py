@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from itertools import cycle
 
-from dynafs.healing.tree_comparison import place_of
+from dynafs.background.anti_entropy.tree_comparison import place_of
 from dynafs.ring.change import Change
 from dynafs.sim.environment.disk import DiskConditions
 from dynafs.sim.environment.options import WorldOptions

@@ -1,4 +1,4 @@
-"""The trees show a returning member every record that it must review, see `healing.unconfirmed_records`."""
+"""The trees show a returning member every record that it must review, see `rejoin.unconfirmed_records`."""
 
 import asyncio
 from contextlib import suppress

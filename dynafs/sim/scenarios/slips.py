@@ -3,7 +3,7 @@
 import asyncio
 import random
 
-from dynafs.expiry.pauses import START_HOLD_S
+from dynafs.background.expiry.pauses import START_HOLD_S
 from dynafs.files.lifecycle import DAY_MS, Lifecycle, LifecycleRule
 from dynafs.sim.aging import grow_old, set_rules
 from dynafs.sim.scenarios.conditions import SMALL_WORLD

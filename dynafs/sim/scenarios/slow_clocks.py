@@ -4,12 +4,12 @@ import asyncio
 import random
 from collections.abc import Sequence
 
+from dynafs.admin.maintenance.date_confirmation import utc_date
 from dynafs.config.sections import DAY_S
 from dynafs.files import FileName
 from dynafs.files.history.locks import Lock, Retention
 from dynafs.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.files.versioning import DefaultRetention, RetentionMode, VersioningMode
-from dynafs.operations.date_confirmation import utc_date
 from dynafs.services import Services
 from dynafs.sim.aging import apply_rules, grow_old, set_rules
 from dynafs.sim.checks.locks_hold import LocksHold, read_version

@@ -6,7 +6,7 @@ scan steps over the deletion marks of the queue.
 
 A release adds its entry in the same batch, and the removal of a reference removes it. Otherwise the queue may be
 incomplete or out of date, for example after an older release has used the directory: the collector decides by the
-reference itself, and `healing.reference_sweep` adds what is missing.
+reference itself, and `garbage_collection.reference_sweep` adds what is missing.
 """
 
 from collections.abc import Callable, Iterable

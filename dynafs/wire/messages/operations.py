@@ -1,8 +1,13 @@
 """Messages that forward an operator's command to the node it concerns."""
 
-from typing import ClassVar
+from typing import ClassVar, TypeVar
 
+import msgspec
+
+from dynafs.errors import RemoteProtocolError
 from dynafs.wire.messages.message import Count, Message, Question, Stored
+
+T = TypeVar("T")
 
 
 class SetDraining(Question[Stored], frozen=True):
@@ -179,3 +184,11 @@ OperatorRequest = SetDraining | RestartNode | LimitJob | CheckRestart | AcceptKe
 ReportRequest = (
     ReadActivity | ReadAudit | ReadKeyUses | ReadJobs | ControlJob | ReadHealth | ShareLedger | ReadSpace | SumCounters
 )
+
+
+def decode_report(body: bytes | bytearray, kind: type[T]) -> T:
+    """Return the body of a Report. Raises RemoteProtocolError."""
+    try:
+        return msgspec.msgpack.decode(body, type=kind)
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        raise RemoteProtocolError(f"a report does not fit {kind}: {error}") from None

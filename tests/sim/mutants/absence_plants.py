@@ -4,25 +4,26 @@ from dataclasses import replace
 
 import msgspec
 
+from dynafs.admin.self_healing import absences, rebuilds
+from dynafs.admin.self_healing.absences import AbsenceKeeper
+from dynafs.admin.self_healing.rebuilds import Rebuilds
+from dynafs.admin.status import verdict
+from dynafs.background.garbage_collection.hidden_versions import HiddenVersions
+from dynafs.background.garbage_collection.job import GarbageCollector
+from dynafs.background.garbage_collection.manifest_scan import ManifestScan
+from dynafs.background.garbage_collection.tombstones import TombstoneReaper
+from dynafs.background.rejoin.return_review import ReturnReview, _Objection
+from dynafs.background.repair.upload_lookup import UploadLookup
+from dynafs.background.resync.fill import Fill
 from dynafs.catalog.bucket_writes import BucketWrites
 from dynafs.contents.references import ReferenceNotifier
 from dynafs.errors import StoreFull
 from dynafs.files import FileName
 from dynafs.files.version import UNSTAMPED, Version, VersionKind
-from dynafs.healing.fill import Fill
-from dynafs.healing.garbage_collection import GarbageCollector
-from dynafs.healing.hidden_versions import HiddenVersions
-from dynafs.healing.manifest_scan import ManifestScan
-from dynafs.healing.return_review import ReturnReview, _Objection
-from dynafs.healing.tombstones import TombstoneReaper
-from dynafs.healing.upload_lookup import UploadLookup
 from dynafs.jobs.job import Job
 from dynafs.membership import RingRegister
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.rollback_watch import RollbackWatch
-from dynafs.operations import absences, rebuilds, verdict
-from dynafs.operations.absences import AbsenceKeeper
-from dynafs.operations.rebuilds import Rebuilds
 from dynafs.replica import absence_gate
 from dynafs.ring import absence
 from dynafs.wire.messages.records import ReapRecords

@@ -5,12 +5,12 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from dynafs.background.expiry.bucket_pass import BucketPass
+from dynafs.background.expiry.pauses import Pauses
 from dynafs.catalog.rule_dates import RuleDates
 from dynafs.coordinator.commit import Committer
 from dynafs.coordinator.decision import Decider
 from dynafs.coordinator.goal import Goal
-from dynafs.expiry.bucket_pass import BucketPass
-from dynafs.expiry.pauses import Pauses
 from dynafs.files import FileName, Version
 from dynafs.files.dated_rules import DatedRules, Lasts
 from dynafs.files.lifecycle import Lifecycle

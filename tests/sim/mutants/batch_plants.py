@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
+from dynafs.background.expiry.bucket_pass import BucketPass
 from dynafs.coordinator.batch_delete import BatchDeleter
 from dynafs.errors import Promised
-from dynafs.expiry.bucket_pass import BucketPass
 from dynafs.replica.batches import BatchService
 from dynafs.replica.records import RecordService
 from dynafs.wire.messages.records import ReadRecord

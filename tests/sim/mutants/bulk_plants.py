@@ -2,11 +2,11 @@
 
 from contextlib import asynccontextmanager
 
-from dynafs.healing import bulk_copy
-from dynafs.healing.handoff import Handoff
-from dynafs.healing.record_stream import RecordStream
-from dynafs.healing.tree_pull import TreePull
-from dynafs.operations import record_scans
+from dynafs.admin.census import record_scans
+from dynafs.background.hinted_handoff.job import Handoff
+from dynafs.background.resync import bulk_copy
+from dynafs.background.resync.record_stream import RecordStream
+from dynafs.background.resync.tree_pull import TreePull
 from dynafs.storage import record_table
 from dynafs.storage.record_table import RecordTable
 

@@ -6,19 +6,20 @@ from copy import copy
 
 from msgspec.structs import replace
 
+from dynafs.background.anti_entropy import leaf_exchange
+from dynafs.background.conversion.job import Conversion
+from dynafs.background.conversion.piece import PieceConverter
+from dynafs.background.garbage_collection import manifest_scan
+from dynafs.background.garbage_collection.candidates import Candidates
+from dynafs.background.hinted_handoff.job import Handoff
+from dynafs.background.resync.fill import Fill
+from dynafs.background.resync.fragment_refill import FragmentRefill
 from dynafs.contents.references import ReferenceNotifier
 from dynafs.coordinator.chunk_search import ChunkSearch
 from dynafs.coordinator.stripes import read
 from dynafs.coordinator.stripes.presence import ask_holders, ask_places
 from dynafs.coordinator.stripes.write import StripeWriter
 from dynafs.errors import ChangeRefused, ChunkUnavailable, PeerError, WriteQuorumLost
-from dynafs.healing import leaf_exchange, manifest_scan
-from dynafs.healing.candidates import Candidates
-from dynafs.healing.conversion.job import Conversion
-from dynafs.healing.conversion.piece import PieceConverter
-from dynafs.healing.fill import Fill
-from dynafs.healing.fragment_refill import FragmentRefill
-from dynafs.healing.handoff import Handoff
 from dynafs.replica.chunks import ChunkService
 from dynafs.ring import plan
 from dynafs.ring.change import changed

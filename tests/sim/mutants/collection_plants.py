@@ -1,10 +1,10 @@
 """Bugs in the queue of garbage collection."""
 
+from dynafs.background.garbage_collection import grace
+from dynafs.background.garbage_collection.job import GarbageCollector
+from dynafs.background.garbage_collection.reference_sweep import ReferenceSweep
 from dynafs.contents.missed_releases import MissedReleases
 from dynafs.contents.references import ReferenceNotifier
-from dynafs.healing import grace
-from dynafs.healing.garbage_collection import GarbageCollector
-from dynafs.healing.reference_sweep import ReferenceSweep
 from dynafs.storage import chunk_batch
 
 _remove_unused, _is_due = GarbageCollector._remove_unused, ReferenceSweep.is_due

@@ -1,4 +1,4 @@
-"""Bugs in compression and in the rewriting of segments, see `healing.compaction`."""
+"""Bugs in compression and in the rewriting of segments, see `compaction.job`."""
 
 from dynafs.ports import LiveChunks
 from dynafs.storage.chunk_batch import ChunkBatch

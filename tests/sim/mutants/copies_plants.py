@@ -2,12 +2,12 @@
 
 from dataclasses import astuple, replace
 
+from dynafs.background.rebalance.rebalancer import Rebalancer
+from dynafs.background.resync.tree_pull import TreePull
 from dynafs.catalog.buckets import Buckets
 from dynafs.coordinator.only_owner import OwnWrite
-from dynafs.healing.tree_pull import TreePull
 from dynafs.membership import RingRegister
 from dynafs.quorum import QuorumPolicy, majority_of
-from dynafs.rebalance.rebalancer import Rebalancer
 from dynafs.ring.view import RingView
 
 _quorum, _quorums, _take_record = Buckets.quorum, Rebalancer._quorums, TreePull._take_record

@@ -1,8 +1,8 @@
 """Bugs in dealing with damaged copies and full disks."""
 
+from dynafs.background.hinted_handoff.job import Handoff
+from dynafs.background.rebalance import partition_pull
 from dynafs.coordinator.history.head_goal import HeadGoal
-from dynafs.healing.handoff import Handoff
-from dynafs.rebalance import partition_pull
 from dynafs.storage.duplicates import DuplicateChecks
 from dynafs.storage.record_table import RecordTable
 from dynafs.wire.messages.references import ConfirmReferences

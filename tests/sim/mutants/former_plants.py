@@ -1,12 +1,12 @@
-"""Bugs around former members, see `healing.former_records` and `healing.rescue`."""
+"""Bugs around former members, see `rejoin.former_records` and `repair.rescue`."""
 
+from dynafs.admin.survey.node_status import StatusSurvey
+from dynafs.background.hinted_handoff.job import Handoff
+from dynafs.background.rejoin import former_records
+from dynafs.background.rejoin.former_records import FormerRecords
+from dynafs.background.repair.rescue import RescueGuard
 from dynafs.files import Record
 from dynafs.files.history.upkeep import may_be_deleted
-from dynafs.healing import former_records
-from dynafs.healing.former_records import FormerRecords
-from dynafs.healing.handoff import Handoff
-from dynafs.healing.rescue import RescueGuard
-from dynafs.operations.node_status import StatusSurvey
 
 _check = FormerRecords.check
 

@@ -2,16 +2,16 @@
 
 from dataclasses import replace
 
+from dynafs.admin.self_healing.absences import AbsenceKeeper
+from dynafs.admin.self_healing.rebuilds import Rebuilds
+from dynafs.background.rebalance.promise_settlement import PromiseSettlement
+from dynafs.background.rejoin import return_review
+from dynafs.background.rejoin.return_review import ReturnReview
+from dynafs.background.rejoin.zombies import ZombieSweep
 from dynafs.coordinator.goal import Goal, keep
 from dynafs.files import FileName
-from dynafs.healing import return_review
-from dynafs.healing.return_review import ReturnReview
-from dynafs.healing.zombies import ZombieSweep
 from dynafs.membership import RingConsensus, RingRegister, forks
 from dynafs.membership.kept_keys import KeptKeys
-from dynafs.operations.absences import AbsenceKeeper
-from dynafs.operations.rebuilds import Rebuilds
-from dynafs.rebalance.promise_settlement import PromiseSettlement
 from dynafs.replica import forked_heads, records
 from dynafs.ring import merge
 from dynafs.ring.descent import Relation

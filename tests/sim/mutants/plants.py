@@ -7,6 +7,12 @@ from typing import Any
 
 import msgspec
 
+from dynafs.background.garbage_collection.candidates import Candidates
+from dynafs.background.garbage_collection.job import GarbageCollector
+from dynafs.background.garbage_collection.manifest_scan import ManifestScan
+from dynafs.background.garbage_collection.tombstones import TombstoneReaper
+from dynafs.background.hinted_handoff.job import Handoff
+from dynafs.background.repair.upload_lookup import Upload, UploadLookup
 from dynafs.catalog.listing import _Agreement
 from dynafs.causality import Context, Stamp
 from dynafs.causality.version_set import join
@@ -16,12 +22,6 @@ from dynafs.coordinator.quorum_write import QuorumWriter
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import DynafsError
 from dynafs.files import Record, Version
-from dynafs.healing.candidates import Candidates
-from dynafs.healing.garbage_collection import GarbageCollector
-from dynafs.healing.handoff import Handoff
-from dynafs.healing.manifest_scan import ManifestScan
-from dynafs.healing.tombstones import TombstoneReaper
-from dynafs.healing.upload_lookup import Upload, UploadLookup
 from dynafs.jobs.tasks import note_failure
 from dynafs.membership import RingRegister
 from dynafs.ports import Answer, Hint, Reference

@@ -2,13 +2,13 @@
 
 from contextlib import suppress
 
+from dynafs.admin.status import ring_problems
+from dynafs.background.rebalance.policy_survey import QuorumsInUse
 from dynafs.catalog.bucket_quorums import BucketQuorums
 from dynafs.coordinator import lesser_quorums
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import NotSafe
-from dynafs.operations import ring_problems
 from dynafs.quorum import QuorumPolicy, majority_of
-from dynafs.rebalance.policy_survey import QuorumsInUse
 
 
 def _ask_r_owners(self):

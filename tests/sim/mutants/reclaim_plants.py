@@ -1,12 +1,12 @@
-"""Bugs in freeing space without the grace, see `dynafs.reclaim`."""
+"""Bugs in freeing space without the grace, see `dynafs.background.reclaim`."""
 
+from dynafs.background.garbage_collection.grace import Clearance
+from dynafs.background.hinted_handoff.job import Handoff
+from dynafs.background.reclaim.confirmation import Confirmation
+from dynafs.background.reclaim.watch import BacklogWatch
 from dynafs.contents.assembly import Assembly
 from dynafs.contents.download import Download
 from dynafs.contents.pins import Pins
-from dynafs.healing.grace import Clearance
-from dynafs.healing.handoff import Handoff
-from dynafs.reclaim.confirmation import Confirmation
-from dynafs.reclaim.watch import BacklogWatch
 from dynafs.storage.chunk_batch import ChunkBatch
 
 _begin, _pause, _drop = Download.begin, Confirmation._pause, ChunkBatch._drop

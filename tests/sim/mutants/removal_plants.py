@@ -1,9 +1,9 @@
 """Bugs that remove a copy, a fragment or a hint for a piece that nobody has read, or that never get to remove it."""
 
-from dynafs.healing import handoff
-from dynafs.healing.conversion.piece import PieceConverter
-from dynafs.healing.handoff import Handoff
-from dynafs.healing.verification import verified_hash
+from dynafs.background.conversion.piece import PieceConverter
+from dynafs.background.hinted_handoff import job as handoff
+from dynafs.background.hinted_handoff.job import Handoff
+from dynafs.background.repair.verification import verified_hash
 from dynafs.replica.chunks import ChunkService
 from dynafs.ring.fragments import is_fragment
 

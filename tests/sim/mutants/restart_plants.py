@@ -2,11 +2,11 @@
 
 import asyncio
 
+from dynafs.admin.survey.node_status import StatusSurvey
 from dynafs.coordinator.blind_write import BlindWriter
 from dynafs.coordinator.commit import Committer
 from dynafs.coordinator.decision import Decider
 from dynafs.coordinator.records import ReplicatedRecords
-from dynafs.operations.node_status import StatusSurvey
 from dynafs.sim.environment.peers import SimPeers
 
 _read_by = ReplicatedRecords._read_by

@@ -4,16 +4,16 @@ from collections.abc import Callable, Sequence
 from types import SimpleNamespace
 from typing import Any
 
+from dynafs.background.rebalance.promise_settlement import PromiseSettlement
+from dynafs.background.rebalance.rebalancer import Rebalancer
+from dynafs.background.rejoin.former_records import FormerRecords
+from dynafs.background.resync.tree_pull import TreePull
 from dynafs.causality import Stamp
 from dynafs.coordinator.decision import Decider
 from dynafs.coordinator.goal import Goal
 from dynafs.files import Record
-from dynafs.healing.former_records import FormerRecords
-from dynafs.healing.tree_pull import TreePull
 from dynafs.membership import RingConsensus, RingRegister
 from dynafs.membership.founding import Founding
-from dynafs.rebalance.promise_settlement import PromiseSettlement
-from dynafs.rebalance.rebalancer import Rebalancer
 from dynafs.replica.fence import Fence
 from dynafs.ring.paxos import Proposal
 from dynafs.ring.placement import _Layout

@@ -1,6 +1,6 @@
 """Bugs in the handling of disks that went back in time, see `membership.rollback_watch`."""
 
-from dynafs.healing.zombies import ZombieSweep
+from dynafs.background.rejoin.zombies import ZombieSweep
 from dynafs.jobs.job import Job
 from dynafs.membership import DiskHistory
 from dynafs.membership.peer_positions import PeerPositions

@@ -4,12 +4,12 @@ import math
 
 import msgspec
 
+from dynafs.background.garbage_collection import manifest_scan, shared_pass, use_reader
+from dynafs.background.garbage_collection.manifest_scan import ManifestScan
+from dynafs.background.garbage_collection.scan_schedule import ScanSchedule
+from dynafs.background.garbage_collection.shared_pass import SharedPass
+from dynafs.background.garbage_collection.use_reader import UseReader
 from dynafs.errors import DynafsError
-from dynafs.healing import manifest_scan, shared_pass, use_reader
-from dynafs.healing.manifest_scan import ManifestScan
-from dynafs.healing.scan_schedule import ScanSchedule
-from dynafs.healing.shared_pass import SharedPass
-from dynafs.healing.use_reader import UseReader
 from dynafs.ports import Answer
 
 _serve, _read, _uses_after = SharedPass._serve, SharedPass._read, UseReader.uses_after

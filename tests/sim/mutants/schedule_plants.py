@@ -1,8 +1,8 @@
 """Planted bugs that show only after days or weeks; one for each checker of the quarter."""
 
+from dynafs.background.garbage_collection.tombstones import TombstoneReaper
+from dynafs.background.scrub.job import Scrubber
 from dynafs.files.lifecycle import LifecycleRule
-from dynafs.healing.scrub import Scrubber
-from dynafs.healing.tombstones import TombstoneReaper
 from dynafs.jobs.logbook import Entry, Logbook
 
 

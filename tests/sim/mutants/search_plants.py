@@ -1,9 +1,9 @@
-"""Bugs in the search for the records that a returning member must review, see `healing.unconfirmed_records`."""
+"""Bugs in the search for the records that a returning member must review, see `rejoin.unconfirmed_records`."""
 
 import msgspec
 
-from dynafs.healing import unconfirmed_records
-from dynafs.healing.unconfirmed_records import UnconfirmedRecords
+from dynafs.background.rejoin import unconfirmed_records
+from dynafs.background.rejoin.unconfirmed_records import UnconfirmedRecords
 from dynafs.replica.trees import TreeService
 
 _plan, _keys_in, _owners = UnconfirmedRecords._plan, UnconfirmedRecords._keys_in, UnconfirmedRecords._owners

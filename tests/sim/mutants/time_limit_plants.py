@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from typing import Any
 
+from dynafs.background.resync.refill import Refill
 from dynafs.config.time_limits import TimeLimits
-from dynafs.healing.refill import Refill
 from dynafs.peers.announced_limits import AnnouncedLimits
 
 _set_peers = TimeLimits.set_peers

@@ -2,13 +2,14 @@
 
 import asyncio
 
+from dynafs.background.anti_entropy.job import AntiEntropy
+from dynafs.background.anti_entropy.tree_descent import Descent
+from dynafs.background.repair import transfer
+from dynafs.background.resync import tree_pull
+from dynafs.background.resync.fetch_queue import FetchQueue
+from dynafs.background.resync.fill import Fill
 from dynafs.coordinator import quorum_write
 from dynafs.errors import Promised
-from dynafs.healing import transfer, tree_pull
-from dynafs.healing.anti_entropy import AntiEntropy
-from dynafs.healing.fetch_queue import FetchQueue
-from dynafs.healing.fill import Fill
-from dynafs.healing.tree_descent import Descent
 from dynafs.jobs.cluster_throttle import ClusterThrottle
 from dynafs.jobs.throttle import Throttle, _Kind
 from dynafs.jobs.window import Window

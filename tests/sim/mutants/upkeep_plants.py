@@ -1,9 +1,9 @@
 """Bugs in how background jobs treat noncurrent versions."""
 
-from dynafs.expiry.versions import Candidate
+from dynafs.background.expiry.versions import Candidate
+from dynafs.background.rejoin import zombies
 from dynafs.files.history.changes import Guard, Purge
 from dynafs.files.history.recount import Tally
-from dynafs.healing import zombies
 from dynafs.replica.references import ReferenceService
 
 _due = Candidate.due

@@ -2,21 +2,22 @@
 
 from msgspec.structs import replace
 
+from dynafs.background.expiry.versions import Candidate
+from dynafs.background.garbage_collection import manifest_scan, tombstones
+from dynafs.background.repair.upload_lookup import UploadLookup
+from dynafs.background.scrub import record_walk
 from dynafs.catalog.point_in_time import Moment
 from dynafs.catalog.versioning import VersioningSwitch
 from dynafs.coordinator.commit_gate import CommitGate
 from dynafs.coordinator.history import rows
 from dynafs.coordinator.history.clocks import OwnerClocks
 from dynafs.coordinator.history.head_goal import HeadGoal
-from dynafs.expiry.versions import Candidate
 from dynafs.files.history.changes import Purge
 from dynafs.files.history.fields import Note
 from dynafs.files.history.ids import NUMBER_MAX
 from dynafs.files.history.locks import Retention
 from dynafs.files.history.rule import Rule
 from dynafs.files.history.times import AgreedTime
-from dynafs.healing import manifest_scan, record_walk, tombstones
-from dynafs.healing.upload_lookup import UploadLookup
 from tests.sim.mutants.lock_plants import UNGUARDED_HEADS
 
 _add, _check_purge, _version_in, _ask = Rule.add, Rule.check_purge, rows.version_in, UploadLookup._ask

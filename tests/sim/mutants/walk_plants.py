@@ -1,10 +1,11 @@
 """Planted bugs in the shortcuts of the walk."""
 
+from dynafs.background.garbage_collection import use_reader
+from dynafs.background.scrub import record_walk
+from dynafs.background.scrub.bulk_confirmation import BulkConfirmation
+from dynafs.background.scrub.record_walk import RecordWalk
+from dynafs.background.scrub.shortlist import Shortlist
 from dynafs.coordinator.stripes.presence import Presence
-from dynafs.healing import record_walk, use_reader
-from dynafs.healing.bulk_confirmation import BulkConfirmation
-from dynafs.healing.record_walk import RecordWalk
-from dynafs.healing.shortlist import Shortlist
 from dynafs.wire import records
 from dynafs.wire.checksummed import PREFIX_SIZE_BYTES, wrap
 

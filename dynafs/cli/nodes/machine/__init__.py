@@ -4,7 +4,7 @@ Problem: a node uses one disk and about one core, but operators think in machine
 
 Rule: the nodes stay ordinary, and the supervisor is on no request's path. The first node founds or joins a cluster like
 a single one. Every further node gets the secrets from another one's directory, and a member adds it to the ring
-(`operations.local_nodes`). So a first start and a new disk take the same steps, and either can be interrupted.
+(`ring_changes.local_nodes`). So a first start and a new disk take the same steps, and either can be interrupted.
 
 The machine has no state outside its disks. A directory is recognised by its contents, never by its path or position.
 An empty one gets nodes only if it cannot be the mount point of a missing disk.

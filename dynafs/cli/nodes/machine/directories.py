@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from dynafs.admin.ring_changes.local_nodes import LocalNode
 from dynafs.certificates.stored import authority_in
 from dynafs.cli.nodes.enrollment import Enrollment
 from dynafs.cli.nodes.launch import Launch
@@ -29,7 +30,6 @@ from dynafs.config.path_checks import exists
 from dynafs.config.problems import Problems
 from dynafs.errors import ConfigError, DynafsError, StoreRefused
 from dynafs.observe.service_manager import is_supervised
-from dynafs.operations.local_nodes import LocalNode
 from dynafs.ring.ring import Ring
 from dynafs.ring.survival import domains_of
 from dynafs.ring.transition import Step

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import msgspec
 
+from dynafs.admin.ring_changes.local_nodes import LocalNode
 from dynafs.cli.nodes.machine.directories import Directories, Stock
 from dynafs.cli.nodes.machine.process import NodeProcess
 from dynafs.cli.output import message_of
@@ -14,7 +15,6 @@ from dynafs.config.obstacles import Obstacle
 from dynafs.observe.events import get_logger
 from dynafs.observe.failures import sendable
 from dynafs.observe.service_manager import FOUNDING, OPENING, SEEKING, UNSTAGED, StatusReporter, report_end
-from dynafs.operations.local_nodes import LocalNode
 
 log = get_logger()
 

@@ -6,6 +6,7 @@ import msgspec
 from aiohttp import web
 
 from dynafs.access import Action
+from dynafs.admin.status.changes import Watcher
 from dynafs.api.operating.events import Change
 from dynafs.errors import DynafsError, RequestInvalid
 from dynafs.files.name import check_bucket
@@ -13,7 +14,6 @@ from dynafs.http.access.permit import Permit
 from dynafs.http.native.queries import EventsQuery
 from dynafs.http.responses import EVENT_STREAM
 from dynafs.http.routing.route import Call
-from dynafs.operations.changes import Watcher
 from dynafs.services import Services
 
 #: Seconds after which an idle stream sends a comment, so that proxies keep it open and lost clients are noticed.

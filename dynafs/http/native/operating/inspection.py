@@ -3,6 +3,8 @@
 from aiohttp import web
 
 from dynafs.access import Action
+from dynafs.admin.replicas.whereabouts import ChunkWhereabouts
+from dynafs.admin.ring_changes.code_plan import hardware_of
 from dynafs.api.files import ChunkCopies, FileMetadata, Fragment
 from dynafs.api.operating.placement import Place, Places
 from dynafs.files import FileName
@@ -17,8 +19,6 @@ from dynafs.http.responses import file_version, json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
 from dynafs.http.tags import reading_tags
-from dynafs.operations.code_plan import hardware_of
-from dynafs.operations.whereabouts import ChunkWhereabouts
 from dynafs.ring import file_hash, partition_of
 from dynafs.ring.fragments import slot_of
 from dynafs.services import Services

@@ -8,13 +8,13 @@ import asyncio
 from aiohttp import web
 from blake3 import blake3
 
+from dynafs.admin.survey.node_status import NodeReport
 from dynafs.api.headers import OWNERS
 from dynafs.api.operating.ring import OwnerNode, RingOwners
 from dynafs.config import is_loopback, joined
 from dynafs.files import FileName
 from dynafs.http.responses import json_response
 from dynafs.http.routing.route import PlainCall
-from dynafs.operations.node_status import NodeReport
 from dynafs.ring import Ring, file_hash
 from dynafs.ring.names import is_address
 from dynafs.ring.view import RingView

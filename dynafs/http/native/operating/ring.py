@@ -2,6 +2,12 @@
 
 from aiohttp import web
 
+from dynafs.admin.maintenance.draining import nodes_of
+from dynafs.admin.ring_changes.code_status import code_status
+from dynafs.admin.ring_changes.data_sizes import partition_size
+from dynafs.admin.ring_changes.more_copies import as_requested, planned_quorums
+from dynafs.admin.ring_changes.plan_report import loss_warnings, plan_report
+from dynafs.admin.ring_changes.staging import plan_of
 from dynafs.api.operating.ring import (
     PastRing,
     Ring,
@@ -17,12 +23,6 @@ from dynafs.http.native.operating.changes import change_of
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call, PlainCall
-from dynafs.operations.code_status import code_status
-from dynafs.operations.data_sizes import partition_size
-from dynafs.operations.maintenance import nodes_of
-from dynafs.operations.more_copies import as_requested, planned_quorums
-from dynafs.operations.plan_report import loss_warnings, plan_report
-from dynafs.operations.ring_changes import plan_of
 from dynafs.ring.change import Change
 from dynafs.ring.history import Past
 from dynafs.ring.plan import Plan

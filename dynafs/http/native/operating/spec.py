@@ -2,6 +2,7 @@
 
 from aiohttp import web
 
+from dynafs.admin.provisioning.first_format import in_first_format, in_fourth_format, in_second_format, in_third_format
 from dynafs.api.headers import SPEC_FORMAT
 from dynafs.api.older_clients import is_older_client
 from dynafs.api.spec import Spec, SpecChange
@@ -9,7 +10,6 @@ from dynafs.http.access.audit import DETAILS
 from dynafs.http.native.queries import SpecQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.route import Call, PlainCall
-from dynafs.provisioning.first_format import in_first_format, in_fourth_format, in_second_format, in_third_format
 from dynafs.services import Services
 
 

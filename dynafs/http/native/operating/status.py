@@ -5,15 +5,15 @@ import asyncio
 from aiohttp import web
 from msgspec.structs import replace
 
+from dynafs.admin.ring_changes.capacity import capacity_of
+from dynafs.admin.ring_changes.code_status import code_status
+from dynafs.admin.ring_changes.ring_report import member_statuses, unreadable_partitions
+from dynafs.admin.status.bucket_problems import bucket_problems
+from dynafs.admin.status.ring_problems import refusal_problem, ring_problems, room_problems
+from dynafs.admin.survey.machine_report import machine_statuses
 from dynafs.api.operating.ring import RingStatus
 from dynafs.http.responses import json_response
 from dynafs.http.routing.route import PlainCall
-from dynafs.operations.bucket_problems import bucket_problems
-from dynafs.operations.capacity import capacity_of
-from dynafs.operations.code_status import code_status
-from dynafs.operations.machine_report import machine_statuses
-from dynafs.operations.ring_problems import refusal_problem, ring_problems, room_problems
-from dynafs.operations.ring_report import member_statuses, unreadable_partitions
 from dynafs.services import Services
 
 

@@ -1,0 +1,1 @@
+"""The census of all replicas, and the search for lost objects."""

@@ -1,0 +1,1 @@
+"""Turning encryption at rest on, and rotating its keys."""

@@ -1,0 +1,1 @@
+"""Draining and restarting nodes without errors for clients, and confirming their clocks."""

@@ -1,0 +1,45 @@
+"""Asks any node whether it would come back from a restart."""
+
+import msgspec
+
+from dynafs.admin.maintenance.draining import CANNOT_RESTART
+from dynafs.admin.survey.node_reports import check_known
+from dynafs.api.operating.nodes import RestartCheck
+from dynafs.errors import PeerOutdated
+from dynafs.membership import SelfStatus
+from dynafs.membership.cluster import Cluster
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer
+from dynafs.wire.messages.operations import CheckRestart, Report, decode_report
+
+#: Time for the installed version to answer; less than clients wait for a response.
+CHECK_TIMEOUT_S = 40.0
+
+
+class RestartChecks:
+    """Runs the check on this node, and forwards it to others."""
+
+    def __init__(self, cluster: Cluster, status: SelfStatus) -> None:
+        self._cluster, self._status = cluster, status
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Answer peers that forward an operator's request."""
+        dispatcher.register(CheckRestart, lambda *_: self._serve())
+
+    async def ask(self, node: str) -> RestartCheck:
+        """Return the result of a node's check. Raises NotFound, PeerError."""
+        check_known(self._cluster, node)
+        try:
+            answer = await self._cluster.call(node, CheckRestart(), timeout_s=CHECK_TIMEOUT_S + self._cluster.timeout_s)
+        except PeerOutdated:
+            return RestartCheck(node, is_checked=False)
+        return decode_report(answer.body, RestartCheck)
+
+    async def _serve(self) -> Answer[Report]:
+        if self._status.check_restart is None:
+            found = RestartCheck(self._cluster.me, problems=[CANNOT_RESTART])
+        else:
+            view = self._cluster.view
+            needed = [node for node in view.nodes if node not in view.vacated or self._cluster.is_up(node)]
+            found = await self._status.check_restart(needed)
+        return Answer(Report(), msgspec.msgpack.encode(found))

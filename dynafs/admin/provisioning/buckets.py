@@ -1,0 +1,209 @@
+"""Buckets in a spec: exporting one, and planning its changes."""
+
+from collections.abc import Mapping
+from functools import partial
+
+import msgspec
+from msgspec import UNSET
+
+from dynafs.access import ANONYMOUS_ID, Action
+from dynafs.access.policy.bucket_rules import policy_text
+from dynafs.access.rights import BUCKET_RIGHTS, given_by
+from dynafs.admin.provisioning.catalog import Catalog, State
+from dynafs.admin.provisioning.file_acls import exported_mode, plan_file_acls
+from dynafs.admin.provisioning.first_format import with_filtered_rules
+from dynafs.admin.provisioning.notifications import plan_rules
+from dynafs.admin.provisioning.plan import Plan, Step, given_fields
+from dynafs.admin.provisioning.policies import plan_bucket_policy
+from dynafs.admin.provisioning.settings import SETTINGS, value_of
+from dynafs.admin.provisioning.versioning import exported_versioning, plan_versioning
+from dynafs.api.spec import BucketSpec, SpecChange
+from dynafs.catalog import blocked_encryption
+from dynafs.catalog.acls import IGNORED_ACL
+from dynafs.catalog.bucket_settings import stored_setting
+from dynafs.catalog.buckets import MAKER
+from dynafs.catalog.keyring import SETTING as ENCRYPTION
+from dynafs.catalog.version_clauses import check_rules_readable
+from dynafs.errors import RequestInvalid
+from dynafs.files import BucketPolicy, quota, website
+from dynafs.files.acl_controls import SWITCHES
+from dynafs.files.lifecycle import Lifecycle
+from dynafs.files.name import NOT_FOR_S3, S3_BUCKET_PATTERN, check_bucket
+from dynafs.files.notifications import rules_of
+from dynafs.files.versioning import versioning_of
+from dynafs.quorum import QuorumPolicy
+from dynafs.wire import features
+
+
+def export_bucket(state: State, name: str) -> BucketSpec:
+    """Return the spec of an existing bucket, in a form that suits any number of copies."""
+    policy, settings = state.buckets[name]
+    fields = msgspec.structs.asdict(policy)
+    # A default above the majority comes from the nodes' settings, which another cluster may not have.
+    if (policy.r, policy.w) == (state.default.r, state.default.w) and policy.w <= state.n // 2 + 1:
+        del fields["r"], fields["w"]
+    else:
+        fields["for_copies"] = state.n
+    if settings.get(MAKER) in state.keys:
+        fields["owner"] = settings[MAKER]
+    fields["public"] = state.keys[ANONYMOUS_ID].grants.get(name)
+    fields["policy"] = policy_text(settings) or None
+    fields["notifications"] = rules_of(settings) or None
+    fields |= {setting: value_of(setting, settings) for setting in SETTINGS}
+    fields["file_acls"] = exported_mode(settings)
+    fields |= exported_versioning(versioning_of(settings))
+    return BucketSpec(**{field: value for field, value in fields.items() if value is not None})
+
+
+async def plan_buckets(plan: Plan) -> None:
+    """Add the steps for all buckets. Raises ReadQuorumLost."""
+    for name, spec in plan.spec.buckets.items():
+        with plan.checking("buckets", name):
+            await _plan_bucket(plan, check_bucket(name), spec)
+    for name in plan.state.buckets:
+        at = ("buckets", name)
+        if name not in plan.spec.buckets and plan.removes(at):
+            with plan.checking(*at):
+                await plan.catalog.deleter.check(name)
+            delete = partial(plan.catalog.deleter.delete, name)
+            plan.steps.append(Step([SpecChange("remove", at)], delete, Action.DELETE_BUCKET, name))
+
+
+async def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
+    at, fixed = ("buckets", name), _fixed_fields(plan, name, spec)
+    if name in plan.state.buckets:
+        policy, settings = plan.state.buckets[name]
+        current = {**msgspec.structs.asdict(policy), "owner": settings.get(MAKER, "not set")}
+        for field, value in fixed.items():
+            if value != current[field] and field not in ("r", "w"):
+                plan.refuse((*at, field), f"is {current[field]} and cannot be changed while the bucket exists")
+        if "r" in fixed or "w" in fixed:
+            await _plan_quorums(plan, name, spec, policy)
+    else:
+        policy, settings = _plan_creation(plan, name, fixed), {}
+    first, before = len(plan.steps), settings
+    with plan.checking(*at, "policy"):
+        plan_bucket_policy(plan, name, spec, settings)
+    with plan.checking(*at, "notifications"):
+        plan_rules(plan, name, spec, settings)
+    # Before lifecycle rules, so that what they expire is already kept as a version.
+    plan_versioning(plan, name, spec, policy, versioning_of(settings))
+    with plan.checking(*at, "lifecycle"):
+        spec = with_filtered_rules(plan, (*at, "lifecycle"), spec, Lifecycle.of(settings))
+    for field in SETTINGS:
+        with plan.checking(*at, field):
+            settings = {**settings, **_plan_setting(plan, name, field, getattr(spec, field), policy, settings)}
+    with plan.checking(*at, "lifecycle"):
+        rules = Lifecycle(spec.lifecycle or ())
+        check_rules_readable(plan.catalog.cluster, rules)
+        if rules.has_tag_or_size:
+            plan.catalog.upgrade.check(features.LIFECYCLE_FILTERS)
+    with plan.checking(*at, "public"):
+        _plan_public(plan, name, spec, settings)
+    with plan.checking(*at, "file_acls"):
+        plan_file_acls(plan, name, spec, before, first)
+
+
+async def _plan_quorums(plan: Plan, name: str, spec: BucketSpec, policy: BucketPolicy) -> None:
+    """Add one step for r and w, which may be valid only together. One that is omitted stays, even when pruning."""
+    r, w = spec.r or None, spec.w or None
+    changes = [
+        SpecChange("change", ("buckets", name, field), current, wanted)
+        for field, current, wanted in (("r", policy.r, r), ("w", policy.w, w))
+        if wanted not in (None, current)
+    ]
+    if changes:
+        with plan.checking(*(changes[0].at if len(changes) == 1 else ("buckets", name))):
+            await plan.catalog.quorums.check(name, r, w)
+        plan.steps.append(Step(changes, partial(plan.catalog.quorums.change, name, r, w)))
+
+
+def _plan_setting(
+    plan: Plan, name: str, field: str, given: object, policy: BucketPolicy, settings: Mapping[str, str]
+) -> dict[str, str]:
+    """Add the step for one of `SETTINGS` if it differs, and return what that stores."""
+    at, setting, current = ("buckets", name, field), SETTINGS[field], value_of(field, settings)
+    if plan.prune and given is UNSET and current and setting.off:
+        plan.warn(at, f"is kept; to remove it, set it to {setting.off}")
+        return {}
+    stored = "" if given is UNSET else stored_setting(field, setting.encode(given, policy))
+    change = plan.difference(at, current, UNSET if given is UNSET else value_of(field, {field: stored}))
+    if change is None:
+        return {}
+    if field == ENCRYPTION and stored:
+        plan.catalog.keyring.check_on()
+    elif field == blocked_encryption.SETTING:
+        plan.catalog.upgrade.check(features.BLOCKED_SSE_C)
+    elif field == website.SETTING:
+        plan.catalog.upgrade.check(features.WEBSITES)
+    elif field == quota.COUNTS_UPLOADS and stored:
+        plan.catalog.quotas.check_can_count_uploads()
+    action = Action.DELETE_WEBSITE if field == website.SETTING and not stored else setting.action
+    plan.steps.append(Step([change], partial(_store, plan.catalog, name, field, stored), action, name))
+    return {field: stored}
+
+
+def _fixed_fields(plan: Plan, name: str, spec: BucketSpec) -> dict[str, object]:
+    """Return the given fields that a bucket's creation sets. Only r and w can change afterwards."""
+    fields, n = {*BucketPolicy.__struct_fields__, "owner"}, plan.state.n
+    if spec.for_copies not in (UNSET, n):
+        fields -= {"r", "w"}
+        plan.leave_out(("buckets", name, "for_copies"), f"r and w are ignored, because this cluster has n={n}")
+    return {field: value for field, value in given_fields(spec).items() if field in fields}
+
+
+def _plan_creation(plan: Plan, name: str, fixed: Mapping[str, object]) -> BucketPolicy:
+    at, chosen = ("buckets", name), dict(fixed)
+    if not S3_BUCKET_PATTERN.fullmatch(name):
+        plan.warn(at, NOT_FOR_S3)
+    owner = chosen.pop("owner", None)
+    if owner is not None and (
+        owner == ANONYMOUS_ID or not (owner in plan.state.keys or owner in plan.spec.access_keys)
+    ):
+        plan.refuse((*at, "owner"), "there is no such access key, neither in the spec nor in the cluster")
+    policy = msgspec.structs.replace(plan.state.default, **chosen)
+    for check in (policy.check, QuorumPolicy(plan.state.n, policy.r, policy.w, policy.is_available).check):
+        try:
+            check()
+        except RequestInvalid as error:
+            plan.refuse((*at, error.field) if error.field in chosen else at, error.reason)
+    changes = [SpecChange("add", at), *(SpecChange("add", (*at, field), after=value) for field, value in fixed.items())]
+    make = partial(plan.catalog.buckets.make, name, policy, {MAKER: str(owner)} if owner else {})
+    plan.steps.append(Step(changes, make, Action.CREATE_BUCKET, name))
+    return policy
+
+
+def _plan_public(plan: Plan, name: str, spec: BucketSpec, settings: Mapping[str, str]) -> None:
+    at = ("buckets", name, "public")
+    rights = tuple(one for one in BUCKET_RIGHTS if one in (spec.public or ()))
+    if change := plan.difference(at, plan.anonymous.grants.get(name), UNSET if spec.public is UNSET else rights):
+        plan.anonymous = plan.anonymous.without_grant(name, BUCKET_RIGHTS).with_grant(name, rights)
+        plan.steps.append(Step([change], partial(plan.catalog.public.replace, name, rights, is_operator=True)))
+    if plan.anonymous.is_expired(plan.catalog.clock.wall_ms()):
+        if rights:
+            plan.warn(at, "has no effect, because the key anonymous has expired")
+    elif spec.public is not UNSET and plan.anonymous.rights_in(name) != given_by(rights):
+        plan.warn(at, "everyone has more permissions than these, through a prefix in keys.anonymous.grants")
+    elif spec.public == () and plan.anonymous.folders_in(name):
+        plan.warn(at, "some folders stay public, through keys.anonymous.grants")
+    elif plan.anonymous.rights_in(name) and value_of(SWITCHES, settings):
+        plan.warn(at, f"the bucket is public despite its {SWITCHES}, which binds only S3 clients")
+
+
+async def _store(catalog: Catalog, bucket: str, setting: str, stored: str) -> None:
+    if setting == ENCRYPTION:
+        await catalog.keyring.set_default(bucket, is_on=bool(stored))
+        return
+    if setting == blocked_encryption.SETTING:
+        await catalog.blocked_encryption.set(bucket, is_on=bool(stored))
+        await catalog.settings.wait_out_caches()
+        return
+    if setting == website.SETTING:
+        await catalog.upgrade.require(features.WEBSITES)
+    if setting == SWITCHES and "IgnorePublicAcls" not in stored:
+        # Only `public` makes a bucket public here. A suspended ACL would return with the next change of the block.
+        await catalog.settings.change(bucket, IGNORED_ACL, "")
+    if Lifecycle.of({setting: stored} if stored else {}).has_tag_or_size:
+        await catalog.upgrade.require(features.LIFECYCLE_FILTERS)
+    await catalog.settings.change(bucket, setting, stored)
+    catalog.quotas.drop(bucket)

@@ -1,0 +1,55 @@
+"""The ACLs of files in a spec."""
+
+from collections.abc import Mapping
+from functools import partial
+
+from msgspec import UNSET
+
+from dynafs.access import ANONYMOUS_ID, Action
+from dynafs.access.policy import parse_policy
+from dynafs.access.policy.bucket_rules import rules_of
+from dynafs.access.policy.visitors import grants_files, opens_files
+from dynafs.admin.provisioning.plan import Plan, Step
+from dynafs.api.spec import BucketSpec
+from dynafs.files.acls import SETTING, AclMode, mode_of
+
+_BECOMES_PUBLIC = (
+    "becomes public, and objects stored with the ACL private are public too; "
+    'add file_acls = "off" to accept that, or "on" to keep new ones private'
+)
+
+
+def exported_mode(settings: Mapping[str, str]) -> AclMode | None:
+    """Return a bucket's mode, None for the default."""
+    mode = mode_of(settings)
+    return None if mode == "off" else mode
+
+
+def plan_file_acls(plan: Plan, name: str, spec: BucketSpec, settings: Mapping[str, str], first: int) -> None:
+    """Add the step for a bucket's mode, once its other settings are planned. first: the index of their first step."""
+    at, switch, before = ("buckets", name, SETTING), plan.catalog.file_acls, mode_of(settings)
+    if plan.prune and spec.file_acls is UNSET and before != "off":
+        # An omission must not publish private files, and a spec for 0.2.0 cannot have this field.
+        plan.warn(at, f'stays "{before}"; to turn the ACLs of objects off, set it to "off"')
+        return
+    change = plan.difference(at, exported_mode(settings), None if spec.file_acls == "off" else spec.file_acls)
+    if change is None:
+        if before == "off" and spec.file_acls is UNSET and not plan.problems and _opens(plan, name, spec, settings):
+            plan.warn(at[:-1], _BECOMES_PUBLIC)
+        return
+    mode = spec.file_acls or "off"
+    step = Step([change], partial(switch.set, name, mode), Action.PUT_BUCKET_ACL, name, denies=before == "off")
+    if before == "off":
+        switch.check(name)
+    if mode == "off":
+        plan.warn(at, "every object becomes as public as the bucket, whatever its ACL")
+    # Private files are hidden before the bucket becomes public, and until it has stopped being so.
+    plan.steps.insert(first if before == "off" else len(plan.steps), step)
+
+
+def _opens(plan: Plan, name: str, spec: BucketSpec, settings: Mapping[str, str]) -> bool:
+    """Return whether the spec makes files of a private bucket public."""
+    if grants_files(plan.state.keys[ANONYMOUS_ID], name) or opens_files(name, rules_of(name, settings).policy):
+        return False
+    policy = parse_policy(spec.policy, name, is_stored=True) if spec.policy else None
+    return grants_files(plan.anonymous, name) or opens_files(name, policy)

@@ -1,0 +1,62 @@
+"""Specs without a `format`, as 0.2.0 reads and writes them. They remove nothing that it could not name."""
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from dynafs.admin.provisioning.plan import Plan
+from dynafs.api.spec import BucketSpec, Place, Spec
+from dynafs.files.lifecycle import Lifecycle
+
+_ADVICE = "needs format = 2 in a table [spec], and a client of 0.3.0 or later"
+
+
+def in_fourth_format(spec: Spec) -> Spec:
+    """Return the part of an export that 0.5.0 can decode."""
+    buckets = {name: replace(one, quota_counts_uploads=UNSET) for name, one in spec.buckets.items()}
+    return replace(spec, buckets=buckets, cluster=UNSET)
+
+
+def in_third_format(spec: Spec) -> Spec:
+    """Return the part of an export that 0.4.0 can decode."""
+    spec = in_fourth_format(spec)
+    return replace(spec, buckets={name: replace(one, blocked_encryption=UNSET) for name, one in spec.buckets.items()})
+
+
+def in_second_format(spec: Spec) -> Spec:
+    """Return the part of an export that 0.3.0 can decode."""
+    spec = in_third_format(spec)
+    buckets = {name: replace(one, encryption=UNSET, website=UNSET) for name, one in spec.buckets.items()}
+    return replace(spec, buckets=buckets)
+
+
+def in_first_format(spec: Spec) -> Spec:
+    """Return the part of an export that 0.2.0 can decode."""
+    buckets = {}
+    for name, one in in_second_format(spec).buckets.items():
+        rules = Lifecycle(one.lifecycle or ()).by_prefix.rules
+        buckets[name] = replace(one, lifecycle=rules or UNSET, notifications=UNSET, file_acls=UNSET)
+    return Spec(buckets, spec.access_keys)
+
+
+def prunes_newer(plan: Plan) -> bool:
+    """Return whether a plan prunes what 0.2.0 did not have."""
+    return plan.prune and plan.spec.format is not UNSET
+
+
+def removes_newer(plan: Plan, at: Place) -> bool:
+    """Like `Plan.removes`, for something that 0.2.0 did not have."""
+    if plan.removes(at) and not prunes_newer(plan):
+        plan.warn(at, f"is kept; pruning it {_ADVICE}")
+    return prunes_newer(plan)
+
+
+def with_filtered_rules(plan: Plan, at: Place, spec: BucketSpec, current: Lifecycle) -> BucketSpec:
+    """Return a bucket's spec with the lifecycle rules that its author may not know. Raises RequestInvalid."""
+    given, is_replaced = Lifecycle(spec.lifecycle or ()), plan.prune or spec.lifecycle is not UNSET
+    if plan.spec.format is not UNSET or given.has_tag_or_size or not (is_replaced and current.has_tag_or_size):
+        return spec
+    plan.warn(at, f"rules with tags or sizes are kept as they are; removing them {_ADVICE}")
+    # The spec may still have such a rule as it was before it got its filter.
+    filtered = {(one.id, one.prefix) for one in current.rules if one.has_tag_or_size}
+    others = Lifecycle(tuple(one for one in given.rules if (one.id, one.prefix) not in filtered))
+    return replace(spec, lifecycle=others.keeping_filtered(current).rules)

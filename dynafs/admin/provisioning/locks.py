@@ -1,0 +1,41 @@
+"""Warns when a spec makes a key or role admin of a locked bucket, by changing either of them."""
+
+from dynafs.access import AccessKey
+from dynafs.access.policy import parse_policy
+from dynafs.access.policy.lock_admins import is_lock_admin, is_operator, key_warning, owner_warning, policy_warning
+from dynafs.admin.provisioning.keys import planned_key
+from dynafs.admin.provisioning.plan import Plan
+from dynafs.catalog.buckets import MAKER
+from dynafs.files.versioning import versioning_of
+
+
+def warn_of_lock_admins(plan: Plan) -> None:
+    """Add the warnings to a plan that has no problems. What was so before gets none."""
+    state, spec = plan.state, plan.spec
+    locked = {name for name, one in state.buckets.items() if versioning_of(one.settings).object_lock}
+    new = {name for name, one in spec.buckets.items() if one.object_lock} - locked
+    if not (locked or new):
+        return
+    changed = {change.at for step in plan.steps for change in step.changes}
+    for name in sorted((locked | new) & spec.buckets.keys()):
+        at, text = ("buckets", name, "policy"), spec.buckets[name].policy
+        is_news = name in new or at in changed
+        if text and is_news and (warning := policy_warning(parse_policy(text, name, is_stored=True), name)):
+            plan.warn(at, warning)
+    owners = {name: _owner(plan, name) for name in sorted(new)}
+    for section, keys, specs in ("keys", state.keys, spec.access_keys), ("roles", state.roles, spec.roles or {}):
+        for key_id in sorted({*specs, *(() if plan.prune else keys)}):
+            before = keys.get(key_id, AccessKey(id=key_id))
+            after = planned_key(plan, before, specs[key_id]) if key_id in specs else before
+            gained = {name for name in locked | new if is_lock_admin(after, name) and not is_lock_admin(before, name)}
+            if not is_operator(after):
+                gained |= {name for name in new if is_lock_admin(after, name)}
+                for name in (name for name, owner in owners.items() if owner == key_id):
+                    plan.warn(("buckets", name), owner_warning(key_id, name))
+            if gained:
+                plan.warn((section, key_id), key_warning(after, gained))
+
+
+def _owner(plan: Plan, bucket: str) -> str:
+    stored = plan.state.buckets.get(bucket)
+    return stored.settings.get(MAKER, "") if stored else plan.spec.buckets[bucket].owner or ""

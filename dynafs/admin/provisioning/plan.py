@@ -1,0 +1,90 @@
+"""A plan: the steps from a cluster's state to a spec, and what stands in their way."""
+
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
+from typing import Any, NamedTuple, cast
+
+import msgspec
+from msgspec import UNSET
+
+from dynafs.access import ANONYMOUS_ID, Action
+from dynafs.admin.provisioning.catalog import Catalog, State
+from dynafs.api.spec import Place, Spec, SpecChange, SpecOutcome, SpecRemark
+from dynafs.errors import BucketNotEmpty, BucketStateInvalid, Forbidden, NotSafe, NotSupported, RequestInvalid
+
+
+class Step(NamedTuple):
+    """One write. action, bucket: what has to be authorized. widens: it may let a key do more. denies: it stores a
+    bucket's policy that has a Deny, or turns on the ACLs of its files."""
+
+    changes: list[SpecChange]
+    run: Callable[[], Awaitable[object]]
+    action: Action = Action.OPERATE
+    bucket: str = ""
+    widens: bool = False
+    denies: bool = False
+
+
+class Plan:
+    """Collects steps and remarks. prune: remove what the spec omits."""
+
+    def __init__(self, catalog: Catalog, state: State, spec: Spec, *, prune: bool) -> None:
+        self.catalog, self.state, self.spec, self.prune = catalog, state, spec, prune
+        self.steps: list[Step] = []
+        self.kept: list[Place] = []
+        self.not_applied: list[Place] = []
+        self.warnings: list[SpecRemark] = []
+        self.problems: list[SpecRemark] = []
+        #: the key with all public access, after the steps so far
+        self.anonymous = state.keys[ANONYMOUS_ID]
+
+    def put_denials_first(self) -> None:
+        """Move steps that widen a key's access behind the last Deny, which may be meant to limit it."""
+        end = max((at + 1 for at, step in enumerate(self.steps) if step.denies), default=0)
+        self.steps[:end] = sorted(self.steps[:end], key=lambda step: step.widens)
+
+    def refuse(self, at: Place, message: str) -> None:
+        """Add a problem."""
+        self.problems.append(SpecRemark(at, message))
+
+    def warn(self, at: Place, message: str) -> None:
+        """Add a warning."""
+        self.warnings.append(SpecRemark(at, message))
+
+    def leave_out(self, at: Place, message: str) -> None:
+        """Warn of a part of the spec that this cluster does not get."""
+        self.not_applied.append(at)
+        self.warn(at, message)
+
+    def outcome(self, changes: list[SpecChange], *, is_complete: bool = True) -> SpecOutcome:
+        """Return the remarks with these changes."""
+        return SpecOutcome(changes, self.kept, self.warnings, is_complete, self.not_applied)
+
+    @contextmanager
+    def checking(self, *at: str | int) -> Iterator[None]:
+        """Turn a refusal into a problem at a place, and go on after the block."""
+        try:
+            yield
+        except (RequestInvalid, NotSupported, Forbidden, BucketNotEmpty, BucketStateInvalid, NotSafe) as error:
+            within = cast("Place", error.evidence.get("at", ()))
+            self.refuse((*at, *within), error.reason if isinstance(error, RequestInvalid) else error.message)
+
+    def removes(self, at: Place) -> bool:
+        """Return whether to remove something that the spec omits; note it if it is kept."""
+        if not self.prune:
+            self.kept.append(at)
+        return self.prune
+
+    def difference(self, at: Place, current: object, wanted: object) -> SpecChange | None:
+        """Return the change of a value, if any. Empty values are all alike. wanted: UNSET if the spec omits it."""
+        if wanted is UNSET and not (current and self.removes(at)):
+            return None
+        before, after = current or None, wanted or None
+        if before == after:
+            return None
+        return SpecChange("add" if before is None else "remove" if after is None else "change", at, before, after)
+
+
+def given_fields(spec: msgspec.Struct) -> dict[str, Any]:
+    """Return the fields that are not UNSET."""
+    return {name: value for name, value in msgspec.structs.asdict(spec).items() if value is not UNSET}

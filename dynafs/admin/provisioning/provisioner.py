@@ -1,0 +1,107 @@
+"""Exports specs, and validates and applies them."""
+
+from collections.abc import Awaitable, Callable
+
+import msgspec
+
+from dynafs.access import ANONYMOUS_ID, AccessKey, Action
+from dynafs.access.policy import NO_CONTEXT, RequestContext
+from dynafs.admin.provisioning.buckets import export_bucket, plan_buckets
+from dynafs.admin.provisioning.catalog import Catalog
+from dynafs.admin.provisioning.cluster import ClusterSwitches, export_cluster, plan_cluster
+from dynafs.admin.provisioning.first_format import in_first_format
+from dynafs.admin.provisioning.keys import export_key, plan_keys
+from dynafs.admin.provisioning.locks import warn_of_lock_admins
+from dynafs.admin.provisioning.missing_buckets import warn_of_missing_buckets
+from dynafs.admin.provisioning.notifications import export_target, plan_target_removals, plan_targets
+from dynafs.admin.provisioning.oidc import export_provider, export_role, plan_oidc
+from dynafs.admin.provisioning.plan import Plan
+from dynafs.api.spec import KeySpec, Spec, SpecChange, SpecOutcome
+from dynafs.errors import DynafsError, Forbidden, NotFound, RequestInvalid
+
+#: A request starts no further step after this time, so that it ends before clients and proxies give up.
+REQUEST_S_MAX = 20.0
+
+
+class Provisioner:
+    """The buckets and keys of a cluster as a whole."""
+
+    def __init__(
+        self,
+        catalog: Catalog,
+        authorize: Callable[[AccessKey, Action, str, None, RequestContext], Awaitable[None]],
+        switches: ClusterSwitches,
+    ) -> None:
+        self._catalog, self._authorize, self._switches = catalog, authorize, switches
+
+    async def export(self, *, with_secrets: bool = False) -> Spec:
+        """Return the spec of the cluster. Unreadable keys have no secret in it. Raises ReadQuorumLost."""
+        state = await self._catalog.read()
+        keys = {
+            key.id: export_key(state, key, self._catalog.keys.secret_of(key) if with_secrets else None)
+            for key in state.keys.values()
+        }
+        if keys[ANONYMOUS_ID] == KeySpec():
+            del keys[ANONYMOUS_ID]
+        providers = {
+            name: export_provider(key, self._catalog.keys.secret_of(key) if with_secrets else None)
+            for name, key in state.providers.items()
+        }
+        roles = {name: export_role(state, key) for name, key in state.roles.items()}
+        targets = {name: export_target(one, with_path=with_secrets) for name, one in state.targets.items()}
+        spec = Spec(
+            {name: export_bucket(state, name) for name in state.buckets},
+            keys,
+            providers=providers or msgspec.UNSET,
+            roles=roles or msgspec.UNSET,
+            targets=targets or msgspec.UNSET,
+        )
+        # Only where it is needed, so that other exports still apply to a cluster of 0.2.0.
+        if spec != in_first_format(spec):
+            spec = msgspec.structs.replace(spec, format=2)
+        return msgspec.structs.replace(spec, cluster=export_cluster(self._catalog.cluster.view.state))
+
+    async def plan(self, spec: Spec, caller: AccessKey, *, prune: bool, context: RequestContext = NO_CONTEXT) -> Plan:
+        """Return the steps to a spec. Raises RequestInvalid with all `problems` as evidence, ReadQuorumLost."""
+        plan = Plan(self._catalog, await self._catalog.read(), spec, prune=prune)
+        if prune and not (spec.buckets or spec.access_keys):
+            raise RequestInvalid("prune", "the spec is empty, so this would remove every bucket and key")
+        plan_cluster(plan, self._switches)
+        plan_keys(plan, caller)
+        plan_oidc(plan)
+        plan_targets(plan)
+        await plan_buckets(plan)
+        plan_target_removals(plan)
+        for step in plan.steps:
+            with plan.checking(*step.changes[0].at):
+                try:
+                    await self._authorize(caller, step.action, step.bucket, None, context)
+                except NotFound:  # the caller may create the bucket, but has no grant for its settings
+                    raise Forbidden(step.action.right, step.bucket) from None
+        if plan.problems:
+            first = plan.problems[0]
+            raise RequestInvalid(
+                ".".join(map(str, first.at)), first.message, problems=msgspec.to_builtins(plan.problems)
+            )
+        warn_of_lock_admins(plan)
+        warn_of_missing_buckets(plan)
+        plan.put_denials_first()
+        # The caller's own key changes last, because a further request may still need it as it is.
+        plan.steps.sort(key=lambda step: step.changes[0].at[:2] == ("keys", caller.id))
+        return plan
+
+    async def apply(self, plan: Plan, done: list[SpecChange]) -> SpecOutcome:
+        """Run a plan. done: gets the changes as they are made, and keeps them after an error. Raises DynafsError."""
+        clock = self._catalog.clock
+        deadline_s = clock.monotonic_s() + REQUEST_S_MAX
+        for step in plan.steps:
+            if done and clock.monotonic_s() >= deadline_s:
+                return plan.outcome(done, is_complete=False)
+            try:
+                await step.run()
+            except DynafsError as error:
+                place = ".".join(map(str, step.changes[0].at))
+                error.message = f"stopped at {place}: {error.message}; earlier changes remain, apply again to finish"
+                raise
+            done += step.changes
+        return plan.outcome(done)

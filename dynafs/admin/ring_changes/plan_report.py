@@ -1,0 +1,121 @@
+"""What operators read about the plan of a ring change."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+
+from dynafs.admin.ring_changes.code_plan import code_warnings, planned_code
+from dynafs.admin.ring_changes.data_sizes import PartitionSize
+from dynafs.admin.ring_changes.more_copies import copies_warnings
+from dynafs.admin.ring_changes.room import shortages
+from dynafs.admin.survey.node_status import NodeReport
+from dynafs.admin.survey.remedies import named_buckets
+from dynafs.api.operating.ring import PlannedLoss, PlannedNode, PlannedQuorum, PlannedTransfer, RingPlan
+from dynafs.background.rebalance.policy_survey import PolicySurvey
+from dynafs.membership.cluster import Cluster
+from dynafs.ring.fragments import SLOTS
+from dynafs.ring.node_keys import fingerprint
+from dynafs.ring.plan import Plan, copies_without
+from dynafs.ring.safety import slots_away
+from dynafs.ring.transition import RingState
+
+
+def plan_report(
+    state: RingState,
+    plan: Plan,
+    reports: Mapping[str, NodeReport],
+    *,
+    seen_by: str,
+    w: int,
+    size: PartitionSize,
+    quorums: Sequence[PlannedQuorum] = (),
+    losses: Sequence[str] = (),
+) -> RingPlan:
+    """Return what the staged changes would take. reports: of the nodes before and after the plan.
+    losses: warnings about data that only a dead member may have."""
+    nodes, coding = _planned_nodes(plan, size), planned_code(plan, reports) if plan.after.holders else None
+    short = shortages(plan, reports)
+    warnings = [
+        *losses,
+        *copies_warnings(plan),
+        *plan.warnings,
+        *short,
+        *(code_warnings(plan, coding, reports) if coding else ()),
+    ]
+    return RingPlan(
+        seen_by,
+        state.version,
+        state.step,
+        state.newest.epoch,
+        plan.hash,
+        [str(change) for change in state.staged],
+        plan.after.partition_count,
+        plan.after.n,
+        w,
+        len(plan.moves),
+        plan.moves_min,
+        sum(one.incoming_bytes for one in nodes),
+        round(plan.imbalance, 4),
+        warnings,
+        nodes,
+        _planned_transfers(plan),
+        _planned_losses(plan),
+        {change.newcomer: fingerprint(change.key) for change in state.staged if change.newcomer},
+        plan.before.n,
+        list(quorums),
+        coding,
+        short,
+    )
+
+
+async def loss_warnings(plan: Plan, cluster: Cluster, policies: PolicySurvey) -> list[str]:
+    """Return the available buckets that may lose writes with the dead members that a plan removes. A strong bucket
+    would have the plan refused."""
+    dead = [node for node in plan.before.zones if node not in plan.after.zones and not cluster.is_up(node)]
+    buckets = (await policies.in_use_or_default()).buckets if dead else {}
+    names = [name for name, one in buckets.items() if one.is_available and one.at(plan.before.n).holders <= len(dead)]
+    if not names:
+        return []
+    return [f"{', '.join(dead)} may have the only copy of the latest writes to {named_buckets(names)}"]
+
+
+def _planned_nodes(plan: Plan, size: PartitionSize) -> list[PlannedNode]:
+    before, after = plan.before.loads, plan.after.loads
+    members = {member.node: member for member in (*plan.before.members, *plan.after.members)}
+    incoming, slots = (Counter(move.to for move in moves) for moves in (plan.moves, plan.slot_moves))
+    return [
+        PlannedNode(
+            node,
+            member.zone,
+            member.weight,
+            before.get(node, 0),
+            after.get(node, 0),
+            incoming[node],
+            incoming[node] * size.copy_bytes + slots[node] * size.slot_bytes,
+            plan.before.slot_loads[node],
+            plan.after.slot_loads[node],
+        )
+        for node, member in sorted(members.items())
+    ]
+
+
+def _planned_transfers(plan: Plan) -> list[PlannedTransfer]:
+    copies, slots = (Counter((one.sources[0], one.to) for one in moves) for moves in (plan.moves, plan.slot_moves))
+    return [PlannedTransfer(*pair, copies[pair], slots[pair]) for pair in sorted(copies | slots)]
+
+
+def _planned_losses(plan: Plan) -> list[PlannedLoss]:
+    """Return what would be left of the new ring's copies without any one node, and without any one zone."""
+    zones: dict[str, list[str]] = {}
+    for member in plan.after.members:
+        zones.setdefault(member.zone, []).append(member.node)
+    lost = [("node", member.node, [member.node]) for member in plan.after.members]
+    lost += [("zone", zone, nodes) for zone, nodes in sorted(zones.items())]
+    return [
+        PlannedLoss(
+            kind,
+            name,
+            dict(sorted(copies_without(plan.after, nodes).items())),
+            SLOTS - slots_away(plan.after, plan.after.zones.keys() - nodes) if plan.after.code else None,
+        )
+        for kind, name, nodes in lost
+    ]

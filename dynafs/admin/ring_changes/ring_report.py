@@ -1,0 +1,79 @@
+"""What operators read about the ring: the status of every member, and what those that answer can do."""
+
+from collections.abc import Mapping
+
+from dynafs.admin.survey.node_health import Directory, Survey
+from dynafs.admin.survey.node_status import NodeReport
+from dynafs.api.operating.ring import MemberStatus
+from dynafs.ring.safety import undecodable
+from dynafs.ring.transition import RingState, Step
+from dynafs.ring.view import RingView
+
+
+def member_statuses(survey: Survey, trips_s: Mapping[str, float]) -> list[MemberStatus]:
+    """Return the status of every node that owns, or will own, anything. trips_s: {peer: its round trip}."""
+    view, reports, directories, shut_out = survey.view, survey.reports, survey.directories, survey.shut_out
+    before = {member.node: member for member in view.state.ring.members}
+    after = {member.node: member for member in view.ring.members}
+    releases, timetables = survey.releases, survey.timetables
+    rows = []
+    for node in sorted(view.nodes):
+        member, report = after.get(node) or before[node], reports[node]
+        if view.state.step is Step.STABLE:
+            phase = "N"
+        else:
+            phase = "J" if node not in before else "L" if node not in after else "M"
+        owned = view.ring.loads.get(node, 0)
+        space, directory = report.status.disk.space, directories.get(node, Directory(""))
+        outage = timetables.outage(node) if report.problem else None
+        rows.append(
+            MemberStatus(
+                node,
+                ("D" if report.problem else "U") + phase,
+                member.zone,
+                member.weight,
+                report.status.is_draining,
+                report.status.started_ms,
+                owned,
+                owned / (view.partition_count * view.ring.n),
+                report.status.stored_bytes,
+                report.status.epoch,
+                report.status.version,
+                report.clock_offset_ms,
+                report.status.http,
+                report.problem,
+                dead_bytes=report.status.disk.dead_bytes,
+                disk_bytes=space.total_bytes if space else None,
+                free_bytes=space.free_bytes if space else None,
+                index_free_bytes=space.index_free_bytes if space else None,
+                saved_bytes=report.status.disk.saved_bytes,
+                transfers=list(report.transfers),
+                machine=member.machine,
+                disk=member.disk,
+                slots=view.ring.slot_loads[node],
+                fragment_bytes=report.forms.fragment_bytes if report.status.disk.forms else None,
+                round_trip_ms=round(1000 * trips_s[node], 1) if node in trips_s else None,
+                path=directory.path,
+                path_problem=directory.problem if report.problem else "",
+                is_refilling=report.is_refilling,
+                is_shut_out=node in shut_out,
+                waits_for_room=report.status.waits_for_room,
+                absence="out" if node in view.out else "returning" if node in view.away else "",
+                is_vacated=node in view.vacated,
+                release=releases.get(node, ""),
+                down_since_unix_ms=outage.since_ms if outage else 0,
+                may_be_down_longer=outage is not None and not outage.is_seen,
+            )
+        )
+    return rows
+
+
+def unreadable_partitions(view: RingView, reports: Mapping[str, NodeReport]) -> int:
+    """Return the number of partitions whose coded chunks cannot be relied on to decode now."""
+    return undecodable(view.reading_ring, {node for node, one in reports.items() if one.is_intact})
+
+
+def has_voting_majority(state: RingState, reports: Mapping[str, NodeReport]) -> bool:
+    """Return whether the nodes that have reported can decide the next ring state by majority."""
+    voting = {node for node, report in reports.items() if not report.problem and report.status.is_voting}
+    return 2 * len(voting.intersection(state.voters)) > len(state.voters)

@@ -1,0 +1,91 @@
+"""Whether the plan of a ring change fits on the disks.
+
+Rule: a file system must have room below the soft mark for all that its nodes gain. What they give up counts for
+nothing: sources keep their data until the change has ended. A conversion frees space as it goes, so it counts by its
+result.
+"""
+
+from collections import Counter
+from collections.abc import Mapping
+
+from dynafs.admin.ring_changes.data_sizes import by_file_system, partition_size
+from dynafs.admin.survey.node_status import NodeReport
+from dynafs.api.sizes import human_size
+from dynafs.errors import ChangeRefused
+from dynafs.replica.references import clients_bytes
+from dynafs.ring.plan import Plan
+from dynafs.wire.messages.ring import DiskSpace
+
+#: An empty cluster has an index and a few records, too. It must be able to form on disks that other programs fill.
+NEGLIGIBLE_BYTES = 1 << 20
+#: Between the default soft and hard marks, for a node that reports only its room below the latter.
+MARKS_APART = 0.05
+
+
+def shortages(plan: Plan, reports: Mapping[str, NodeReport]) -> list[str]:
+    """Describe each file system that has no room for what a plan brings to it; empty if the plan fits.
+
+    reports: of the nodes before and after the plan. One that is missing or did not answer is not checked.
+    """
+    if is_negligible(plan, reports):
+        return []
+    gains, growths, found = _gains(plan, reports), _converted_growths(plan, reports), []
+    for nodes in by_file_system(reports):
+        needed_bytes = sum(gains[node] for node in nodes)
+        if needed_bytes or plan.changes_code:
+            needed_bytes = max(needed_bytes, sum(growths[node] for node in nodes))
+        room_bytes = min(map(_room_bytes, filter(None, (reports[node].status.disk.space for node in nodes))))
+        if needed_bytes > room_bytes:
+            found.append(
+                f"the disk of {', '.join(nodes)} would need {human_size(needed_bytes)} more, and has room for "
+                f"{human_size(room_bytes)}"
+            )
+    return found
+
+
+def check_room(plan: Plan, reports: Mapping[str, NodeReport]) -> None:
+    """Raise ChangeRefused if a plan has shortages."""
+    if found := shortages(plan, reports):
+        raise ChangeRefused(
+            ", ".join(map(str, plan.changes)),
+            f"the data would not fit below storage.soft_mark: {'; '.join(found)}. Free space or add disks first, or "
+            "let the disks fill up to storage.hard_mark with `dynafs ring commit --force`",
+        )
+
+
+def is_negligible(plan: Plan, reports: Mapping[str, NodeReport]) -> bool:
+    """Return whether a plan brings too little to be worth a wait for room."""
+    growths = _converted_growths(plan, reports).values() if plan.changes_code else ()
+    return _gains(plan, reports).total() + sum(max(one, 0) for one in growths) < NEGLIGIBLE_BYTES
+
+
+def _gains(plan: Plan, reports: Mapping[str, NodeReport]) -> Counter[str]:
+    """Return {node: bytes that it fetches during the change}."""
+    size, gains = partition_size(plan.before, reports), Counter[str]()
+    for moves, size_bytes in ((plan.moves, size.copy_bytes), (plan.slot_moves, size.slot_bytes)):
+        for move in moves:
+            gains[move.to] += size_bytes
+    for node in gains.keys() & reports.keys():
+        # What a node without partitions holds is from its former ones: it fetches only the differences.
+        if not (plan.before.loads.get(node) or plan.before.slot_loads[node]):
+            gains[node] = max(gains[node] - reports[node].copy_bytes - reports[node].forms.fragment_bytes, 0)
+    return gains
+
+
+def _converted_growths(plan: Plan, reports: Mapping[str, NodeReport]) -> Counter[str]:
+    """Return {node: bytes that it holds more than now} after the conversion that a plan starts or continues."""
+    size, growths = partition_size(plan.before, reports), Counter[str]()
+    if plan.changes_code or (plan.after.holders and not plan.after.code):
+        for node, report in reports.items():
+            gained = plan.after.loads.get(node, 0) - plan.before.loads.get(node, 0)
+            whole_bytes = gained * max(size.copy_bytes - size.codable_bytes, 0)
+            growths[node] = whole_bytes + size.converted_bytes(plan.after, node) - report.forms.stored_bytes
+    return growths
+
+
+def _room_bytes(space: DiskSpace) -> int:
+    below_soft_bytes = space.below_soft_bytes
+    if below_soft_bytes is None:
+        below_soft_bytes = space.writable_bytes - int(MARKS_APART * space.total_bytes)
+    # The marks may be equal, and a conversion stops before the hard one.
+    return max(min(below_soft_bytes, space.writable_bytes - clients_bytes(space.total_bytes)), 0)

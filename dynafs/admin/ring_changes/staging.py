@@ -1,0 +1,178 @@
+"""Staging changes of the ring and committing their plan, with the checks that need other nodes."""
+
+import asyncio
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+
+from dynafs.admin.joining.newcomers import Newcomers
+from dynafs.admin.joining.node_trust import NodeTrust
+from dynafs.admin.maintenance.draining import Maintenance
+from dynafs.admin.ring_changes.code_plan import check_convertible
+from dynafs.admin.ring_changes.room import check_room, is_negligible
+from dynafs.admin.ring_changes.weights.weighing import Weigher
+from dynafs.admin.survey.node_status import NodeReport, StatusSurvey
+from dynafs.errors import ChangeRefused, NodesApart, PlanOutdated, RingError
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.ring_consensus import RingConsensus
+from dynafs.ring.change import Change
+from dynafs.ring.holders import DOMAINS_MIN, has_few_zones
+from dynafs.ring.machines import relocated
+from dynafs.ring.plan import Plan, make_plan
+from dynafs.ring.transition import RingState, Step
+from dynafs.wire import features
+from dynafs.wire.ring import wire_version_min
+
+
+class RingChanges:
+    """Changes the ring for an operator, or for a machine with a new disk. Methods raise DynafsError."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        consensus: RingConsensus,
+        surveyor: StatusSurvey,
+        maintenance: Maintenance,
+        newcomers: Newcomers,
+        trust: NodeTrust,
+        addresses: Callable[[], Mapping[str, str]],
+        weigher: Weigher,
+    ) -> None:
+        """addresses: returns {member: HOST:PORT}."""
+        self._cluster, self._consensus, self._surveyor, self._maintenance = cluster, consensus, surveyor, maintenance
+        self._newcomers, self._trust, self._addresses = newcomers, trust, addresses
+        self.weigher = weigher
+
+    def completed(self, change: Change) -> list[Change]:
+        """Return a change with what its newcomer reports about itself; for the join of a machine, one for each node."""
+        nodes = self._newcomers.waiting_machines.get(change.node) if change.kind == "join" else None
+        if not nodes or change.address:
+            return [self._completed(change)]
+        staged = {one.newcomer for one in self._cluster.view.state.staged}
+        # If all are staged, they are refused like any repeated join.
+        nodes = [node for node in nodes if node not in staged] or nodes
+        return [self._completed(replace(change, node=node)) for node in nodes]
+
+    def _completed(self, change: Change) -> Change:
+        if newcomer := change.newcomer:
+            change = replace(change, key=self._trust.key_of(newcomer))
+        if newcomer and (kin := self._newcomers.kin(newcomer)):
+            zone = change.zone if change.zone is not None or change.kind != "join" else kin.info.zone or None
+            address = change.address or kin.address
+            change = replace(change, address=address, zone=zone, machine=kin.info.machine, disk=kin.info.disk)
+        change.check()
+        if newcomer and not change.address and newcomer not in self._addresses():
+            raise ChangeRefused(
+                str(change),
+                f"no address of {newcomer} is known: start it first, or give the address where peers reach it: "
+                "--address HOST:PORT",
+            )
+        return change
+
+    async def staging(self, state: RingState, changes: Sequence[Change]) -> tuple[RingState, Plan]:
+        """Return the state to propose in order to stage all these changes, and its plan."""
+        staged = state
+        for change in changes:
+            staged = replace(staged.staging(change), version=state.version + 1)
+        plan = await plan_of(staged)
+        await self._maintenance.check_changes(changes, plan)
+        self._check_versions(staged, plan)
+        await self._check_code(plan)
+        return staged, plan
+
+    async def commit(self, state: RingState, plan_hash: str | None, *, is_forced: bool = False) -> None:
+        """Begin to move to the ring of the changes that this state has staged. plan_hash: None accepts any plan.
+
+        is_forced: whether or not the data fits. With nothing staged, that applies to the change that is moving.
+        """
+        if is_forced and not state.staged and state.step is Step.MOVING:
+            await self._consensus.propose(replace(state.renewed(), is_forced=True))
+            return
+        if not state.staged:
+            raise RingError("nothing is staged; prepare changes with `dynafs ring stage`")
+        plan = await _expected_plan(state, plan_hash)
+        await self._maintenance.check_changes(state.staged, plan)
+        newcomers = [node for node in plan.after.zones if node not in plan.before.zones]
+        if newcomers and (gaps := await self._surveyor.find_gaps(newcomers)):
+            raise NodesApart("; ".join(gaps) + ": start them, or look at the addresses; nothing was changed", gaps=gaps)
+        # A node may have been staged before it ran, or through a version that knows no disks.
+        reports = await self._surveyor.ask(among=[node for node in plan.after.zones if self._cluster.is_up(node)])
+        if corrected := relocated(state, {node: one.location for node, one in reports.items() if not one.problem}):
+            await self._consensus.propose(corrected)
+            state, plan = corrected, await _expected_plan(corrected, plan_hash)
+        self._check_versions(state, plan)
+        await self._check_code(plan)
+        await self._surveyor.check_newcomers(newcomers)
+        moving = state.moving_to(plan.after, self._trust.presented)
+        if not is_forced:
+            up = list(filter(self._cluster.is_up, plan.before.zones | plan.after.zones))
+            reports = await self._surveyor.ask(among=up, needs_forms=bool(plan.after.holders))
+            check_room(plan, reports)
+        await self._consensus.propose(replace(moving, is_forced=is_forced or is_negligible(plan, reports)))
+
+    async def survey(self, plan: Plan) -> dict[str, NodeReport]:
+        """Return the reports of all nodes before and after a plan, with the sizes of their chunks."""
+        return await self._surveyor.ask(among=list(plan.before.zones | plan.after.zones), needs_forms=True)
+
+    async def _check_code(self, plan: Plan) -> None:
+        # A newcomer may have started before the ring had a code, and so without checking itself.
+        if not (plan.changes_code or (plan.after.holders and plan.after.zones.keys() - plan.before.zones)):
+            return
+        reports = await self.survey(plan)
+        for node in plan.after.zones:
+            if problem := reports[node].status.backend_problem:
+                raise ChangeRefused("erasure coding", f"on {node}, {problem}; then restart it")
+        if plan.changes_code:
+            check_convertible(plan, reports, self._cluster.view.out)
+
+    def _check_versions(self, state: RingState, plan: Plan) -> None:
+        def wire_version(node: str) -> int:
+            # A dead node cannot be upgraded, and must be able to leave.
+            return self._newcomers.wire_version(node) if node in plan.after.zones or self._cluster.is_up(node) else 0
+
+        check_versions(state, plan, wire_version)
+        needed = features.SHARED_DISKS.since
+        old = [node for node in plan.after.zones if 0 < self._newcomers.wire_version(node) < needed]
+        if old and plan.after.has_shared_disks:
+            reason = f"upgrade {', '.join(old)} first: nodes that share a disk need wire version {needed}"
+            raise ChangeRefused(str(state.staged[-1]), reason)
+
+
+async def plan_of(state: RingState) -> Plan:
+    """Return the plan of the staged changes, made in a thread: a large cluster takes seconds."""
+    return await asyncio.to_thread(make_plan, state.newest, state.staged, state.epoch_max + 1)
+
+
+async def _expected_plan(state: RingState, plan_hash: str | None) -> Plan:
+    state.check_staged()
+    plan = await plan_of(state)
+    if state.step is Step.STABLE and plan_hash is not None and plan.hash != plan_hash:
+        raise PlanOutdated(
+            f"plan {plan_hash[:40]} is not the present one, {plan.hash}; look at it with `dynafs ring plan` first",
+            hash=plan.hash,
+        )
+    return plan
+
+
+def check_versions(state: RingState, plan: Plan, wire_version: Callable[[str], int]) -> None:
+    """Raise ChangeRefused if a node could not read this state or the ring of its plan.
+
+    wire_version: of a node, 0 if unknown. A newcomer may be unknown, since the commit requires that it answers.
+    """
+    if not (state.has_variable_n or state.knows_code or state.is_upgrade_final):
+        return
+    newest = features.ERASURE_CODING if state.knows_code else features.RAISED_COPIES
+    needed = max(wire_version_min(state), newest.since)
+    if is_narrow := has_few_zones(plan.after):
+        needed = features.CODING_IN_FEW_ZONES.since
+    what, staying = str(state.staged[-1]), plan.after.zones.keys()
+    # The members were checked when the upgrade became final, and their directories allow no downgrade since.
+    members = set() if wire_version_min(state) >= needed else set(state.nodes)
+    if old := sorted(node for node in members | staying if 0 < wire_version(node) < needed):
+        used = "versioning" if state.has_history else "a policy"
+        used = "a raised number of replicas" if state.has_variable_n else used
+        used = "a feature in use" if state.has_wire_6 else used
+        feature = "erasure coding" if state.knows_code and not state.has_wire_7 else used
+        feature = f"erasure coding in fewer than {DOMAINS_MIN} zones" if is_narrow else feature
+        raise ChangeRefused(what, f"upgrade {', '.join(old)} first: {feature} needs wire version {needed}")
+    if unknown := sorted(node for node in members & staying if not wire_version(node)):
+        raise ChangeRefused(what, f"start {', '.join(unknown)} first: the version of every member has to be checked")

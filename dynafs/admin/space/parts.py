@@ -1,0 +1,112 @@
+"""From what nodes have measured and buckets have counted to the parts of the report."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Mapping
+
+from dynafs.admin.space.directories import Device
+from dynafs.admin.space.meter import NodeSpace, Waiting, kinds_of
+from dynafs.api.operating.space import BucketSpace, DeletedData, FileSystemSpace, SpacePart
+from dynafs.ring.fragments import DATA_SLOTS
+from dynafs.ring.ring import Ring
+
+#: In the order in which they are shown.
+TITLES = {
+    "current": "current objects",
+    "versions": "old versions",
+    "uploads": "incomplete uploads",
+    "deduplication": "saved by shared chunks",
+    "redundancy": "redundancy",
+    "compression": "saved by compression",
+    "deleted": "deleted data that waits",
+    "dead": "dead bytes in segments",
+    "dead_index": "dead bytes in the index",
+    "index": "index",
+    "checkpoints": "checkpoints",
+    "hints": "hints",
+    "logs": "audit logs",
+    "aside": "set-aside folders",
+    "reserved": "ballast and preallocation",
+    "files": "other files",
+}
+#: The parts that are counted in the sizes that clients see.
+OBJECT_PARTS = ("current", "versions", "uploads")
+
+
+def bucket_spaces(counters: Mapping[str, int], uploads: Mapping[str, int]) -> list[BucketSpace]:
+    """Return what each bucket holds, the largest first. uploads: {bucket: bytes}."""
+    held = defaultdict[str, Counter[str]](Counter)
+    for counter, size_bytes in counters.items():
+        bucket, signs = kinds_of(counter)
+        held[bucket].update({kind: sign * size_bytes for kind, sign in signs.items()})
+    for bucket, size_bytes in uploads.items():
+        held[bucket]["uploads"] = size_bytes
+    names = sorted((name for name in held if name and held[name].total()), key=lambda one: (-held[one].total(), one))
+    return [BucketSpace(name, *(max(held[name][kind], 0) for kind in OBJECT_PARTS)) for name in names]
+
+
+def part_sizes(ring: Ring, nodes: Mapping[str, NodeSpace], objects: Mapping[str, int], share: float) -> Counter[str]:
+    """Return {part: bytes}. objects: the OBJECT_PARTS. share: of all objects, that these nodes hold."""
+    sizes = Counter(objects)
+    for one in nodes.values():
+        sizes.update(one.parts)
+    stored_bytes, object_bytes = sizes.pop("contents", 0), sum(objects.values())
+    overhead, saved_bytes = _overhead(ring, nodes, share), sum(one.saved_bytes for one in nodes.values())
+    # More than the objects account for is no part: it shows as unexplained.
+    distinct_bytes = min(round((stored_bytes + saved_bytes) / overhead), object_bytes)
+    sizes["deduplication"] = distinct_bytes - object_bytes
+    sizes["redundancy"] = round(distinct_bytes * (overhead - 1))
+    sizes["compression"] = -saved_bytes
+    return sizes
+
+
+def stray_share(parts: Iterable[SpacePart], nodes: Mapping[str, NodeSpace]) -> float:
+    """Return the share of the stored contents that no object, version or multipart upload accounts for."""
+    explaining = (*OBJECT_PARTS, "deduplication", "redundancy", "compression")
+    explained_bytes = sum(one.size_bytes for one in parts if one.name in explaining)
+    stored_bytes = sum(one.parts["contents"] for one in nodes.values())
+    return max(stored_bytes - explained_bytes, 0) / max(stored_bytes, 1)
+
+
+def _overhead(ring: Ring, nodes: Mapping[str, NodeSpace], share: float) -> float:
+    """Return how many bytes these nodes store for a byte of contents, before compression."""
+    partitions = max(len(ring.owners) * share, 1)
+    replicas = max(sum(ring.loads.get(node, 0) for node in nodes) / partitions, 1)
+    coded = max(sum(ring.slot_loads.get(node, 0) for node in nodes) / partitions / DATA_SLOTS, 1)
+    plain_bytes = sum(one.plain_bytes for one in nodes.values())
+    fragment_bytes = sum(one.fragment_bytes for one in nodes.values())
+    return (
+        plain_bytes / ((plain_bytes - fragment_bytes) / replicas + fragment_bytes / coded) if plain_bytes else replicas
+    )
+
+
+def deleted_data(of_nodes: Iterable[Waiting], now_ms: int) -> DeletedData:
+    """Return what waits on some nodes together."""
+    nodes = list(of_nodes)
+    waiting, has_losses = [one for one in nodes if one.size_bytes], any(one.has_losses for one in nodes)
+    known_s = [one.left_s for one in waiting if one.left_s is not None and not has_losses]
+    return DeletedData(
+        sum(one.size_bytes for one in waiting),
+        now_ms + round(1000 * max(known_s)) if waiting and len(known_s) == len(waiting) else None,
+        sorted({node for one in waiting for node in one.awaited}),
+        bool(waiting) and all(one.is_reclaiming for one in waiting),
+        has_losses,
+    )
+
+
+def file_systems(nodes: Mapping[str, NodeSpace]) -> list[FileSystemSpace]:
+    """Return each file system once, however many nodes use it."""
+    shared = defaultdict[tuple[str, int], dict[str, Device]](dict)
+    for node, one in sorted(nodes.items()):
+        for device in one.files.devices:
+            shared[one.machine or node, device.number][node] = device
+    found = []
+    for users in shared.values():
+        first, own_bytes = next(iter(users.values())), sum(one.own_bytes for one in users.values())
+        other_bytes = max(first.used_bytes - own_bytes, 0)
+        reserved_bytes = max(first.size_bytes - first.used_bytes - first.free_bytes, 0)
+        found.append(
+            FileSystemSpace(
+                first.path, [*users], first.size_bytes, own_bytes, other_bytes, reserved_bytes, first.free_bytes
+            )
+        )
+    return found

@@ -1,0 +1,141 @@
+"""Asks all nodes for their space."""
+
+import asyncio
+import math
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import suppress
+
+import msgspec
+
+from dynafs.admin.space.advice import STRAY_SHARE, cure_of, hidden_in_words, remedies
+from dynafs.admin.space.meter import NodeSpace, Waiting
+from dynafs.admin.space.parts import TITLES, bucket_spaces, deleted_data, file_systems, part_sizes, stray_share
+from dynafs.api.operating.space import BucketSpace, Space, SpacePart
+from dynafs.api.sizes import human_size
+from dynafs.background.garbage_collection.reference_sweep import SWEEPS_PER_AGE
+from dynafs.catalog.bucket_settings import BucketSettings
+from dynafs.catalog.upload_usage import UploadUsage
+from dynafs.catalog.usage import UsageReader
+from dynafs.config import HealingSettings
+from dynafs.errors import DynafsError, PeerOutdated, RemoteProtocolError
+from dynafs.files.lifecycle import FileFilter, Lifecycle
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.poll import poll
+from dynafs.ports import Clock
+from dynafs.wire.messages.operations import ReadSpace
+
+#: How long the status waits for what it can do without.
+STATUS_WAIT_S = 3.0
+
+
+class SpaceSurvey:
+    """Explains the space of the cluster. A node that fails is left out, and named."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        usage: UsageReader,
+        uploads: UploadUsage,
+        settings: BucketSettings,
+        clock: Clock,
+        healing: HealingSettings,
+    ) -> None:
+        self._cluster, self._usage, self._uploads, self._clock = cluster, usage, uploads, clock
+        self._settings, self._healing = settings, healing
+
+    async def report(self) -> Space:
+        """Return what the data directories take."""
+        return (await self._take({}))[0]
+
+    async def cures(self, filling: Collection[str], silent: Mapping[str, str]) -> dict[str, str]:
+        """Return {node: what to do about its disk}, as far as that is known in time. silent: {node: error code}."""
+        if filling:
+            with suppress(TimeoutError):
+                space, nodes = await asyncio.wait_for(self._take(silent), STATUS_WAIT_S)
+                cause = self._stray_cause(nodes, space.missing)
+                return {node: cure_of(node, space, nodes, self._clock.wall_ms(), cause) for node in filling}
+        return {}
+
+    async def hidden(self, waiting: Iterable[Waiting], silent: Collection[str]) -> list[str]:
+        """Return the lines of the status about deleted data and incomplete uploads."""
+        uploads: Mapping[str, int] = {}
+        with suppress(TimeoutError):
+            uploads = await asyncio.wait_for(self._uploads.read(silent), STATUS_WAIT_S)
+        now_ms = self._clock.wall_ms()
+        return hidden_in_words(deleted_data(waiting, now_ms), uploads, now_ms)
+
+    async def _take(self, silent: Mapping[str, str]) -> tuple[Space, dict[str, NodeSpace]]:
+        view = self._cluster.view
+        asked = await poll({node: self._ask(node) for node in sorted(view.nodes) if node not in silent})
+        nodes, missing = asked.replies, {**silent, **asked.codes}
+        counters, share = await self._usage.sums("", missing)
+        uploads, now_ms = await self._uploads.by_bucket(counters), self._clock.wall_ms()
+        buckets, deleted = (
+            bucket_spaces(counters, uploads),
+            deleted_data((one.waiting for one in nodes.values()), now_ms),
+        )
+        objects = {
+            "current": sum(one.current_bytes for one in buckets),
+            "versions": sum(one.versions_bytes for one in buckets),
+            "uploads": uploads.total(),
+        }
+        sizes = part_sizes(view.reading_ring, nodes, objects, share)
+        how = remedies(buckets, deleted, nodes, now_ms, await self._kept_days(buckets))
+        parts = [
+            SpacePart(name, title, sizes[name], how.get(name, "") if sizes[name] else "")
+            for name, title in TITLES.items()
+        ]
+        disks, notes = file_systems(nodes), [*self._notes(nodes, missing, share, uploads[""])]
+        total_bytes = sum(one.own_bytes for one in disks)
+        stray_bytes = round(stray_share(parts, nodes) * sum(one.parts["contents"] for one in nodes.values()))
+        if stray_bytes > STRAY_SHARE * total_bytes and not notes:
+            notes.append(f"no object accounts for {human_size(stray_bytes)}: {self._stray_cause(nodes, missing)}")
+        return Space(total_bytes, parts, total_bytes - sizes.total(), buckets, deleted, disks, missing, notes), nodes
+
+    async def _kept_days(self, buckets: Iterable[BucketSpace]) -> int | None:
+        """Return the age at which the bucket with most old versions removes them all, if it is known to do so."""
+        largest = max(buckets, key=lambda one: one.versions_bytes, default=None)
+        if largest is not None and largest.versions_bytes:
+            with suppress(DynafsError, TimeoutError):
+                settings = await asyncio.wait_for(self._settings.read(largest.bucket), STATUS_WAIT_S / 3)
+                rules = [one for one in Lifecycle.of(settings).rules if one.is_enabled and one.filter == FileFilter("")]
+                days = [one.noncurrent_days for one in rules if one.noncurrent_days and not one.keep_noncurrent]
+                return min(days, default=None)
+        return None
+
+    def _stray_cause(self, nodes: Mapping[str, NodeSpace], missing: Collection[str]) -> str:
+        """Return why nodes hold contents that no object accounts for, and when that ends."""
+        if missing or not all(one.is_counted for one in nodes.values()):
+            return "not everything could be counted yet; `dynafs space` says why"
+        if not self._cluster.view.is_stable:
+            return "the ring is changing, so some data has extra replicas; `dynafs ring transfers` shows for how long"
+        limits, healing = self._cluster.limits, self._healing
+        found_s = healing.reference_age_s * (1 + 1 / SWEEPS_PER_AGE)
+        freed_s = found_s + limits.unreleased_grace_s + limits.scan_notice_s + 3 * healing.collection_interval_s
+        return (
+            "uploads in progress, or what a crash during an upload or a ring change has left. Garbage collection frees "
+            f"leftovers within about {math.ceil(freed_s / 3600)} h, and a reclaim no sooner; for room now, add a disk"
+        )
+
+    async def _ask(self, node: str) -> NodeSpace:
+        answer = await self._cluster.call(node, ReadSpace())
+        try:
+            return msgspec.msgpack.decode(answer.body, type=NodeSpace)
+        except (msgspec.DecodeError, UnicodeDecodeError) as error:
+            raise RemoteProtocolError(f"the space of {node} cannot be decoded: {error}") from None
+
+    def _notes(
+        self, nodes: Mapping[str, NodeSpace], missing: Mapping[str, str], share: float, stray_bytes: int
+    ) -> Iterator[str]:
+        for node, code in missing.items():
+            why = "runs an older release" if code == PeerOutdated.code else f"does not answer ({code})"
+            yield f"{node} {why}: its directories are left out, or count as other programs on a shared file system"
+        if share < 1:
+            yield f"only about {share:.0%} of the objects are counted: no owner of the others could count them"
+        if counting := [node for node, one in nodes.items() if not one.is_counted]:
+            yield f"deleted data, dead bytes and compression are still being counted on {', '.join(counting)}"
+        if not self._cluster.view.is_stable:
+            yield "the ring is changing: what the new owners have copied shows as unexplained"
+        if stray_bytes:
+            size = human_size(stray_bytes)
+            yield f"{size} of parts belong to uploads that have ended or cannot be read; they expire within 7 days"

@@ -1,0 +1,1 @@
+"""What each node reports about itself, and the survey that collects it."""

@@ -1,0 +1,311 @@
+"""What only a node itself knows about its health, and the survey that collects all that is known about all nodes.
+
+Rule: a verdict uses nothing of the node that is asked but what that node reports like any other. So it does not matter
+which node a shared port or a load balancer picks.
+"""
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+import msgspec
+
+from dynafs import __version__
+from dynafs.admin.replicas.copies import CopyInspector
+from dynafs.admin.space.meter import Waiting
+from dynafs.admin.survey.former_keys import FormerKey
+from dynafs.admin.survey.node_status import NodeReport, StatusSurvey
+from dynafs.admin.survey.timetable import Timetable, Timetables
+from dynafs.api.operating.jobs import Census, JobStatus
+from dynafs.api.operating.status import Problem
+from dynafs.background.rebalance.policy_survey import QuorumsInUse
+from dynafs.background.scrub.future_files import FutureCount
+from dynafs.errors import DynafsError, PeerOutdated, PeerUnreachable, failure_code
+from dynafs.jobs.job import JobRegistry
+from dynafs.membership.cluster import Cluster
+from dynafs.observe.failures import Failing, Failures, sendable
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer, Clock, Store
+from dynafs.quorum import QuorumPolicy
+from dynafs.ring.view import RingView
+from dynafs.wire.messages.operations import ReadHealth, Report, decode_report
+
+#: Time without progress after which a repair has stalled, in multiples of `timeouts.request_s`.
+STALL_TIMEOUTS = 5
+#: {wire version: the only release that has it}, for those that do not report theirs.
+EARLIER_RELEASES = {5: "0.2.0", 6: "0.3.0", 7: "0.4.0", 8: "0.5.0"}
+
+
+class Directory(msgspec.Struct, frozen=True):
+    """Where a node's data is on its machine. problem: why the node cannot run there, else empty.
+    is_starting: the node has yet to open it, or to enter the ring. cure: of a problem that is an obstacle."""
+
+    path: str
+    problem: str = ""
+    is_starting: bool = False
+    cure: str = ""
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether the problem is that of a disk."""
+        return bool(self.problem) and not self.cure
+
+
+class MoreNodes(msgspec.Struct, frozen=True):
+    """How a machine gets the further nodes that its load calls for. nodes_per_disk: 0 if it cannot take that option.
+    settings_file: has to leave the data directory first, else empty."""
+
+    nodes_per_disk: int
+    settings_file: str = ""
+
+
+class NodeHealth(msgspec.Struct, frozen=True):
+    """directories: of the node, and of the others of its machine, which cannot speak for a dead disk.
+    is_failed: its disk is gone. watermark: see `Store.reached_mark`. jobs: those that are at work.
+    census_age_ms: since the start of its latest census. Unlike a time, it compares across clocks.
+    refused: the peers that try to connect with a key that it does not accept. behind: see `AntiEntropy`.
+    blocked_rebuild: see `Rebuilds.blocked`; None from wire version 7. failing, missed_ago_s: see `Failures`.
+    compared_ago_s: see `AntiEntropy`; 0 from wire version 7, which does not tell.
+    clock_jump_ms: see `ClockJumps.doubted_ms`. future: see `FutureFiles`. more_nodes: see `LoopWatch`.
+    unreached: see `PeerPool`. moving: its repair jobs that make progress. stalled: {one that does not: its error}.
+    aside: see `PastLosses`. clock_behind_ms: see `LastRun`.
+    error: why the node has not sent its health, if it can."""
+
+    directories: dict[str, Directory] = {}
+    is_failed: bool = False
+    watermark: str = ""
+    problems: list[Problem] = []
+    jobs: list[JobStatus] = []
+    census: Census | None = None
+    census_age_ms: int = 0
+    refused: list[str] = []
+    behind: list[str] = []
+    blocked_rebuild: list[str] | None = None
+    failing: list[Failing] = []
+    missed_ago_s: float | None = None
+    compared_ago_s: float = 0
+    error: str = ""
+    clock_jump_ms: int = 0
+    future: FutureCount = FutureCount()
+    more_nodes: MoreNodes | None = None
+    unreached: dict[str, dict[str, str]] = {}
+    moving: list[str] = []
+    stalled: dict[str, str] = {}
+    aside: str = ""
+    clock_behind_ms: int = 0
+    deleted: Waiting = Waiting()
+    release: str = ""
+    timetable: Timetable = Timetable()
+    former_keys: list[FormerKey] = []
+    is_provisioning: bool = False
+
+
+class Survey(NamedTuple):
+    """All that the nodes have reported. healths: empty for one that is down or runs an earlier wire version.
+    hints: {node: how many wait for it}. cures: {node above a watermark: what frees most of its disk}.
+    quorums: of the buckets, if some node fails and they can be read. older: {quorum: see `older_members`}."""
+
+    view: RingView
+    reports: Mapping[str, NodeReport]
+    healths: Mapping[str, NodeHealth]
+    hints: Counter[str]
+    cures: Mapping[str, str] = {}
+    quorums: QuorumsInUse | None = None
+    older: Mapping[QuorumPolicy, Sequence[str]] = {}
+
+    @property
+    def serving(self) -> set[str]:
+        """The members that answer reads, even if they are being drained."""
+        return {node for node, one in self.reports.items() if not one.problem and one.status.is_whole}
+
+    @property
+    def silent(self) -> dict[str, str]:
+        """{member that does not answer: error code}"""
+        return {node: one.problem for node, one in self.reports.items() if one.problem}
+
+    @property
+    def releases(self) -> dict[str, str]:
+        """{member that answers: its release}"""
+        return {
+            node: one.release for node, one in self.healths.items() if one.release and not self.reports[node].problem
+        }
+
+    @property
+    def timetables(self) -> Timetables:
+        """What the nodes know of the times of absences."""
+        return Timetables(self.view, {node: one.timetable for node, one in self.healths.items()})
+
+    @property
+    def directories(self) -> dict[str, Directory]:
+        """{node: its directory}, as far as any node knows."""
+        return {node: one for health in self.healths.values() for node, one in health.directories.items()}
+
+    @property
+    def shut_out(self) -> set[str]:
+        """The members that run, but do not answer because their keys are refused."""
+        refused = {node for health in self.healths.values() for node in health.refused}
+        return {node for node, one in self.reports.items() if one.problem and node in refused}
+
+    @property
+    def behind(self) -> set[str]:
+        """The members that are back with their disks, and that some node has yet to compare its data with."""
+        named = {node for health in self.healths.values() for node in health.behind}
+        return {node for node, one in self.reports.items() if node in named and one.is_intact and not one.is_refilling}
+
+    @property
+    def uncompared(self) -> dict[str, list[str]]:
+        """{member that has failed or refused writes: the others that have not compared their data with it since}"""
+        found: dict[str, list[str]] = {}
+        missed = {node: one.missed_ago_s for node, one in self.healths.items() if one.missed_ago_s is not None}
+        for node, missed_ago_s in missed.items():
+            for peer, other in self.healths.items():
+                if other.compared_ago_s > missed_ago_s and peer != node and peer not in self.view.away:
+                    found.setdefault(node, []).append(peer)
+        return found
+
+    @property
+    def starting(self) -> dict[str, list[str]]:
+        """{machine: its nodes that are still starting}, which includes those that are not in the ring yet."""
+        found: dict[str, set[str]] = {}
+        for node, health in self.healths.items():
+            if nodes := {name for name, one in health.directories.items() if one.is_starting}:
+                found.setdefault(self.reports[node].location.machine, set()).update(nodes)
+        return {machine: sorted(nodes) for machine, nodes in found.items() if machine}
+
+
+def newest_census(healths: Mapping[str, NodeHealth]) -> Census | None:
+    """Return the finished census that began last."""
+    taken = [one for one in healths.values() if one.census is not None]
+    return min(taken, key=lambda one: one.census_age_ms).census if taken else None
+
+
+def assertion_problems(node: str, found: Iterable[tuple[str, str]]) -> list[Problem]:
+    """Return a problem for each assertion that has failed in a node. found: see `FailedAssertions`."""
+    action = (
+        f"report this bug with the traceback of the AssertionError in the log of {node}, "
+        "then clear the warning with `dynafs cluster restart --rolling`"
+    )
+    problems = []
+    for place, message in found:
+        text = f"an assertion failed at {place}, and stopped a job or request"
+        problems.append(Problem("warning", sendable(f"{text}: {message}" if message else text), action))
+    return problems
+
+
+def _is_notable(job: JobStatus) -> bool:
+    return (
+        job.state != "idle" or job.is_paused or bool(job.overdue_s) or (job.name == "return" and bool(job.last_error))
+    )
+
+
+class OwnHealth(NamedTuple):
+    """What a node's report is read from. None of it waits for the disk, which may hang."""
+
+    store: Store
+    jobs: JobRegistry
+    problems: Callable[[], list[Problem]]
+    directories: Callable[[], dict[str, Directory]]
+    census: Callable[[], Census | None]
+    refused: Callable[[], Iterable[str]]
+    behind: Iterable[str]
+    blocked_rebuild: Callable[[], list[str]]
+    failures: Failures
+    compared_ago_s: Callable[[], float]
+    clock_jump_ms: Callable[[], int]
+    clock_behind_ms: Callable[[], int]
+    future: Callable[[], FutureCount]
+    more_nodes: Callable[[], MoreNodes | None]
+    aside: Callable[[], str]
+    deleted: Callable[[], Waiting]
+    unreached: Callable[[], Mapping[str, Mapping[str, str]]]
+    timetable: Callable[[], Timetable]
+    former_keys: Callable[[], list[FormerKey]]
+    is_provisioning: Callable[[], bool]
+
+
+class HealthSurvey:
+    """Collects the health of all nodes, and answers other nodes' surveys."""
+
+    def __init__(
+        self, cluster: Cluster, clock: Clock, surveyor: StatusSurvey, inspector: CopyInspector, own: OwnHealth
+    ) -> None:
+        self._cluster, self._clock, self._surveyor, self._inspector = cluster, clock, surveyor, inspector
+        self._own = own
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Answer peers that ask for this node's health."""
+        dispatcher.register(ReadHealth, lambda _, request, _body: self._serve(request))
+
+    def _serve(self, request: ReadHealth) -> Answer[Report]:
+        own, census = self._own, self._own.census()
+        if census is not None and not request.lists_lacking:
+            census = msgspec.structs.replace(census, lacking=[])
+        repairs, stall_s = own.jobs.repairs(), STALL_TIMEOUTS * self._cluster.timeout_s
+        health = NodeHealth(
+            own.directories(),
+            bool(own.store.progress.failure),
+            own.store.reached_mark(),
+            own.problems(),
+            list(filter(_is_notable, own.jobs.statuses())),
+            census,
+            self._clock.wall_ms() - census.started_unix_ms if census else 0,
+            list(own.refused()),
+            sorted(own.behind),
+            own.blocked_rebuild(),
+            own.failures.found(),
+            own.failures.missed_ago_s(),
+            own.compared_ago_s(),
+            clock_jump_ms=own.clock_jump_ms(),
+            clock_behind_ms=own.clock_behind_ms(),
+            future=own.future(),
+            more_nodes=own.more_nodes(),
+            unreached={node: {at: sendable(why) for at, why in one.items()} for node, one in own.unreached().items()},
+            aside=own.aside(),
+            deleted=own.deleted(),
+            release=__version__,
+            timetable=own.timetable(),
+            former_keys=own.former_keys(),
+            is_provisioning=own.is_provisioning(),
+            moving=[job for job, one in repairs.items() if one.is_moving(stall_s)],
+            stalled={job: error for job, one in repairs.items() if (error := one.stall(stall_s))},
+        )
+        return Answer(Report(), msgspec.msgpack.encode(health))
+
+    async def take(self) -> Survey:
+        """Ask all nodes. One that hangs costs a single timeout."""
+        view = self._cluster.view
+        reports, healths, stored = await asyncio.gather(
+            self._surveyor.ask(among=view.nodes), self._healths(view.nodes, ReadHealth()), self._inspector.hints()
+        )
+        hints = Counter[str]()
+        for kept in stored.values():
+            if not isinstance(kept, str):
+                hints.update({node: count for node, (count, _, _) in kept.items()})
+        return Survey(view, reports, healths, hints)
+
+    async def census(self, node: str) -> Census | None:
+        """Return the latest census of a node. Raises DynafsError if the node does not answer."""
+        answer = await self._cluster.call(node, ReadHealth(lists_lacking=True))
+        return decode_report(answer.body, NodeHealth).census
+
+    async def is_provisioning(self, node: str) -> bool:
+        """Return whether a node has yet to create its first key or buckets. Raises DynafsError."""
+        return decode_report((await self._cluster.call(node, ReadHealth())).body, NodeHealth).is_provisioning
+
+    async def _healths(self, nodes: Sequence[str], request: ReadHealth) -> dict[str, NodeHealth]:
+        async def ask(node: str) -> NodeHealth:
+            try:
+                return decode_report((await self._cluster.call(node, request)).body, NodeHealth)
+            except (PeerOutdated, PeerUnreachable):  # its status says why
+                return NodeHealth()
+            except DynafsError as error:
+                return NodeHealth(error=failure_code(error))
+
+        names = sorted(nodes)
+        healths = await asyncio.gather(*map(ask, names))
+        return {node: self._with_release(node, one) for node, one in zip(names, healths, strict=True)}
+
+    def _with_release(self, node: str, health: NodeHealth) -> NodeHealth:
+        release = health.release or EARLIER_RELEASES.get(self._cluster.membership.wire_version(node), "")
+        return msgspec.structs.replace(health, release=release)

@@ -1,0 +1,182 @@
+"""What other nodes report to operators: the client requests of the last hour, the latest entries of the audit log, when
+access keys were used, and background jobs."""
+
+from itertools import chain
+from typing import TypeVar
+
+import msgspec
+
+from dynafs.api.keys import KeyUses
+from dynafs.api.operating.activity import Activity, NodeActivity
+from dynafs.api.operating.audit import AuditEntries, AuditEntry
+from dynafs.api.operating.jobs import Jobs, JobStatus
+from dynafs.background.expiry.pauses import Pauses
+from dynafs.errors import NotFound, RequestInvalid
+from dynafs.jobs.expiring import EXPIRING_JOBS
+from dynafs.jobs.job import Job, JobRegistry
+from dynafs.membership.cluster import Cluster
+from dynafs.observe.activity import INTERVAL_S, ActivityLog
+from dynafs.observe.recent_entries import ENTRIES_MAX, RecentEntries
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer, Clock
+from dynafs.ring.names import BYTES_PER_S_MAX, checked_node
+from dynafs.wire.messages.message import Question
+from dynafs.wire.messages.operations import (
+    ControlJob,
+    ReadActivity,
+    ReadAudit,
+    ReadJobs,
+    ReadKeyUses,
+    Report,
+    decode_report,
+)
+
+T = TypeVar("T")
+
+#: Keys whose last use a node keeps.
+USED_KEYS_MAX = 10_000
+
+
+class ActivitySurvey:
+    """Collects the activity of all nodes. log: that of this one."""
+
+    def __init__(self, cluster: Cluster, log: ActivityLog) -> None:
+        self._cluster, self.log = cluster, log
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Answer peers that ask for this node's activity."""
+        dispatcher.register(ReadActivity, lambda *_: _report(self.log.report()))
+
+    async def ask(self) -> Activity:
+        """Return the activity of all nodes, or why one did not answer."""
+        return Activity(INTERVAL_S, *await _ask_all(self._cluster, ReadActivity(), NodeActivity))
+
+
+class AuditSurvey:
+    """Collects the latest entries of all audit logs. latest: those of this node."""
+
+    def __init__(self, cluster: Cluster, latest: RecentEntries) -> None:
+        self._cluster, self.latest = cluster, latest
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Answer peers that ask for this node's entries."""
+        dispatcher.register(ReadAudit, lambda *_: _report(self.latest.all()))
+
+    async def ask(self) -> AuditEntries:
+        """Return the latest entries of all nodes."""
+        found, silent = await _ask_all(self._cluster, ReadAudit(), list[AuditEntry])
+        entries = sorted(chain.from_iterable(found.values()), key=lambda one: one.time, reverse=True)
+        return AuditEntries(entries[:ENTRIES_MAX], silent)
+
+
+class KeyUsage:
+    """Notes when access keys are used, and collects that from all nodes."""
+
+    def __init__(self, cluster: Cluster, clock: Clock) -> None:
+        self._cluster, self._clock, self._since_ms = cluster, clock, clock.wall_ms()
+        #: {key id: wall-clock milliseconds}, the latest last
+        self._last_ms: dict[str, int] = {}
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Answer peers that ask for the uses at this node."""
+        dispatcher.register(ReadKeyUses, lambda *_: _report(KeyUses(self._since_ms, self._last_ms)))
+
+    def note(self, key_id: str) -> None:
+        """Note that a key exists and is used now."""
+        self._last_ms.pop(key_id, None)
+        self._last_ms[key_id] = self._clock.wall_ms()
+        if len(self._last_ms) > USED_KEYS_MAX:
+            del self._last_ms[next(iter(self._last_ms))]
+
+    async def ask(self) -> KeyUses:
+        """Return the last uses at all nodes that answer."""
+        found, _ = await _ask_all(self._cluster, ReadKeyUses(), KeyUses)
+        last_ms: dict[str, int] = {}
+        for one in found.values():
+            for key_id, used_ms in one.last_unix_ms.items():
+                last_ms[key_id] = max(used_ms, last_ms.get(key_id, 0))
+        return KeyUses(max((one.since_unix_ms for one in found.values()), default=self._since_ms), last_ms)
+
+
+class NodeJobs:
+    """Shows and controls the background jobs of any node."""
+
+    def __init__(self, cluster: Cluster, jobs: JobRegistry, pauses: Pauses) -> None:
+        self._cluster, self._jobs, self._pauses = cluster, jobs, pauses
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Answer peers that ask for this node's jobs, or pass on an operator's order."""
+        dispatcher.register(ReadJobs, lambda *_: _report(self._statuses()))
+        dispatcher.register(ControlJob, lambda _, request, _body: self._serve(request))
+
+    async def _serve(self, order: ControlJob) -> Answer[Report]:
+        return _report(await self._carry_out(order))
+
+    def _statuses(self) -> Jobs:
+        return Jobs(self._cluster.me, self._jobs.statuses())
+
+    async def statuses(self, node: str) -> Jobs:
+        """Return the jobs of a node, of this one if `node` is empty. Raises NotFound, PeerError."""
+        if node in ("", self._cluster.me):
+            return self._statuses()
+        check_known(self._cluster, node)
+        return decode_report((await self._cluster.call(node, ReadJobs())).body, Jobs)
+
+    async def control(self, node: str, order: ControlJob) -> JobStatus:
+        """Carry out an order at a node, at this one if `node` is empty; return the job's status. Raises NotFound,
+        PeerError."""
+        if node in ("", self._cluster.me):
+            return await self._carry_out(order)
+        # All nodes have the same jobs: what is wrong with an order shows here.
+        self._job(order)
+        check_known(self._cluster, node)
+        return decode_report((await self._cluster.call(node, order)).body, JobStatus)
+
+    async def _carry_out(self, order: ControlJob) -> JobStatus:
+        job = self._job(order)
+        match order.action:
+            case "pause" if order.name in EXPIRING_JOBS:
+                await self._pauses.order(order.name, is_paused=True)
+            case "resume" if order.name in EXPIRING_JOBS:
+                await self._pauses.order(order.name, is_paused=False)
+                job.run_soon(self._pauses.hold_s)
+            case "start":
+                if self._pauses.is_paused(order.name):
+                    await self._pauses.order(order.name, is_paused=False)
+                job.run_now()
+            case "pause":
+                job.pause()
+            case "resume":
+                job.resume()
+            case "limit":
+                if order.bytes_per_s_max > BYTES_PER_S_MAX:
+                    raise RequestInvalid("bytes_per_s_max", f"use 0 to {BYTES_PER_S_MAX}")
+                job.limit(order.bytes_per_s_max or None)
+            case _:
+                raise RequestInvalid("action", "use start, pause, resume or limit")
+        return job.status
+
+    def _job(self, order: ControlJob) -> Job:
+        job = self._jobs.by_name.get(order.name)
+        if job is None:
+            raise NotFound("job", order.name[:200])
+        if order.action == "limit" and job.status.bytes_per_s_max is None:
+            raise NotFound("job with a rate limit", order.name[:200])
+        return job
+
+
+async def _ask_all(cluster: Cluster, request: Question[Report], kind: type[T]) -> tuple[dict[str, T], dict[str, str]]:
+    """Return the reports of all nodes, and {node: code of why it did not answer}."""
+    asked = await cluster.ask_all(cluster.view.nodes, request, tolerates_bugs=True)
+    return {node: decode_report(answer.body, kind) for node, answer in asked.replies.items()}, asked.codes
+
+
+def _report(value: object) -> Answer[Report]:
+    return Answer(Report(), msgspec.msgpack.encode(value))
+
+
+def check_known(cluster: Cluster, node: str) -> None:
+    """Raise NotFound for a node outside the ring."""
+    known = sorted(cluster.view.nodes)
+    if node not in known:
+        raise NotFound("node", f"{checked_node(node)}; the ring has {', '.join(known)}")

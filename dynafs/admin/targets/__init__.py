@@ -1,0 +1,1 @@
+"""The webhooks that receive events, as operators see and test them."""

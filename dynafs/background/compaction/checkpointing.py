@@ -1,0 +1,209 @@
+"""The job that takes checkpoints of the index while no other node has its records."""
+
+import asyncio
+from concurrent.futures import ThreadPoolExecutor
+
+from dynafs.background.repair.job_runs import POLL_S, check_not_paused, run_to_end
+from dynafs.errors import StoreError, StoreFull
+from dynafs.jobs.job import Job, JobRegistry
+from dynafs.membership import RingRegister
+from dynafs.observe import metrics
+from dynafs.observe.events import get_logger
+from dynafs.observe.failures import LASTING, NODE, count_failure, end_failures
+from dynafs.ports import Clock, Store
+from dynafs.ports.progress import Position
+from dynafs.ring.transition import RingState
+from dynafs.storage.checkpoints import CheckpointWriter
+
+log = get_logger()
+
+#: Fastest copying and verifying, and the same when the previous checkpoint holds space that is needed.
+RATE_BYTES_PER_S_MAX, HURRIED_BYTES_PER_S_MAX = 32 << 20, 1 << 30
+#: A new checkpoint reads the whole index. It is taken early for this share of dead bytes in the previous one: always,
+#: and on request or above the soft mark.
+DEAD_SHARE, URGENT_DEAD_SHARE = 0.25, 0.01
+#: Fewer dead bytes wait for the next regular checkpoint, except on request.
+DEAD_BYTES_MIN = 1 << 20
+#: Delay of the first checkpoint.
+FIRST_AFTER_S = 60.0
+_WORK = "take a checkpoint of its index"
+
+
+class _GaveWay(Exception):
+    """Ends a checkpoint in favour of compaction."""
+
+
+class Checkpointer:
+    """Schedules the checkpoints of one node."""
+
+    def __init__(self, writer: CheckpointWriter, register: RingRegister, store: Store, clock: Clock) -> None:
+        self._writer, self._register, self._store, self._clock = writer, register, store, clock
+        self._progress = store.progress
+        self._interval_s = 0.0
+        #: of the disk when the last checkpoint of this run began
+        self._position: Position | None = None
+        #: size of the latest checkpoint if it is renewed regularly, and the dead bytes that have left the index since
+        self._size_bytes = self._dropped_bytes = 0
+        self._is_taking = self._must_give_way = self._is_hurried = self._lacks_room = False
+        #: how often `renew` was called: in all, before the last run that has ended, and before the last good one
+        self._renewals = self._tried_renewals = self._done_renewals = 0
+
+    def schedule(self, jobs: JobRegistry, interval_s: float) -> None:
+        """Add the job if the node needs it. interval_s: 0 to run only on request."""
+        if self._register.state.ring.n > 1:
+            self._writer.remove_all()
+            return
+        self._interval_s = interval_s
+        self._job = jobs.add(
+            "checkpoint", self._run, interval_s or None, RATE_BYTES_PER_S_MAX, within_s=interval_s or None
+        )
+        self._register.observe(self._on_ring)
+        if not interval_s:
+            return
+        due_s = FIRST_AFTER_S
+        if (latest := self._writer.latest()) is not None:
+            metrics.index_checkpoint.set(latest.taken_ms / 1000)
+            # Frequent restarts must not postpone it for ever.
+            due_s = interval_s - (self._clock.wall_ms() - latest.taken_ms) / 1000
+            self._size_bytes = self._writer.size_bytes()
+            if self._size_bytes and self._writer.shared_tables():
+                due_s = 0
+        self._job.run_soon(min(due_s, interval_s))
+
+    def renew(self) -> None:
+        """Replace the regular checkpoint at once, because chunks that it lists are about to be removed."""
+        if self._interval_s and (self._size_bytes or self._is_taking):
+            self._renewals += 1
+            self._job.run_soon()
+
+    @property
+    def is_renewing(self) -> bool:
+        """Whether the first attempt at that is under way. If it fails, each compaction is followed by another."""
+        return self._tried_renewals < self._renewals and not self._job.status.is_paused
+
+    @property
+    def _is_outdated(self) -> bool:
+        return self._done_renewals < self._renewals
+
+    async def give_way(self) -> None:
+        """See `IndexCopy`. Raises StoreFailed if the job is paused halfway."""
+        self._must_give_way = True
+        try:
+            while self._is_taking:
+                check_not_paused(self._job)
+                await asyncio.sleep(POLL_S)
+        finally:
+            self._must_give_way = False
+
+    async def follow(self, job: Job, dead_bytes: int) -> int:
+        """See `IndexCopy`."""
+        self._dropped_bytes += dead_bytes
+        if self._is_outdated:
+            self._job.run_soon()
+        before_bytes, is_filling = self._size_bytes, bool(self._store.reached_mark())
+        excess_bytes = before_bytes - self._store.index_size_bytes()
+        # One that would not shrink may not fit, and frees nothing.
+        dead_bytes = max(excess_bytes, self._dropped_bytes) if job.is_requested and not is_filling else excess_bytes
+        share_min = URGENT_DEAD_SHARE if job.is_requested or is_filling else DEAD_SHARE
+        if not before_bytes or dead_bytes < max(share_min * before_bytes, 0 if job.is_requested else DEAD_BYTES_MIN):
+            if self._lacks_room and self._interval_s and not is_filling:
+                self._job.run_soon(FIRST_AFTER_S)
+            return 0
+        self._is_hurried = job.is_requested or is_filling
+        if not job.is_requested:
+            self._job.run_soon()
+            return 0
+        try:
+            await self._renew_for(job)
+        except StoreError:
+            if excess_bytes >= DEAD_BYTES_MIN:
+                raise
+        return max(before_bytes - self._size_bytes, 0)
+
+    async def _renew_for(self, job: Job) -> None:
+        """Take a checkpoint now, and show its progress in another job too."""
+
+        def show() -> None:
+            job.progress.advance(max((self._job.status.progress or 0) - (job.status.progress or 0), 0))
+
+        await self.give_way()
+        job.progress.begin("checkpoint", 1)
+        await run_to_end(self._job, show)
+
+    def _on_ring(self, before: RingState, state: RingState) -> None:
+        if before.ring != state.ring and (self._interval_s or state.ring.n > 1):
+            self._job.run_soon()
+
+    async def _run(self, job: Job) -> None:
+        if self._register.state.ring.n > 1:
+            await asyncio.to_thread(self._writer.remove_all)
+            metrics.index_checkpoint.set(0)
+            self._size_bytes, self._lacks_room = 0, False
+            return
+        if self._progress.doubt is not None:
+            # A loss must start its new generation first, or the good checkpoint would be replaced.
+            job.run_soon(FIRST_AFTER_S)
+            return
+        self._is_taking, self._lacks_room = True, False
+        renewals = self._renewals
+        try:
+            self._progress.check_in_place()
+            if job.is_requested or not await self._is_current():
+                await self._take(job)
+            else:
+                # An alert on the age of the checkpoint must not fire on an idle node.
+                metrics.index_checkpoint.set(self._clock.wall_ms() / 1000)
+            end_failures(_WORK)
+            self._done_renewals = renewals
+        except _GaveWay:
+            job.run_soon(FIRST_AFTER_S)
+            raise StoreFull("the checkpoint is postponed while compaction frees space", mark="hard") from None
+        except StoreError as error:
+            self._lacks_room = isinstance(error, StoreFull) and bool(self._store.reached_mark())
+            log.warning("checkpoint.failed", error=error.message)
+            # The job's own count would take hours, and leaves out a lack of space.
+            cure = f"remove the cause, then run `dynafs jobs --node {NODE} --start checkpoint`"
+            count_failure(_WORK, error.message, LASTING, cure)
+            raise
+        finally:
+            self._is_taking, self._tried_renewals = False, renewals
+            if self._interval_s:
+                job.run_soon(self._interval_s)
+
+    async def _is_current(self) -> bool:
+        """Return whether the last checkpoint has every change."""
+        is_unchanged = self._position is not None and self._position == self._progress.position
+        return is_unchanged and not self._progress.has_changed and bool(await asyncio.to_thread(self._writer.latest))
+
+    async def _take(self, job: Job) -> None:
+        loop, now_ms = asyncio.get_running_loop(), self._clock.wall_ms()
+        position, self._position = self._progress.position, None
+        steps, dropped_bytes = self._writer.take(now_ms, is_urgent=self._is_outdated), self._dropped_bytes
+        # It is copied, except for the tables of the previous checkpoint, and then verified.
+        job.progress.begin("index", 2 * self._store.index_size_bytes())
+        # One thread, so that the cleanup after a cancellation waits for the running step.
+        with ThreadPoolExecutor(1, thread_name_prefix="checkpoint") as thread:
+            try:
+                while size_bytes := await loop.run_in_executor(thread, lambda: next(steps, 0)):
+                    job.progress.advance(size_bytes)
+                    if not self._writer.is_separating:
+                        await self._step(job, size_bytes)
+            finally:
+                await loop.run_in_executor(thread, steps.close)
+        self._position, self._is_hurried = position, False
+        self._dropped_bytes -= dropped_bytes
+        if self._interval_s:
+            self._size_bytes = await asyncio.to_thread(self._writer.size_bytes)
+            if self._dropped_bytes >= max(DEAD_SHARE * self._size_bytes, DEAD_BYTES_MIN):
+                # Compaction has shrunk the index meanwhile, as it does right after a ring change.
+                self._position = None
+                job.run_soon()
+        metrics.index_checkpoint.set(now_ms / 1000)
+        log.info("checkpoint.taken")
+
+    async def _step(self, job: Job, size_bytes: int) -> None:
+        if self._must_give_way:
+            raise _GaveWay
+        if is_hurried := self._is_hurried or self._is_outdated:
+            job.note_repair()
+        await job.step(job.pace_s(size_bytes, HURRIED_BYTES_PER_S_MAX if is_hurried else RATE_BYTES_PER_S_MAX))

@@ -1,0 +1,292 @@
+"""Compaction: frees the dead space in segments and in the index, and compresses chunks.
+
+Rule: a segment, or a slice of the index, is rewritten when half of it is dead. Deletes start that within a minute.
+Above the soft mark and on demand, space matters more than write amplification: the emptiest are rewritten even if they
+are mostly live. A run chooses anew after each turn, so a cheap gain never waits for days behind expensive ones.
+
+Freeing follows what clients delete, so the budget of routine work does not hold it back, and with a backlog neither
+does its own rate. It still gives way to slow requests, and keeps to an operator's limit.
+
+With compression, chunks are compressed as they move, and a segment is also rewritten if a sample shows that this saves
+a quarter of it. The open segment is included once no new chunk arrives. What it held joins the other moved chunks, so
+pauses leave no small files behind, and nothing is compressed twice.
+
+A conversion or a ring change is meant to make room, but may leave a segment mostly live. So compaction owes the bytes
+that conversion and handoff have dropped, and rewrites the emptiest segments until as many are freed. Handoff thins out
+all segments evenly, so this waits until it is done; else each would be rewritten many times.
+
+The store keeps count of what each segment holds, so a run reads only the segments that it samples or rewrites.
+
+Alternatives: compressing during a PUT would double its processor time at every owner.
+"""
+
+import asyncio
+import math
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import TypeVar
+
+from dynafs.background.compaction.index_compaction import IndexCompactor
+from dynafs.background.compaction.segment_rewriter import SegmentRewriter, may_compress
+from dynafs.background.compaction.segment_usage import segment_usage
+from dynafs.background.repair.job_runs import run_to_end
+from dynafs.errors import DynafsError, StoreError
+from dynafs.jobs.job import Job, JobRegistry
+from dynafs.observe import metrics
+from dynafs.ports import SegmentUsage, Store
+
+T = TypeVar("T")
+
+#: Smallest open segment that is closed early to be rewritten, except on demand.
+CLOSE_SIZE_BYTES_MIN = 1 << 20
+#: Fastest rewriting: a fraction of what disks and hashing can do. In a hurry, they are the limit.
+RATE_BYTES_PER_S_MAX, HURRIED_BYTES_PER_S_MAX = 64 << 20, 1 << 30
+#: Dead bytes to free from which a run is in a hurry.
+HURRY_FROM_BYTES = 256 << 20
+#: Dead share from which a segment is rewritten: always, for owed bytes, and above the soft mark or on demand.
+DEAD_SHARE, OWED_DEAD_SHARE, URGENT_DEAD_SHARE = 0.5, 0.05, 0.02
+#: The same for a slice of the index: once per interval or for owed bytes, and on request or above the hard mark.
+THOROUGH_INDEX_SHARE, URGENT_INDEX_SHARE = 0.1, 0.005
+#: Bytes that conversion and handoff have dropped and that are not freed yet.
+OWED_FACT = "compaction_owed"
+#: Pause between runs while owed bytes wait for handoff.
+OWED_PAUSE_S = 2.0
+#: Time for segments, and then for the index, before a run chooses anew.
+TURN_S = 20.0
+#: Time after which compression continues in a new run, so that dead space does not wait for days behind old data.
+COMPRESSION_TURN_S = 60.0
+#: Longest time from a start, or from a delete, to a run; and the same on a full disk.
+SOON_S, FULL_SOON_S = 60.0, 2.0
+
+
+class Compactor:
+    """Frees the dead space of one node, and compresses its chunks."""
+
+    def __init__(
+        self, store: Store, jobs: JobRegistry, interval_s: float, is_dropping: Callable[[], bool] = lambda: False
+    ) -> None:
+        """is_dropping: returns whether handoff is about to drop more."""
+        self._store, self._interval_s, self._is_dropping = store, interval_s, is_dropping
+        self.job = jobs.add(
+            "compaction", self._compact, interval_s, RATE_BYTES_PER_S_MAX, within_s=interval_s, frees_space=True
+        )
+        self.index = IndexCompactor(store, self.job, self._step)
+        self._segments = SegmentRewriter(store, self.job, self._step)
+        self._owed_bytes = int.from_bytes(store.fact(OWED_FACT) or b"")
+        #: callers that wait in `free_now`
+        self._demands = 0
+        #: of the current run
+        self._is_freeing = self._is_hurried = self._is_thorough = self._began_full = False
+        #: when the last thorough run began
+        self._thorough_s = -math.inf
+        self.job.run_soon(0 if self._owed_bytes else SOON_S)
+        store.watch_dead(self._run_soon)
+        if store.is_compressing:
+            store.watch_segments(self.job.run_soon, CLOSE_SIZE_BYTES_MIN)
+
+    @property
+    def dead_bytes(self) -> int | None:
+        """The dead space in all segments now, None until the chunks are counted after a start."""
+        dead = self._store.dead_segments()
+        return None if dead is None else sum(dead_bytes for dead_bytes, _ in dead.values())
+
+    @property
+    def backlog_bytes(self) -> int:
+        """What any run would free now, in segments and in the index."""
+        dead = self._store.dead_segments() or {}
+        due = {number for number, (dead_bytes, size_bytes) in dead.items() if dead_bytes >= DEAD_SHARE * size_bytes}
+        with suppress(StoreError):
+            due -= self._store.pinned_segments()
+        return sum(dead[number][0] for number in due) + self._store.dead_index_bytes(DEAD_SHARE)
+
+    async def free_now(self) -> int:
+        """Free the dead space even in mostly live and open segments, in the index and in the checkpoint. Return about
+        how many bytes that gave back. Raises StoreFailed with the cause if the job fails or is paused."""
+        before_bytes = self._freed_bytes
+        self._demands += 1
+        try:
+            await run_to_end(self.job)
+        finally:
+            self._demands -= 1
+        return self._freed_bytes - before_bytes
+
+    @property
+    def _freed_bytes(self) -> int:
+        return self._segments.freed_bytes + self.index.freed_bytes
+
+    async def free_soon(self, size_bytes: int) -> None:
+        """Free this much that has just become dead, even in segments that are mostly live. Raises StoreError."""
+        self.job.run_soon()
+        await self._add_owed(size_bytes)
+
+    @property
+    def owed_bytes(self) -> int:
+        """About how much is yet to be freed for conversion and handoff."""
+        if not self._owed_bytes or (dead_bytes := self.dead_bytes) is None:
+            return self._owed_bytes
+        return min(self._owed_bytes, dead_bytes + self._store.dead_index_bytes())
+
+    def _owed_now(self) -> int:
+        """Return the owed bytes that this run frees, and request another run if they wait."""
+        if not self._owed_bytes or not self._is_dropping():
+            return self._owed_bytes
+        self.job.run_soon(OWED_PAUSE_S)
+        return 0
+
+    async def _add_owed(self, size_bytes: int) -> None:
+        self._owed_bytes += size_bytes
+        await self._store.put_fact(OWED_FACT, self._owed_bytes.to_bytes(8))
+
+    def _run_soon(self) -> None:
+        self.job.run_soon(FULL_SOON_S if self._store.is_full() else SOON_S)
+
+    async def _step(self, size_bytes: int) -> None:
+        if self._is_freeing:
+            self.job.note_repair()
+        bytes_per_s = HURRIED_BYTES_PER_S_MAX if self._is_hurried else RATE_BYTES_PER_S_MAX
+        await self.job.step(self.job.pace_s(size_bytes, bytes_per_s))
+
+    async def _compact(self, job: Job) -> None:
+        now_s = asyncio.get_running_loop().time()
+        # Half, because the interval is jittered.
+        self._is_thorough = job.is_requested or now_s - self._thorough_s >= self._interval_s / 2
+        self._is_freeing, self._began_full = True, self._store.is_full()
+        try:
+            usages = await self._free()
+            if self._is_thorough:
+                self._thorough_s = now_s
+                await self._noting(self.index.compact_spare())
+        finally:
+            self._is_freeing = self._is_hurried = False
+            metrics.dead_bytes.set(self.dead_bytes or 0)
+        await self._noting(self.index.update_copy())
+        if job.has_error and self._store.reached_mark():
+            # What was freed in one place may be the room that another has lacked.
+            job.run_soon(SOON_S)
+        if self._store.is_compressing:
+            await self._compress_some(job, usages)
+
+    async def _free(self) -> list[SegmentUsage]:
+        """Free dead space in turns, until what was due at first is done. Return the segments that are left."""
+        store, owed_bytes = self._store, self._owed_now()
+        usages = await segment_usage(store, self.job)
+        owed = self._choose_owed(usages, owed_bytes)
+        due = self._choose(usages, owed)
+        index_bytes = store.dead_index_bytes(self._index_share())
+        due_bytes = index_bytes + sum(one.dead_bytes for one in due)
+        self.job.progress.begin("space", due_bytes)
+        first_due, is_index_done = {one.number for one in due}, False
+        removed: dict[int, bool] = {}
+        while True:
+            self._is_hurried = due_bytes >= HURRY_FROM_BYTES or self._needs_room or bool(self._demands)
+            await self._reclaim_some(due, owed, removed)
+            turn = self.index.compact(self._index_share(), TURN_S)
+            is_index_done = await self._noting(turn) is not False or is_index_done
+            if is_index_done and all(one.number in removed for one in due if one.number in first_due):
+                break
+            usages = await segment_usage(store, self.job)
+            due = [one for one in self._choose(usages, owed) if one.number not in removed]
+        self.job.progress.end()
+        if owed_bytes and all(map(removed.get, owed)):
+            await self._add_owed(-owed_bytes)
+        return [one for one in usages if not removed.get(one.number)]
+
+    @property
+    def _needs_room(self) -> bool:
+        """Whether the disk is full, or not yet below the soft mark again: the next upload would fill it anew."""
+        return self._store.is_full() or (self._began_full and bool(self._store.reached_mark()))
+
+    @property
+    def _is_urgent(self) -> bool:
+        """Whether mostly live segments are rewritten. After each delete, that would multiply the writes by fifty."""
+        return bool(self._demands or self._needs_room or (self._is_thorough and self._store.reached_mark()))
+
+    def _index_share(self) -> float:
+        if self.job.is_requested or self._needs_room:
+            return URGENT_INDEX_SHARE
+        return THOROUGH_INDEX_SHARE if self._is_thorough or self._owed_now() else DEAD_SHARE
+
+    def _choose(self, usages: list[SegmentUsage], owed: set[int]) -> list[SegmentUsage]:
+        """Return the segments with dead space to free, the emptiest first."""
+        is_urgent = self._is_urgent
+
+        def is_due(usage: SegmentUsage) -> bool:
+            is_worth_it = self._looks_mostly_dead(usage) or (is_urgent and _dead_share(usage) >= URGENT_DEAD_SHARE)
+            return usage.number in owed or (is_worth_it and bool(self._demands or _may_close(usage)))
+
+        return sorted(self._unpinned(list(filter(is_due, usages))), key=_dead_share, reverse=True)
+
+    def _looks_mostly_dead(self, usage: SegmentUsage) -> bool:
+        return _dead_share(usage) >= DEAD_SHARE
+
+    def _choose_owed(self, usages: list[SegmentUsage], size_bytes: int) -> set[int]:
+        """Return the emptiest segments that free this much, as far as they are worth a rewrite."""
+        chosen = set()
+        worthwhile = [one for one in usages if size_bytes and one.dead_bytes > OWED_DEAD_SHARE * one.size_bytes]
+        for usage in sorted(self._unpinned(worthwhile), key=_dead_share, reverse=True):
+            if size_bytes > 0:
+                chosen.add(usage.number)
+                size_bytes -= usage.size_bytes - usage.stored_bytes
+        return chosen
+
+    def _unpinned(self, usages: list[SegmentUsage]) -> list[SegmentUsage]:
+        pinned = self._store.pinned_segments() if usages else set()
+        return [one for one in usages if one.number not in pinned]
+
+    async def _reclaim_some(self, due: list[SegmentUsage], owed: set[int], removed: dict[int, bool]) -> None:
+        """Work through these segments for one turn, and note for each whether it was removed."""
+        loop = asyncio.get_running_loop()
+        until_s = loop.time() + TURN_S
+        for usage in due:
+            if usage.is_open:
+                # Before any chunk is moved into it.
+                await self._store.close_segment(usage.number)
+        for usage in due:
+            removed[usage.number] = bool(await self._noting(self._reclaim(usage, is_owed=usage.number in owed)))
+            self.job.progress.advance(usage.dead_bytes)
+            if loop.time() > until_s:
+                return
+
+    async def _reclaim(self, usage: SegmentUsage, *, is_owed: bool) -> bool:
+        if is_owed:
+            return await self._segments.reclaim(usage, 0.0)
+        # With a second name, the old file stays, and the copy of its chunks would only take more space.
+        is_urgent = self._is_urgent and not await self._store.is_segment_shared(usage.number)
+        if is_urgent or self._looks_mostly_dead(usage):
+            return await self._segments.reclaim(usage, URGENT_DEAD_SHARE if is_urgent else DEAD_SHARE)
+        return False
+
+    async def _compress_some(self, job: Job, usages: list[SegmentUsage]) -> None:
+        """Work through the segments that may compress well for one turn, and request another run for the rest."""
+        loop = asyncio.get_running_loop()
+        until_s = loop.time() + COMPRESSION_TURN_S
+        promising = self._unpinned(
+            [one for one in usages if may_compress(one) and _may_close(one) and (job.is_requested or not one.is_busy)]
+        )
+        job.progress.begin("segments", len(promising))
+        for usage in promising:
+            if self._store.reached_mark() == "reserve":
+                return
+            if self._demands:
+                job.run_soon(SOON_S)
+                return
+            if await self._noting(self._segments.compress(usage)) and loop.time() > until_s:
+                job.run_soon()
+                return
+            job.progress.advance(1)
+
+    async def _noting(self, work: Awaitable[T]) -> T | None:
+        """Return the result of a part of the work, None if it fails: the others may still succeed."""
+        try:
+            return await work
+        except DynafsError as error:
+            self.job.note(error)
+            return None
+
+
+def _dead_share(usage: SegmentUsage) -> float:
+    return usage.dead_bytes / usage.size_bytes if usage.size_bytes else 1.0
+
+
+def _may_close(usage: SegmentUsage) -> bool:
+    return not usage.is_open or usage.size_bytes >= CLOSE_SIZE_BYTES_MIN

@@ -1,0 +1,82 @@
+"""The backlog: the pieces on one node that do not have the form that the ring asks for, in the order of its segments.
+
+In the order of ids, no segment would be half dead before half of all data had both forms.
+"""
+
+from collections.abc import AsyncIterator, Callable
+from itertools import groupby
+
+import msgspec
+
+from dynafs.background.repair.disk_order import DiskOrder
+from dynafs.errors import StoreFull
+from dynafs.jobs.job import Job
+from dynafs.ports import Store, StoredChunk
+from dynafs.ring.fragments import is_codable, is_fragment, is_smaller_whole
+from dynafs.ring.view import RingView
+
+#: Pieces that are worked on before the run may give up.
+BACKLOG_MAX = 4096
+#: {segment: offset up to which all whole copies compress too well}, so that they are not read in every run.
+EXAMINED_FACT = "conversion_examined"
+
+
+class Backlog:
+    """What one run has to convert. It shows the size as the total of the job's progress."""
+
+    def __init__(self, job: Job, store: Store, view: RingView) -> None:
+        self._job, self._store, self._view = job, store, view
+        #: what arrives later is left to the next run
+        self._sizes = store.segment_sizes()
+        self._examined = self._stored_marks() if store.is_compressing and not job.is_requested else {}
+        self._unsettled: set[int] = set()
+        self._order = DiskOrder(job, store)
+        self.size_bytes = 0
+
+    def close(self) -> None:
+        """Free the list."""
+        self._order.close()
+
+    def _stored_marks(self) -> dict[int, int]:
+        try:
+            marks = msgspec.msgpack.decode(self._store.fact(EXAMINED_FACT) or b"", type=dict[int, int])
+        except msgspec.DecodeError:
+            return {}
+        return {segment: offset for segment, offset in marks.items() if segment in self._sizes}
+
+    async def by_segment(self, is_up: Callable[[str], bool]) -> AsyncIterator[list[StoredChunk]]:
+        """Yield the pieces of one segment after another, some in parts. Raises StoreError."""
+        async for left_out in self._order.collect(self._is_due):
+            self._unsettled.update(one.segment for one in left_out)
+            self._job.note(StoreFull("the disk has no space for the whole list of chunks to convert"))
+        self.size_bytes = self._order.size_bytes
+        self._job.progress.begin("copies" if self._view.is_coding else "fragments", self.size_bytes)
+        while pieces := await self._order.take(BACKLOG_MAX):
+            before_bytes = self.size_bytes
+            for _, some in groupby(pieces, key=lambda one: one.segment):
+                yield list(some)
+            if self.size_bytes == before_bytes and not all(
+                is_up(node) or node in self._view.ring.vacated for node in self._view.nodes
+            ):
+                # The rest most likely waits for the same node.
+                return
+
+    def _is_due(self, piece: StoredChunk) -> bool:
+        if not self._view.is_coding:
+            return is_fragment(piece.chunk_id)
+        return (
+            is_codable(piece.size_bytes)
+            and not is_fragment(piece.chunk_id)
+            and not is_smaller_whole(piece.size_bytes, piece.stored_bytes, self._view.n)
+            and self._examined.get(piece.segment, 0) < piece.offset < self._sizes.get(piece.segment, 0)
+        )
+
+    def note_unsettled(self, segment: int) -> None:
+        """Note that a segment has pieces for the next run."""
+        self._unsettled.add(segment)
+
+    async def note_examined(self, last: StoredChunk) -> None:
+        """Note that the whole copies in a segment up to this one are to stay, unless some are unsettled."""
+        if last.segment not in self._unsettled:
+            self._examined[last.segment] = last.offset
+            await self._store.put_fact(EXAMINED_FACT, msgspec.msgpack.encode(self._examined))

@@ -1,0 +1,187 @@
+"""The conversion of one local piece: a whole copy into a stripe, or a fragment into whole copies."""
+
+import asyncio
+from collections.abc import AsyncGenerator, Mapping, Sequence
+from contextlib import aclosing, suppress
+from enum import Enum, auto
+from functools import partial
+
+from dynafs.background.repair.cold_rows import load_rows
+from dynafs.background.repair.rescue import RescueGuard
+from dynafs.background.repair.transfer import Transfers
+from dynafs.background.repair.verification import verified_hash
+from dynafs.coordinator.chunk_reads import ChunkBytes
+from dynafs.coordinator.copies import send_copy
+from dynafs.coordinator.stripes.presence import Presence, ask_places
+from dynafs.coordinator.stripes.write import stays_whole
+from dynafs.errors import ChunkUnavailable, PeerError, PeerUnreachable, StoreError, StoreFull
+from dynafs.jobs.tasks import gather_bounded
+from dynafs.membership.cluster import Cluster
+from dynafs.observe import metrics
+from dynafs.ports import Reference, Store, StoredChunk
+from dynafs.ring.fragments import Place, fragment_id, is_fragment
+from dynafs.ring.view import RingView
+from dynafs.wire.erasure import encode_proven
+from dynafs.wire.fragments import TRAILER_SIZE_BYTES, origin_of
+from dynafs.wire.messages.chunks import StoreChunk
+from dynafs.wire.messages.references import ConfirmReferences, ReleaseReferences
+from dynafs.wire.segments import chunk_id_of
+
+#: References of one piece that are handed over in one round.
+PAGE_REFERENCES = 16
+
+
+class Outcome(Enum):
+    """What became of a piece. PENDING: a reference is new, or waits for collection."""
+
+    CONVERTED = auto()
+    COMPRESSIBLE = auto()
+    PENDING = auto()
+
+
+class PieceConverter:
+    """Converts the pieces of one node, by a stable ring."""
+
+    def __init__(self, cluster: Cluster, store: Store, transfers: Transfers, rescue: RescueGuard) -> None:
+        self._cluster, self._store, self._transfers, self._rescue = cluster, store, transfers, rescue
+
+    async def convert(self, view: RingView, piece: StoredChunk) -> Outcome:
+        """Hand a piece's references over to the other form; the piece goes with its last one. Raises DynafsError."""
+        assert view.is_stable, "the places of a piece may still change"
+        if (live := await self._live_reference(piece.chunk_id)) is not None:
+            if not (places := await self._establish(view, await self._chunk_id(piece), live)):
+                return Outcome.COMPRESSIBLE
+            await self._pass_on_release(places, live)
+            # One verification of the copies serves all of this node's fragments of a stripe.
+            slots = [] if view.is_coding else view.slots(piece.chunk_id)
+            for own_id in dict.fromkeys([piece.chunk_id, *(one for node, one in slots if node == self._cluster.me)]):
+                # Read only now: a reference that was renewed during a slow supply would not be dropped.
+                async for page in self._used_pages(own_id):
+                    await self._hand_over(view, places, page)
+        await load_rows(self._store.load_chunks, [piece.chunk_id])
+        return Outcome.CONVERTED if self._store.chunk_state(piece.chunk_id) == "missing" else Outcome.PENDING
+
+    async def _live_reference(self, piece_id: bytes) -> Reference | None:
+        async with aclosing(self._used_pages(piece_id)) as pages:
+            return next((one for one in await anext(pages, []) if not one.is_released), None)
+
+    async def _used_pages(self, piece_id: bytes) -> AsyncGenerator[list[Reference], None]:
+        """Yield those pages of a piece's references that have a live one."""
+        after = b""
+        while page := await self._store.references_to([piece_id], PAGE_REFERENCES, after):
+            after = page[-1].upload_id
+            if not all(one.is_released for one in page):
+                yield page
+
+    async def _chunk_id(self, piece: StoredChunk) -> bytes:
+        piece_id, end = piece.chunk_id, piece.size_bytes
+        if not is_fragment(piece_id):
+            return piece_id
+        with suppress(StoreError):
+            return origin_of(await self._store.read_range(piece_id, end - TRAILER_SIZE_BYTES, end)).chunk_id
+        return origin_of(await self._transfers.chunks.read_without_repair(piece_id)).chunk_id
+
+    async def _establish(self, view: RingView, chunk_id: bytes, reference: Reference) -> Sequence[Place]:
+        """Return the places of the other form once each has read the right bytes; none if the chunk is to stay whole.
+        This may take any time: a disk that is lost afterwards is refilled with good pieces, or fails to confirm."""
+        places = view.slots(chunk_id) if view.is_coding else [Place(one, chunk_id) for one in view.owners(chunk_id)]
+        if down := [node for node, _ in places if not self._cluster.is_up(node)]:
+            raise PeerUnreachable(down[0], "the conversion waits for it")
+        await self._rescue.before_removal()
+        found = await self._confirm(view, places, reference)
+        if found.nearly_full:
+            node = min(found.nearly_full)
+            raise StoreFull(f"the conversion waits for space on {node}, which is near its hard mark", mark="hard")
+        bodies = await self._bodies(view, chunk_id, found, reference) if view.is_coding or found.lacking else {}
+        if bodies is None:
+            return ()
+        await self._supply(view, found.lacking, bodies, reference)
+        hashes = await self._transfers.compute(_hashes, bodies) if view.is_coding else {chunk_id: chunk_id}
+        if bad := await self._bad_among(places, hashes):
+            bodies = bodies or {chunk_id: await self._read(chunk_id, reference)}
+            await self._supply(view, bad, bodies, reference)
+            metrics.chunks_repaired.inc(len(bad))
+            if bad := await self._bad_among(bad, hashes):
+                raise PeerError(f"the conversion waits for node {bad[0].node}: it damages what it stores", bad[0].node)
+        return places
+
+    async def _bodies(
+        self, view: RingView, chunk_id: bytes, found: Presence, reference: Reference
+    ) -> Mapping[bytes, ChunkBytes] | None:
+        """Return {piece id: body} of the other form; None if the chunk is to stay whole."""
+        body = await self._read(chunk_id, reference)
+        if not view.is_coding:
+            return {chunk_id: body}
+        if not found.present and stays_whole(body, self._store, view.n):
+            return None
+        fragments = await self._transfers.compute(encode_proven, chunk_id, body)
+        return {fragment_id(chunk_id, slot): one for slot, one in enumerate(fragments)}
+
+    async def _read(self, chunk_id: bytes, reference: Reference) -> ChunkBytes:
+        try:
+            return await self._transfers.good_copy(chunk_id)
+        except ChunkUnavailable:
+            # Most likely the leftover of a failed write. Collection finds out.
+            await self._store.release_reference(reference.chunk_id, reference.upload_id, is_guess=True)
+            raise
+
+    async def _supply(
+        self, view: RingView, places: Sequence[Place], bodies: Mapping[bytes, ChunkBytes], reference: Reference
+    ) -> None:
+        """Store pieces. A node compares one that it has already, and replaces it if it differs."""
+        store = partial(StoreChunk, upload_id=reference.upload_id, key=reference.key, ring_version=view.version)
+        await asyncio.gather(*(send_copy(self._cluster, node, store(one), bodies[one]) for node, one in places))
+
+    async def _bad_among(self, places: Sequence[Place], hashes: Mapping[bytes, bytes]) -> list[Place]:
+        """Return the places that do not read the right bytes. hashes: {piece id: their hash}."""
+        found = await gather_bounded((verified_hash(self._cluster, one) for one in places), len(places))
+        return [one for one, actual in zip(places, found, strict=True) if actual != hashes[one.piece_id]]
+
+    async def _hand_over(self, view: RingView, places: Sequence[Place], references: Sequence[Reference]) -> None:
+        """Drop some references if all places confirm the live ones in time.
+
+        Released references are dropped with the live ones, or both forms would stay until collection. That cuts no
+        grace short: the other form has a newer reference, and no chunk is collected while a manifest lists it.
+        """
+        forms = {is_fragment(one.piece_id) for one in places}
+        assert all(forms == {not is_fragment(one.chunk_id)} for one in references), (
+            "only the other form replaces a piece"
+        )
+        began_s = self._cluster.loop.time()
+        rounds = await asyncio.gather(*(self._confirm(view, places, one) for one in references if not one.is_released))
+        assert rounds, "references would be dropped although no place has confirmed one"
+        # By a later ring, the other form may be on its way out.
+        if all(one.is_complete for one in rounds) and self._is_in_time(began_s) and self._cluster.view is view:
+            await asyncio.gather(*(self._drop(places, one) for one in references))
+
+    def _is_in_time(self, began_s: float) -> bool:
+        """Return False once a disk that has confirmed may have been lost and refilled without its piece."""
+        return self._cluster.loop.time() - began_s < self._cluster.limits.decided_s
+
+    async def _confirm(self, view: RingView, places: Sequence[Place], reference: Reference) -> Presence:
+        """Renew a reference wherever the piece is; as for an upload, which may indeed be in flight. Raises PeerError
+        unless all have answered."""
+        piece_id, upload_id, key, _ = reference
+        ask = partial(ConfirmReferences, upload_id=upload_id, key=key, is_upload=True, ring_version=view.version)
+        found = (await ask_places(self._cluster, {piece_id: places}, ask))[piece_id]
+        if found.failures:
+            node, code = min(found.failures.items())
+            raise PeerError(f"the conversion waits for node {node}: {code}", node)
+        return found
+
+    async def _drop(self, places: Sequence[Place], reference: Reference) -> None:
+        # This spares a reference that has changed: an upload may count on it.
+        await self._store.drop_reference(reference)
+        await self._pass_on_release(places, reference)
+
+    async def _pass_on_release(self, places: Sequence[Place], reference: Reference) -> None:
+        await load_rows(partial(self._store.load_chunks, upload_id=reference.upload_id), [reference.chunk_id])
+        left = self._store.reference(reference.chunk_id, reference.upload_id)
+        if left is not None and left.has_ended:
+            # The release may have reached the other form before its reference did.
+            calls = (self._cluster.call(node, ReleaseReferences(one, left.upload_id)) for node, one in places)
+            await asyncio.gather(*calls)
+
+
+def _hashes(bodies: Mapping[bytes, ChunkBytes]) -> dict[bytes, bytes]:
+    return {piece_id: chunk_id_of(body) for piece_id, body in bodies.items()}

@@ -1,0 +1,247 @@
+"""One node's pass over one bucket: finds what its rules make due, and deletes it in waves.
+
+The rules and the time are read again before each wave, and each delete is judged again by them. A pass sees only
+the clauses that are in force at that time, which is the one guard for rules that wait (`files.dated_rules`).
+"""
+
+import asyncio
+from collections import Counter
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
+from functools import partial
+from typing import NamedTuple
+
+from dynafs.auditing.own_deletes import (
+    EXPIRE_MARKER,
+    EXPIRE_OBJECT,
+    EXPIRE_UPLOAD,
+    EXPIRE_VERSION,
+    LIFECYCLE_KEY,
+    Expired,
+    OwnDeletes,
+)
+from dynafs.background.expiry.bookmark import Bookmark
+from dynafs.background.expiry.own_files import OwnFiles
+from dynafs.background.expiry.pace import Pace
+from dynafs.background.expiry.versions import Candidate, candidates, first_range, ranges_in
+from dynafs.catalog.bucket_settings import BucketSettings
+from dynafs.catalog.buckets import Buckets
+from dynafs.catalog.versions import VersionLister
+from dynafs.contents.files import FileReader
+from dynafs.coordinator.bulk.waves import Deletion, Waves
+from dynafs.coordinator.commit import Committer
+from dynafs.errors import DynafsError, NotFound
+from dynafs.events.announcer import Announcer, Cause, Commit
+from dynafs.events.event import Actor
+from dynafs.files import FileName, Version
+from dynafs.files.dated_rules import DatedRules
+from dynafs.files.lifecycle import NO_RULES, Due, Lifecycle
+from dynafs.files.name import UPLOADS_BUCKET
+from dynafs.files.notifications import DELETE
+from dynafs.files.write_condition import WriteCondition
+from dynafs.multipart.open_uploads import OpenUpload
+from dynafs.multipart.upload_sessions import UploadSessions
+from dynafs.observe import metrics
+from dynafs.observe.events import get_logger
+from dynafs.quorum import QuorumPolicy
+
+log = get_logger()
+
+GRACE_MS = 3_600_000
+#: Deletes that wait for a wave to fill, and the pages of the search for which they do.
+WAITING_MAX, WAITING_PAGES_MAX = 4096, 64
+#: An abort lists the parts at all nodes, and deletes them.
+UPLOAD_WEIGHT = 6
+#: The owners of this record check the clock.
+_CLOCK_KEY = FileName("", "clock").key
+_CAUSE = Cause(DELETE, Actor(LIFECYCLE_KEY))
+
+
+class PassServices(NamedTuple):
+    """What a pass uses. policy: quorum of the records of buckets. counted_ms: see `LastRun`."""
+
+    buckets: Buckets
+    settings: BucketSettings
+    files: FileReader
+    uploads: UploadSessions
+    versions: VersionLister
+    committer: Committer
+    events: Announcer
+    policy: QuorumPolicy
+    counted_ms: Callable[[int], int]
+    audit: OwnDeletes
+
+
+class _Item(NamedTuple):
+    """Something that rules may delete. due: returns when they do. delete: raises DynafsError."""
+
+    name: FileName
+    due: Callable[[Lifecycle], Due | None]
+    delete: Callable[[Due], Awaitable[None]]
+    expired: Expired
+    weight: int = 1
+
+
+#: Pages of items, each with the path up to which all items have been yielded.
+_Pages = AsyncIterator[tuple[list[_Item], str]]
+
+
+class BucketPass:
+    """Applies the rules of one bucket to the files that this node owns first."""
+
+    def __init__(self, services: PassServices, own: OwnFiles, pace: Pace, bucket: str, rules: DatedRules) -> None:
+        self._services, self._own, self._pace, self._bucket = services, own, pace, bucket
+        self._dated, self._rules, self._now_ms, self._quorum = rules, NO_RULES, 0, services.policy
+        # No client waits for the first wave, and nothing is known of the links yet.
+        self._waves = Waves(services.committer.bulk, width=1)
+        self._deleted = Counter[str]()
+
+    async def run(self, start: Bookmark) -> AsyncGenerator[Bookmark, None]:
+        """Delete what is due after a bookmark, and yield later ones. A failure is noted, and left to the next run."""
+        stages = {"files": self._files, "uploads": self._uploads, "versions": self._versions}
+        try:
+            await self._read_clock()
+            self._plan_end_of_wait()
+            await self._own.begin(self._bucket)
+            for stage, (what, pages) in enumerate(stages.items()):
+                if (after := start.after(self._bucket, stage)) is not None:
+                    async for path in self._delete_all(what, pages(after)):
+                        yield Bookmark(self._bucket, stage, path)
+        except NotFound:
+            return  # the bucket is gone
+        except DynafsError as error:
+            self._pace.job.note(error)
+            self._pace.backlog.run.failed += self._waves.count
+        finally:
+            self._pace.job.status.queued = 0
+            if self._deleted:
+                log.info("lifecycle.applied", bucket=self._bucket, **{what: self._deleted[what] for what in stages})
+
+    def _plan_end_of_wait(self) -> None:
+        dates = self._services.settings.rule_dates
+        for one in self._dated.waiting(dates.lasts_at(self._now_ms)):
+            self._pace.job.run_soon((dates.end_ms(one.since_ms) - self._now_ms) / 1000 + 1)
+
+    async def _delete_all(self, what: str, pages: _Pages) -> AsyncIterator[str]:
+        """Yield the paths up to which all is done."""
+        waves, waited = self._waves, 0
+        is_purge = what == "versions"
+        # A version is due by the newer ones in its listing, which no delete checks, and a user may remove those.
+        pages_max = 1 if is_purge else WAITING_PAGES_MAX
+        async for items, path in pages:
+            due = await self._due_of(items)
+            waves.add([Deletion(one.name.key, partial(self._try, what, one), one.weight, is_purge) for one in due])
+            await self._pace.end_page(len(due))
+            waited += 1
+            while waves.is_full or waves.count > (WAITING_MAX if waited < pages_max else 0):
+                await self._run_wave()
+            if not waves.count:
+                waited = 0
+                yield path
+        while waves.count:
+            await self._run_wave()
+
+    async def _due_of(self, items: Sequence[_Item]) -> list[_Item]:
+        ruled = [(one, due) for one in items if (due := one.due(self._rules)) is not None]
+        if ruled:
+            await self._read_clock()
+        return [one for one, due in ruled if self._has_passed(due)]
+
+    async def _read_clock(self) -> None:
+        """Find the time, and the rules in force. Raises ReadQuorumLost if this node's clock is far ahead."""
+        self._now_ms = await self._services.committer.checked_wall_ms(_CLOCK_KEY, self._services.policy)
+        self._rules = self._dated.in_force(self._services.settings.rule_dates.lasts_at(self._now_ms))
+
+    def _has_passed(self, due: Due) -> bool:
+        return due.unix_ms + GRACE_MS <= self._now_ms
+
+    async def _run_wave(self) -> None:
+        self._pace.job.status.queued = self._waves.count
+        async with self._pace.deleting():
+            with self._services.committer.bulk.sharing():
+                await self._read_rules()
+            await self._read_clock()
+            await self._waves.run_next()
+
+    async def _read_rules(self) -> None:
+        """The bucket may have other rules since the run began, or be another one of its name."""
+        buckets = self._services.buckets
+        self._dated = await self._services.settings.dated_rules(self._bucket)
+        self._quorum = buckets.quorum(await buckets.find(self._bucket), is_write=True)
+
+    async def _try(self, what: str, item: _Item) -> None:
+        """Delete an item if it is still due, and count and record it."""
+        if (due := item.due(self._rules)) is None or not self._has_passed(due):
+            return
+        try:
+            await item.delete(due)
+        except DynafsError as error:
+            self._pace.note(error)
+            self._services.audit.add(item.expired, due.rule_id, error)
+            return
+        except asyncio.CancelledError:
+            self._services.audit.add_interrupted(item.expired, due.rule_id)
+            raise
+        self._services.audit.add(item.expired, due.rule_id)
+        self._deleted[what] += 1
+        self._pace.job.status.items += 1
+        metrics.lifecycle_deletions.labels(what).inc()
+
+    async def _files(self, after: str) -> _Pages:
+        for prefix in self._rules.file_prefixes():
+            async for page in self._own.pages(self._bucket, prefix, after):
+                yield [self._file(name, version) for name, version in page.files], page.after
+
+    def _file(self, name: FileName, version: Version) -> _Item:
+        modified_ms = self._services.counted_ms(version.modified_ms)
+        due = partial(Lifecycle.file_due, path=name.path, modified_ms=modified_ms, version=version)
+        return _Item(name, due, partial(self._delete, name, version), Expired(EXPIRE_OBJECT, name, version.version_id))
+
+    async def _delete(self, name: FileName, version: Version, due: Due) -> None:
+        """Delete a file if this is its version, with the tags that made it due."""
+        clauses = (one for one in self._rules.rules if one.id == due.rule_id and one.covers(name.path, version))
+        tags = {key: value for one in clauses for key, value in (one.tags or {}).items()}
+        condition = WriteCondition(upload_id=version.upload_id, tags=tags or None)
+        await self._remove(name, partial(self._services.files.delete_if, name, self._quorum, condition))
+
+    async def _uploads(self, after: str) -> _Pages:
+        for prefix in self._rules.upload_prefixes():
+            async for page in self._own.pages(UPLOADS_BUCKET, f"{self._bucket}\0{prefix}", after):
+                yield [self._upload(name) for name, _ in page.files], page.after
+
+    def _upload(self, entry: FileName) -> _Item:
+        one = OpenUpload(*entry.path.split("\0")[1:])
+        due = partial(Lifecycle.upload_due, path=one.path, began_ms=self._services.counted_ms(one.began_unix_ms))
+        expired = Expired(EXPIRE_UPLOAD, FileName(self._bucket, one.path), one.upload_id)
+        return _Item(entry, due, lambda _: self._services.uploads.abort(one.upload_id), expired, UPLOAD_WEIGHT)
+
+    async def _versions(self, after: str) -> _Pages:
+        buckets, bucket = self._services.buckets, self._bucket
+        if not self._rules.history_prefixes() or not (await buckets.versioning(bucket)).is_versioned:
+            return
+        policy = buckets.quorum(await buckets.find(bucket))
+        for prefix in self._rules.history_prefixes():
+            starts = first_range(self._own, bucket) if not after or after < prefix else []
+            async for page in self._own.pages(bucket, prefix, after, with_markers=True):
+                for start in (*starts, *ranges_in(page)):
+                    async for some in candidates(self._services.versions, bucket, prefix, start, policy):
+                        yield list(map(self._version, some)), after
+                starts, after = [], page.after
+                yield [], after
+
+    def _version(self, candidate: Candidate) -> _Item:
+        counted_ms, name, version = self._services.counted_ms, candidate.name, candidate.version
+        expired = Expired(EXPIRE_MARKER if version.is_marker else EXPIRE_VERSION, name, version.version_id)
+        return _Item(name, lambda rules: candidate.due(rules, counted_ms), lambda _: self._purge(candidate), expired)
+
+    async def _purge(self, candidate: Candidate) -> None:
+        name, purge = candidate.name, candidate.purge
+        await self._remove(
+            name, partial(self._services.committer.change, name.key, purge, self._quorum), purge.version_id
+        )
+
+    async def _remove(self, name: FileName, commit: Commit, version_id: str = "") -> None:
+        events = self._services.events
+        if events.is_wanted(name.bucket):
+            await (await events.prepare(name, _CAUSE, self._quorum)).of_removal(commit, version_id)
+        else:
+            await commit()

@@ -1,0 +1,97 @@
+"""Counts what rules make due, from quorum listings and in bounded time."""
+
+import asyncio
+from collections import Counter
+
+from dynafs.api.lifecycle import DueCount
+from dynafs.api.sizes import human_size
+from dynafs.background.expiry.bucket_pass import PassServices
+from dynafs.background.expiry.versions import candidates
+from dynafs.catalog.listing import ListingReader
+from dynafs.catalog.versions import START
+from dynafs.errors import Overloaded, QuorumError
+from dynafs.errors.counts import counted
+from dynafs.files.lifecycle import Due, Lifecycle
+from dynafs.multipart.open_uploads import OpenUploads
+from dynafs.quorum import QuorumPolicy
+
+COUNT_S_MAX = 5.0
+PAGE_ROWS = 1000
+
+
+class DueCounter:
+    """One count in one bucket."""
+
+    def __init__(
+        self, services: PassServices, lister: ListingReader, bucket: str, rules: Lifecycle, now_ms: int
+    ) -> None:
+        self._services, self._lister, self._bucket, self._rules, self._now_ms = services, lister, bucket, rules, now_ms
+        self._found = Counter[str]()
+
+    async def count(self) -> DueCount:
+        """Return the count. Raises NotFound."""
+        buckets, found = self._services.buckets, self._found
+        quorum = buckets.quorum(await buckets.find(self._bucket))
+        is_complete = True
+        try:
+            # Side by side, so that many objects do not hide the versions that are due.
+            async with asyncio.timeout(COUNT_S_MAX):
+                parts = self._objects(quorum), self._versions(quorum), self._uploads()
+                for error in filter(None, await asyncio.gather(*parts, return_exceptions=True)):
+                    raise error
+        except (TimeoutError, QuorumError, Overloaded):
+            is_complete = False
+        return DueCount(found["objects"], found["versions"], found["uploads"], found["bytes"], is_complete)
+
+    def _add(self, what: str, due: Due | None, size_bytes: int = 0) -> None:
+        if due is not None and due.unix_ms <= self._now_ms:
+            self._found[what] += 1
+            self._found["bytes"] += size_bytes
+
+    async def _objects(self, quorum: QuorumPolicy) -> None:
+        for prefix in self._rules.file_prefixes():
+            after: bytes | None = b""
+            while after is not None:
+                page = await self._lister.page(self._bucket, prefix, "", after, PAGE_ROWS, quorum)
+                for path, version in page.files:
+                    due = self._rules.file_due(path, self._services.counted_ms(version.modified_ms), version)
+                    self._add("objects", due, version.size_bytes)
+                after = page.after
+
+    async def _versions(self, quorum: QuorumPolicy) -> None:
+        services = self._services
+        if not (await services.buckets.versioning(self._bucket)).is_versioned:
+            return
+        for prefix in self._rules.history_prefixes():
+            async for page in candidates(services.versions, self._bucket, prefix, START, quorum, to_the_end=True):
+                for one in page:
+                    self._add("versions", one.due(self._rules, services.counted_ms), one.version.size_bytes)
+
+    async def _uploads(self) -> None:
+        uploads = OpenUploads(self._lister, self._services.policy)
+        for prefix in self._rules.upload_prefixes():
+            after, has_more = None, True
+            while has_more:
+                page, has_more = await uploads.page(self._bucket, prefix, "", after, PAGE_ROWS)
+                for one in page:
+                    self._add("uploads", self._rules.upload_due(one.path, self._services.counted_ms(one.began_unix_ms)))
+                    after = one
+
+
+def due_in_words(bucket: str, due: DueCount, *, keeps_versions: bool) -> str:
+    """Return a count as a sentence."""
+    kinds = {"object": due.objects, "old version": due.versions}
+    stored = " and ".join(counted(number, noun) for noun, number in kinds.items() if number)
+    parts = [f"{stored} ({human_size(due.size_bytes)})"] if stored else []
+    if due.uploads:
+        parts.append(counted(due.uploads, "incomplete upload"))
+    if not parts:
+        if due.is_complete:
+            return f"nothing in {bucket} is due yet"
+        return f"not all of {bucket} could be counted, so objects may be due already"
+    effect = "deleting them is final"
+    if keeps_versions and due.objects:
+        effect = "the objects stay as old versions"
+        if due.versions or due.uploads:
+            effect += ", but deleting the rest is final"
+    return f"already due in {bucket}: {'' if due.is_complete else 'at least '}{' and '.join(parts)}; {effect}"

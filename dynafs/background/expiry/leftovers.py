@@ -1,0 +1,129 @@
+"""Deletes records of the cluster's own that clients left behind, such as uploads that were never completed."""
+
+from functools import partial
+
+from dynafs.auditing.own_deletes import EXPIRE_UPLOAD, Expired, OwnDeletes
+from dynafs.background.expiry.bookmark import Bookmark
+from dynafs.background.expiry.own_files import PAGE_FILES, OwnFiles
+from dynafs.background.expiry.pace import Pace
+from dynafs.background.expiry.pauses import Pauses
+from dynafs.contents.files import FileReader
+from dynafs.contents.outcomes import KEPT_S
+from dynafs.coordinator.batch_delete import Chooses
+from dynafs.coordinator.bulk.waves import WIDTH_MAX
+from dynafs.coordinator.commit import Committer
+from dynafs.coordinator.forwarding import Receipt
+from dynafs.errors import DynafsError, NotFound
+from dynafs.files import FileName, Version
+from dynafs.files.name import OUTCOMES_BUCKET, UPLOADS_BUCKET
+from dynafs.jobs.cluster_throttle import ClusterThrottle
+from dynafs.jobs.job import Job, JobRegistry
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.peer_clocks import PeerClocks
+from dynafs.multipart.upload_records import LIFETIME_S, unfinished_upload
+from dynafs.multipart.upload_sessions import began_ms_of
+from dynafs.ports import Store
+from dynafs.quorum import QuorumPolicy
+
+INTERVAL_S = 3600.0
+#: Pages for which old records wait for more of their kind.
+WAITING_PAGES_MAX = 64
+#: {bucket: seconds after which a record that was not written again is deleted}
+LIFETIMES_S = {UPLOADS_BUCKET: LIFETIME_S, OUTCOMES_BUCKET: KEPT_S}
+#: For the audit log.
+UPLOAD_RULE = f"uploads-last-{LIFETIME_S // 86_400}-days"
+
+
+class LeftoverKeeper:
+    """Deletes the old records of `LIFETIMES_S` that this node owns first."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        store: Store,
+        files: FileReader,
+        committer: Committer,
+        jobs: JobRegistry,
+        throttle: ClusterThrottle,
+        policy: QuorumPolicy,
+        clocks: PeerClocks,
+        audit: OwnDeletes,
+        pauses: Pauses,
+    ) -> None:
+        """policy: quorum of these records."""
+        self._files, self._committer, self._policy, self._clocks = files, committer, policy, clocks
+        self._audit, self._pauses = audit, pauses
+        self.job = jobs.add("expiry", self._expire, INTERVAL_S, within_s=INTERVAL_S, frees_space=True)
+        self._own = OwnFiles(cluster, store, self.job)
+        self._pace = Pace(self.job, throttle, cluster.me, pauses)
+        pauses.guard(self.job)
+        self.problems = self._pace.backlog.problems
+
+    async def _expire(self, job: Job) -> None:
+        if self._pauses.defers(job):
+            return
+        await self._clocks.learn_early_dates()
+        start = Bookmark.of(job)
+        try:
+            for bucket in sorted(LIFETIMES_S):
+                if (after := start.after(bucket)) is not None:
+                    await self._expire_in(bucket, after)
+        finally:
+            self._pace.backlog.end_run()
+
+    async def _expire_in(self, bucket: str, after: str) -> None:
+        """Delete the old records of a bucket, after a path."""
+        now_ms = await self._committer.checked_wall_ms(FileName(bucket, "").key, self._policy)
+        oldest_ms = now_ms - LIFETIMES_S[bucket] * 1000
+
+        def is_old(key: bytes, version: Version) -> bool:
+            return self._written_ms(FileName.from_key(key), version) < oldest_ms
+
+        await self._own.begin(bucket)
+        keys, waited = list[bytes](), 0
+        async for page in self._own.pages(bucket, "", after):
+            old = [name.key for name, version in page.files if is_old(name.key, version)]
+            await self._pace.end_page(len(old))
+            keys, waited = keys + old, waited + 1
+            if not keys or len(keys) + PAGE_FILES > WIDTH_MAX or waited >= WAITING_PAGES_MAX:
+                await self._delete_all(keys, is_old)
+                await Bookmark(bucket, path=page.after).save(self.job)
+                keys, waited = [], 0
+        await self._delete_all(keys, is_old)
+
+    def _written_ms(self, name: FileName, version: Version) -> int:
+        """Return the time from which a record's lifetime counts. No part goes before its upload has expired."""
+        counted_ms, written_ms = self._clocks.last_run.counted_ms, version.stamp.wall_ms
+        began_ms = began_ms_of(name.path.rpartition("\0")[2]) if name.bucket == UPLOADS_BUCKET else written_ms
+        return max(counted_ms(written_ms), counted_ms(min(began_ms, written_ms)))
+
+    async def _delete_all(self, keys: list[bytes], is_old: Chooses) -> None:
+        """Judge records again at a quorum, since this node may have missed a later write, and delete them."""
+        if not keys:
+            return
+        judged: dict[bytes, Version] = {}
+
+        def chooses(key: bytes, version: Version) -> bool:
+            judged[key] = version
+            return is_old(key, version)
+
+        async with self._pace.deleting():
+            delete_one = partial(self._delete, chooses)
+            outcomes = await self._committer.bulk.delete_records(keys, self._policy, delete_one, chooses)
+            for key, outcome in zip(keys, outcomes, strict=True):
+                self._note(FileName.from_key(key), judged.get(key), outcome)
+
+    def _note(self, name: FileName, version: Version | None, outcome: Receipt | DynafsError) -> None:
+        error = outcome if isinstance(outcome, DynafsError) else None
+        if error is None:
+            self.job.status.items += 1
+        else:
+            self._pace.note(error)
+        if version is not None and (upload := unfinished_upload(name, version)) is not None:
+            self._audit.add(Expired(EXPIRE_UPLOAD, upload.name, name.path), UPLOAD_RULE, error)
+
+    async def _delete(self, is_old: Chooses, key: bytes) -> Receipt:
+        name = FileName.from_key(key)
+        if not is_old(key, await self._files.newest(name, self._policy)):
+            raise NotFound("file", str(name))
+        return await self._files.delete(name, self._policy)

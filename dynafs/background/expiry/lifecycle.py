@@ -1,0 +1,149 @@
+"""Lifecycle: deletes what the rules of buckets name (`files.lifecycle`), and nothing else.
+
+Problem: a file may be replaced at the moment at which it is due, clocks are apart, and the node that judges a file may
+lack its newest version.
+
+Rule: each node goes through its own records a page at a time, and judges the files of which it is the first owner that
+is up. It deletes exactly the version that it has judged, so a newer one stays, whichever node has it. A file stays
+`GRACE_MS` longer than its rule says, so that clocks may be apart by minutes. A node whose clock is far ahead deletes
+nothing, because other nodes check it first. In a versioned bucket this adds a delete marker; the nodes divide its
+noncurrent versions among them by ranges of names (`versions`).
+
+Tags of a versioned file change in place, so the delete also requires the tags that made the file due.
+
+A run takes the buckets in their order (`bucket_pass`). One whose rules have just changed comes first, also in the
+middle of another one, since its rules may be the cure for a full disk.
+
+Alternatives: listing a bucket at a quorum finds the same files, but each node would ask all others for all rows.
+
+Tested in the simulator: clients replace files while all nodes apply a rule to them.
+"""
+
+from collections.abc import AsyncIterator, Mapping
+from contextlib import aclosing, suppress
+
+from dynafs.background.expiry.bookmark import Bookmark
+from dynafs.background.expiry.bucket_pass import BucketPass, PassServices
+from dynafs.background.expiry.own_files import OwnFiles
+from dynafs.background.expiry.pace import Pace
+from dynafs.background.expiry.pauses import Pauses
+from dynafs.background.expiry.rule_changes import RuleChanges
+from dynafs.background.expiry.waits import RuleWaits
+from dynafs.catalog.bucket_settings import stored_setting
+from dynafs.catalog.listing import ListingReader
+from dynafs.catalog.upgrade_gate import UpgradeGate
+from dynafs.catalog.version_clauses import check_rules_readable
+from dynafs.errors import DynafsError, NotFound
+from dynafs.files.dated_rules import DatedRules
+from dynafs.files.lifecycle import SETTING, Lifecycle
+from dynafs.files.write_condition import WriteCondition
+from dynafs.jobs.cluster_throttle import ClusterThrottle
+from dynafs.jobs.job import Job, JobRegistry
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.peer_clocks import PeerClocks
+from dynafs.ports import Store
+from dynafs.wire import features
+
+INTERVAL_S = 3600.0
+#: Time in which a run should end. Rules count in days.
+WITHIN_S = 6 * 3600.0
+#: A requested run that begins later than this leaves the waits that have begun since the request.
+PROMPT_S = 5.0
+
+
+class LifecycleKeeper:
+    """Applies the rules of all buckets to the files that this node owns first."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        store: Store,
+        lister: ListingReader,
+        services: PassServices,
+        jobs: JobRegistry,
+        throttle: ClusterThrottle,
+        upgrade: UpgradeGate,
+        clocks: PeerClocks,
+        pauses: Pauses,
+    ) -> None:
+        self._cluster, self._pauses, self._services, self._upgrade = cluster, pauses, services, upgrade
+        self._buckets, self._settings, self._clocks = services.buckets, services.settings, clocks
+        self.job = jobs.add("lifecycle", self._apply, INTERVAL_S, within_s=WITHIN_S, frees_space=True)
+        self._own, self._pace = OwnFiles(cluster, store, self.job), Pace(self.job, throttle, cluster.me, pauses)
+        pauses.guard(self.job)
+        self.changes = RuleChanges(cluster, services.settings, self._on_change)
+        self.waits = RuleWaits(services, lister, clocks, self.changes, self.job)
+        self.problems = self._pace.backlog.problems
+
+    async def find(self, bucket: str) -> Lifecycle:
+        """Return the rules of a bucket for what is only shown: a few seconds old, older while they cannot be read."""
+        return Lifecycle.of(await self._settings.shown(bucket))
+
+    async def set(
+        self, bucket: str, rules: Lifecycle, condition: WriteCondition | None = None, *, keeps_filtered: bool = False
+    ) -> None:
+        """Replace the rules of a bucket. Raises RequestInvalid for rules that contradict each other, NotSupported for
+        those that would delete files of an available bucket, NotSafe, and what `BucketSettings.change` raises.
+
+        keeps_filtered: see `Lifecycle.keeping_filtered`.
+        """
+        rules.check_for(await self._buckets.find(bucket))
+        check_rules_readable(self._cluster, rules)
+        stored = stored_setting(SETTING, rules.stored)
+        if rules.has_tag_or_size:
+            await self._upgrade.require(features.LIFECYCLE_FILTERS)
+
+        def value(settings: Mapping[str, str]) -> str:
+            return rules.keeping_filtered(Lifecycle.of(settings)).stored
+
+        await self._settings.change(bucket, SETTING, value if keeps_filtered else stored, condition)
+
+    def _on_change(self) -> None:
+        self.job.run_soon(0.0 if any(self.changes.pending.values()) else self._pauses.hold_s)
+
+    async def _apply(self, job: Job) -> None:
+        start, is_early = Bookmark.of(job), self._pauses.defers(job)
+        try:
+            if job.is_requested:
+                await self.waits.end_all(1000 * (job.requested_ago_s - PROMPT_S))
+            done = await self._apply_changed(start, only_ordered=is_early)
+            if is_early:
+                return
+            async for bucket, rules in self._ruled_buckets():
+                if bucket < start.bucket or bucket in done:
+                    continue
+                async with aclosing(self._pass(bucket, rules).run(start)) as bookmarks:
+                    async for bookmark in bookmarks:
+                        await bookmark.save(job)
+                        done |= await self._apply_changed(bookmark)
+                        if bucket in done:
+                            break
+        finally:
+            self._pace.backlog.end_run()
+
+    async def _ruled_buckets(self) -> AsyncIterator[tuple[str, DatedRules]]:
+        async for page in self.waits.ruled_buckets():
+            if page:
+                await self._clocks.learn_early_dates()
+            for bucket, record in page:
+                rules = self._settings.rule_dates.of(record)
+                if rules != DatedRules.of(record.metadata):
+                    # Until then, each write of the record by an older node starts the wait again.
+                    with suppress(DynafsError):
+                        await self.waits.store_dates(bucket)
+                yield bucket, rules
+
+    async def _apply_changed(self, reached: Bookmark, *, only_ordered: bool = False) -> frozenset[str]:
+        """Apply the rules that have changed, and return their buckets. reached: by the run, which stays there."""
+        pending, self.changes.pending = self.changes.pending, {}
+        changed = [bucket for bucket, is_ordered in pending.items() if is_ordered or not only_ordered]
+        for bucket in changed:
+            await self._clocks.learn_early_dates()
+            with suppress(NotFound):
+                rules = await self._settings.dated_rules(bucket)
+                async for _ in self._pass(bucket, rules).run(Bookmark()):
+                    await reached.save(self.job)
+        return frozenset(changed)
+
+    def _pass(self, bucket: str, rules: DatedRules) -> BucketPass:
+        return BucketPass(self._services, self._own, self._pace, bucket, rules)

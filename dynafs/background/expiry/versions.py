@@ -1,0 +1,99 @@
+"""Which noncurrent versions and delete markers a lifecycle rule may remove.
+
+A version's time starts when its successor was created, and a rule may keep a number of newer versions, so versions are
+judged in the order of a quorum listing. The listing may be outdated by the time of the removal. The owner of the file
+therefore checks the locks, and that the version has been neither current nor tagged since.
+
+The nodes share this listing without coordination. The hash of a name makes about one file in `SLICE_RECORDS` a
+boundary. Its first owner finds it in its own index, and lists from there up to the next boundary. The first owner of
+the bucket's record takes the files before the first one. If a boundary comes or goes meanwhile, a range is judged
+twice, or in the next run.
+"""
+
+from collections.abc import AsyncIterator, Callable
+from typing import NamedTuple
+
+from dynafs.background.expiry.own_files import OwnFiles, OwnPage
+from dynafs.catalog.versions import START, Position, VersionLister
+from dynafs.files import FileName, Version
+from dynafs.files.history.changes import Guard, Purge
+from dynafs.files.history.ids import NUMBER_MAX, internal_id
+from dynafs.files.lifecycle import Due, Lifecycle
+from dynafs.quorum import QuorumPolicy
+from dynafs.ring import file_hash
+
+PAGE_VERSIONS = 512
+#: Mean number of files in a range. Several pages, because the last page of a range reads beyond its end.
+SLICE_RECORDS = 1024
+#: A listing that continues after this id starts with the current version of its path.
+BEFORE_ALL_IDS = internal_id(NUMBER_MAX, b"")
+
+
+class Candidate(NamedTuple):
+    """A noncurrent version, or a delete marker that is all that is left of its file.
+
+    replaced_ms: when its successor was created, None for such a marker. newer: noncurrent versions above it.
+    """
+
+    name: FileName
+    version: Version
+    replaced_ms: int | None = None
+    newer: int = 0
+
+    def due(self, rules: Lifecycle, counted_ms: Callable[[int], int]) -> Due | None:
+        """Return when it is removed: not before its retention ends, and never under a legal hold. counted_ms: see
+        `LastRun`."""
+        if self.replaced_ms is None:
+            return rules.marker_due(self.name.path, counted_ms(self.version.modified_ms))
+        due = rules.version_due(self.name.path, counted_ms(self.replaced_ms), self.newer, self.version)
+        lock = self.version.lock
+        if due is None or lock.legal_hold:
+            return None
+        return due if lock.retention is None else max(due, Due(lock.retention.until_ms, due.rule_id))
+
+    @property
+    def purge(self) -> Purge:
+        """The change that removes it, unless it has changed since it was listed."""
+        version = self.version
+        assert version.history is not None
+        # The internal id, because "null" may name a newer version by then.
+        if self.replaced_ms is None:
+            return Purge(version.internal_id, guard=Guard.LONE_MARKER)
+        return Purge(version.internal_id, guard=Guard.NONCURRENT, revision=version.history.revision)
+
+
+def _is_boundary(name: FileName) -> bool:
+    # The start of the hash selects the owners.
+    return int.from_bytes(file_hash(name.key)[-4:], "big") % SLICE_RECORDS == 0
+
+
+def first_range(own: OwnFiles, bucket: str) -> list[Position]:
+    """Return the start of the range before the first boundary, if it falls to this node."""
+    return [START] if own.is_own(FileName.of_bucket(bucket)) else []
+
+
+def ranges_in(page: OwnPage) -> list[Position]:
+    """Return the starts of the ranges that begin with these files."""
+    return [Position(name.path, BEFORE_ALL_IDS) for name, _ in page.files if _is_boundary(name)]
+
+
+async def candidates(
+    lister: VersionLister, bucket: str, prefix: str, start: Position, policy: QuorumPolicy, *, to_the_end: bool = False
+) -> AsyncIterator[list[Candidate]]:
+    """Yield the candidates of one range, a page at a time. to_the_end: and of all later ones. Raises ReadQuorumLost."""
+    after: Position | None = start
+    replaced_ms = newer = 0
+    while after is not None:
+        page = await lister.page(bucket, prefix, "", after, PAGE_VERSIONS, policy)
+        found, after = [], page.after
+        for one in page.versions:
+            name, history = FileName(bucket, one.path), one.version.history
+            if not to_the_end and one.is_latest and one.path != start.path and _is_boundary(name):
+                after = None
+                break
+            if not one.is_latest:
+                found.append(Candidate(name, one.version, replaced_ms, newer))
+            elif history is not None and history.is_marker and not history.older:
+                found.append(Candidate(name, one.version))
+            replaced_ms, newer = one.version.modified_ms, 0 if one.is_latest else newer + 1
+        yield found

@@ -1,0 +1,141 @@
+"""What users ask and order about rules that wait (`files.dated_rules`). The guard itself is in `bucket_pass`."""
+
+import asyncio
+import math
+from collections.abc import AsyncIterator
+
+from msgspec import UNSET
+
+from dynafs.api.lifecycle import DueCount, RulePreview, RuleProposal, RuleWait
+from dynafs.background.expiry.bucket_pass import PassServices
+from dynafs.background.expiry.due_count import DueCounter, due_in_words
+from dynafs.background.expiry.rule_changes import RuleChanges
+from dynafs.catalog.listing import ListingReader
+from dynafs.errors import DynafsError
+from dynafs.errors.counts import counted
+from dynafs.files import Version
+from dynafs.files.dated_rules import SETTING, DatedRules
+from dynafs.files.keep_rule import with_keep_days
+from dynafs.files.lifecycle import Lifecycle
+from dynafs.files.rule_clauses import deletes
+from dynafs.files.versioning import versioning_of
+from dynafs.jobs.job import Job
+from dynafs.membership.peer_clocks import PeerClocks
+
+PAGE_BUCKETS = 256
+#: For the status: the time in which it looks for waits, and the buckets that get a line each.
+STATUS_WAIT_S, LINES_MAX = 2.0, 10
+
+
+class RuleWaits:
+    """Shows, previews and ends the waits of rules."""
+
+    def __init__(
+        self, services: PassServices, lister: ListingReader, clocks: PeerClocks, changes: RuleChanges, job: Job
+    ) -> None:
+        self._services, self._lister, self._clocks, self._changes, self._job = services, lister, clocks, changes, job
+        self._settings, self._dates = services.settings, services.settings.rule_dates
+
+    async def ruled_buckets(self) -> AsyncIterator[list[tuple[str, Version]]]:
+        """Yield the buckets that have rules or their dates, with their records, in pages. Raises ReadQuorumLost."""
+        after: bytes | None = b""
+        while after is not None:
+            page = await self._lister.page("", "", "", after, PAGE_BUCKETS, self._services.policy)
+            yield [
+                (name, one) for name, one in page.files if SETTING in one.metadata or Lifecycle.of(one.metadata).rules
+            ]
+            after = page.after
+
+    async def show(self, bucket: str) -> RuleWait:
+        """Return what waits in a bucket. Raises NotFound, ReadQuorumLost."""
+        return self._described(await self._settings.dated_rules(bucket), await self._clocks.steady_ms())
+
+    def _described(self, dated: DatedRules, now_ms: int) -> RuleWait:
+        lasts = self._dates.lasts_at(now_ms)
+        waiting = dated.waiting(lasts)
+        return RuleWait(
+            list(dict.fromkeys(one.clause.id for one in waiting)),
+            max((self._dates.end_ms(one.since_ms) for one in waiting), default=None),
+            dated.without_waits(lasts),
+            dated.waits_for_suspension(lasts),
+            self._job.status.is_paused,
+            self._changes.older_nodes,
+        )
+
+    async def preview(self, bucket: str, change: RuleProposal, *, may_list: bool = True) -> RulePreview:
+        """Return what a change would do. Raises NotFound, ReadQuorumLost, and what `Lifecycle.check_for` raises."""
+        settings, before = await self._settings.read(bucket), await self._settings.dated_rules(bucket)
+        rules = Lifecycle.of(settings) if change.rules is UNSET else Lifecycle(change.rules)
+        if change.keep_days is not UNSET:
+            rules = with_keep_days(rules, change.keep_days)
+        rules.check_for(await self._services.buckets.find(bucket))
+        keeps_versions = versioning_of(settings).is_enabled if change.status is UNSET else change.status == "enabled"
+        after = await self._dates.followed(before, DatedRules.undated(rules, keeps_versions=keeps_versions))
+        now_ms = await self._clocks.steady_ms()
+        wait = self._described(after, now_ms)
+        if not (change.always_counts or self._needs_count(before, after, now_ms)):
+            return RulePreview(bucket, rules, wait, None, "")
+        counter = DueCounter(self._services, self._lister, bucket, rules, now_ms)
+        due = await counter.count() if may_list else DueCount(is_complete=False)
+        summary = due_in_words(bucket, due, keeps_versions=keeps_versions) + _caveat(wait)
+        return RulePreview(bucket, rules, wait, due, summary)
+
+    def _needs_count(self, before: DatedRules, after: DatedRules, now_ms: int) -> bool:
+        """A changed clause that waits is counted even if it narrows another: that one may have been a slip too."""
+        lasts = self._dates.lasts_at(now_ms)
+        changed = (one for one in after.current if deletes(one.clause) and one not in before.current)
+        return any(one.waits(lasts) or not any(old.includes(one) for old in before.current) for one in changed)
+
+    async def end(self, bucket: str, rules: Lifecycle) -> None:
+        """End the wait of the clauses that these rules include, and have all nodes apply them. What another client has
+        stored meanwhile keeps waiting. Raises what `BucketSettings.update` raises."""
+        await self.store_dates(bucket)
+        await self._settings.update(bucket, lambda now: {SETTING: DatedRules.of(now).confirming(rules).stored})
+        await self._changes.announce_now(bucket)
+
+    async def store_dates(self, bucket: str) -> None:
+        """Store the dates of rules that an older node has stored. Raises what `BucketSettings.update` raises."""
+        await self._settings.update(bucket, lambda _: {})
+
+    async def end_all(self, age_ms: float) -> None:
+        """End the waits that are at least this old. Raises ReadQuorumLost."""
+        now_ms = await self._clocks.steady_ms()
+        async for page in self.ruled_buckets():
+            for bucket, record in page:
+                waiting = self._dates.of(record).waiting(self._dates.lasts_at(now_ms))
+                if clauses := tuple(one.clause for one in waiting if max(now_ms - one.since_ms, 0) >= age_ms):
+                    try:
+                        await self.end(bucket, Lifecycle(clauses))
+                    except DynafsError as error:
+                        self._job.note(error)
+
+    async def in_words(self) -> list[str]:
+        """Return the lines of the status, the latest change first."""
+        waits, more, now_ms = dict[str, RuleWait](), [], 0
+        try:
+            async with asyncio.timeout(STATUS_WAIT_S):
+                now_ms = await self._clocks.steady_ms()
+                async for page in self.ruled_buckets():
+                    found = ((bucket, self._described(self._dates.of(record), now_ms)) for bucket, record in page)
+                    waits |= {bucket: wait for bucket, wait in found if wait.rule_ids}
+        except (TimeoutError, DynafsError):
+            more.append("not all buckets could be read; `dynafs lifecycle BUCKET` shows whether a rule waits")
+        names = sorted(waits, key=lambda name: -(waits[name].until_unix_ms or 0))
+        if names[LINES_MAX:]:
+            more.append(f"rules also wait in {', '.join(sorted(names[LINES_MAX:]))}")
+        return [*(_line(name, waits[name], now_ms) for name in names[:LINES_MAX]), *more]
+
+
+def _caveat(wait: RuleWait) -> str:
+    return f"; the earlier release on {', '.join(wait.older_nodes)} deletes without a wait" if wait.older_nodes else ""
+
+
+def _line(bucket: str, wait: RuleWait, now_ms: int) -> str:
+    # Without the ids of the rules: clients choose those, and could pass them off as advice.
+    minutes = math.ceil(((wait.until_unix_ms or now_ms) - now_ms) / 60_000)
+    left = counted(minutes, "minute") if minutes < 120 else counted(round(minutes / 60), "hour")
+    cancel = f"versioning {bucket} on" if wait.is_for_suspension else f"lifecycle {bucket} --cancel"
+    return (
+        f"in bucket {bucket}, {counted(len(wait.rule_ids), 'lifecycle rule')} will delete more after a wait of {left}; "
+        f"count with `dynafs lifecycle {bucket} --dry-run`, cancel with `dynafs {cancel}`{_caveat(wait)}"
+    )

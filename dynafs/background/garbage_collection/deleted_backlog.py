@@ -1,0 +1,47 @@
+"""The backlog of collection: how much deleted data waits on one node, for whom, and for how long."""
+
+from collections.abc import Callable
+
+from dynafs.background.garbage_collection.grace import Grace
+from dynafs.jobs.job import Job
+from dynafs.membership.cluster import Cluster
+from dynafs.ports import Store
+
+
+class DeletedBacklog:
+    """What reports say about deleted data. Nothing here waits for the disk."""
+
+    def __init__(self, cluster: Cluster, store: Store, grace: Grace, job: Job, interval_s: float) -> None:
+        """job, interval_s: of the collector."""
+        self._cluster, self._store, self._grace, self._job, self._interval_s = cluster, store, grace, job, interval_s
+        #: whether references may have been released since the collector last began to read its queue
+        self.has_unchecked = True
+        #: set by `reclaim`, which is built on collection
+        self.reclaims: Callable[[], bool] = lambda: False
+        #: called after a release, and after each run of the collector
+        self.on_changed: Callable[[], None] = lambda: None
+
+    @property
+    def size_bytes(self) -> int:
+        """What its chunks take in the segments."""
+        return self._store.deleted_bytes()
+
+    @property
+    def is_reclaiming(self) -> bool:
+        """Whether a reclaim runs, or is about to start."""
+        return self.reclaims()
+
+    @property
+    def awaited(self) -> list[str]:
+        """The members without which nothing is collected, and that are down."""
+        return sorted(node for node in self._cluster.required if not self._cluster.is_up(node))
+
+    @property
+    def left_s(self) -> float | None:
+        """About the running time until all of it is collected without a reclaim; None while that cannot happen."""
+        if self.awaited or self._job.status.is_paused:
+            return None
+        limits = self._cluster.limits
+        grace_s = limits.collect_soon_s + limits.grace_s if self.has_unchecked else self._grace.left_s
+        notice_s = limits.scan_notice_s if self._cluster.others else 0.0
+        return grace_s + min(self._interval_s, limits.grace_s) + notice_s + limits.collect_soon_s

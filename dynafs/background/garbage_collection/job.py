@@ -1,0 +1,327 @@
+"""Garbage collection: removes chunks that no version uses any more.
+
+Problem: the space of overwritten, deleted and abandoned contents must be freed. But removing a chunk too early loses
+data, and a node that does not find a use for a chunk may be stale, may have an empty disk, or may ask too early.
+
+Rule: references nominate a chunk for removal, and records decide. The last reference, and with it the chunk, goes only
+after a scan of all members found no version that lists the chunk (`manifest_scan`). So a missing reference never loses
+a stored file, however the copy arrived.
+
+A reference is checked when it was released, or when it was not confirmed for `reference_age_s` (the walk confirms the
+references of living versions). The check asks every node that may hold the file's record, all N owners and all
+fallbacks, whether a version of this upload exists; while one of them does not answer, the reference stays. If none has
+such a version, the check is repeated after `collection_grace_s` of running time (`grace`), and the reference has
+then expired unless it was confirmed in the meantime. A reference that was not released may be one of an upload in
+flight, so its grace also outlasts the lease of any gateway (`contents.lease`), whatever the settings. An expired
+reference thus always belongs to an upload that can no longer commit.
+
+The work follows what was deleted. A run reads only the queue on disk, which releases fill, and now and then the sweep
+(`reference_sweep`). The time of a first check is a note in the queue, so any number of references can wait for their
+second one. A reclaim makes the same checks and the same scan, with a clearance in place of the grace.
+
+Alternatives: reference counts across nodes cannot be kept exact while nodes fail. Trusting the coordinator of an
+overwrite would remove chunks that a stale owner may still return.
+
+Tested in the simulator: after every run exactly the chunks of living versions are left, with clocks that jump.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Iterable, Sequence
+
+from dynafs.background.garbage_collection.candidates import Candidates
+from dynafs.background.garbage_collection.deleted_backlog import DeletedBacklog
+from dynafs.background.garbage_collection.grace import Clearance, Grace
+from dynafs.background.garbage_collection.hidden_versions import HiddenVersions
+from dynafs.background.garbage_collection.manifest_scan import ManifestScan
+from dynafs.background.garbage_collection.reference_sweep import ReferenceSweep
+from dynafs.background.garbage_collection.scan_schedule import ScanSchedule
+from dynafs.background.garbage_collection.use_reader import UseReader
+from dynafs.background.hinted_handoff.job import Handoff
+from dynafs.background.repair.job_runs import run_to_end
+from dynafs.background.repair.rescue import RescueGuard
+from dynafs.background.repair.upload_lookup import Found, UploadLookup
+from dynafs.config import HealingSettings
+from dynafs.errors import DynafsError, PeerUnreachable
+from dynafs.jobs.job import Job, JobRegistry
+from dynafs.membership.cluster import Cluster
+from dynafs.observe import metrics
+from dynafs.observe.events import get_logger
+from dynafs.ports import Clock, QueueEntry, Reference, Store
+from dynafs.replica.references import is_within
+from dynafs.ring import file_hash
+
+log = get_logger()
+
+#: References per page.
+PAGE_REFERENCES = 512
+#: Chunks that one manifest scan is asked about. For more, the next scan follows at once.
+DEAD_MAX = 1_000_000
+#: Intervals in which a run should end. Most runs only look at an empty queue, but one with a scan reads all records.
+WITHIN_INTERVALS = 36
+
+
+class GarbageCollector:
+    """Removes one node's references to uploads that no version comes from any more."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        store: Store,
+        reader: UseReader,
+        schedule: ScanSchedule,
+        handoff: Handoff,
+        rescue: RescueGuard,
+        clock: Clock,
+        jobs: JobRegistry,
+        settings: HealingSettings,
+        hidden: HiddenVersions,
+    ) -> None:
+        self._hidden = hidden
+        self._cluster, self._store, self._handoff, self._clock = cluster, store, handoff, clock
+        self._age_ms, self._limits = 1000 * settings.reference_age_s, cluster.limits
+        self._rescue, self._jobs, self._schedule = rescue, jobs, schedule
+        interval_s = settings.collection_interval_s
+        within_s = min(WITHIN_INTERVALS * interval_s, settings.reference_age_s)
+        self.job = jobs.add("collection", self._run, interval_s, within_s=within_s, frees_space=True)
+        # As after a release, the graces of what the sweep finds must begin soon to end in time for the same scan.
+        self.job.run_soon(self._limits.collect_soon_s)
+        self._uploads = UploadLookup(cluster, self.job)
+        self._scan = ManifestScan(cluster, store, reader, self.job)
+        self._sweep = ReferenceSweep(cluster, store, clock, self.job, settings.reference_age_s)
+        self.grace = Grace(store, clock, cluster.limits)
+        self.backlog = DeletedBacklog(cluster, store, self.grace, self.job, interval_s)
+        #: for the next run, if a reclaim has asked for it
+        self._is_ordered = False
+        self._clearance: Clearance | None = None
+
+    def on_released(self) -> None:
+        """Check released references soon."""
+        self.job.run_soon(self._limits.collect_soon_s)
+        self.backlog.has_unchecked = True
+        self.backlog.on_changed()
+
+    async def run_at_once(self, clearance: Clearance | None = None) -> None:
+        """Make all first checks, and remove what a clearance covers. For one caller at a time. Raises StoreFailed with
+        the cause if some of that was left out."""
+        self._is_ordered, self._clearance = True, clearance
+        self._schedule.end_wait()
+        try:
+            await run_to_end(self.job)
+        finally:
+            self._is_ordered, self._clearance = False, None
+
+    async def _run(self, job: Job) -> None:
+        self.grace.clearance = self._clearance
+        try:
+            await self._collect(job, is_thorough=job.is_requested and not self._is_ordered)
+        finally:
+            self.grace.clearance = None
+            self.backlog.on_changed()
+
+    async def _collect(self, job: Job, *, is_thorough: bool) -> None:
+        """is_thorough: an operator has started this job, so it waits for no schedule."""
+        dropped_before = job.status.mended
+        if is_thorough or self._sweep.is_due():
+            try:
+                await self._sweep.run()
+            except DynafsError as error:
+                job.note(error)
+        # A second check frees nothing without a scan, so both wait for their turn.
+        has_turn = may_expire = self._schedule.take_turn() or is_thorough or self.grace.clearance is not None
+        self.backlog.has_unchecked = False
+        self._handoff.strays.begin_count()
+        candidates, start, end, needs_turn = Candidates(), b"", b"", False
+        async for page in self._queue(b""):
+            due = await self._triage(page)
+            if not needs_turn and not has_turn:
+                needs_turn = any(self.grace.is_over(*one) for one in self._answerable(due).items())
+            expired = await self._check(due, may_expire=may_expire)
+            assert all(due[one] is not None for one in expired), "a reference would expire at its first check"
+            for one in await self._drop_all(expired, keeps_last=True):
+                candidates.add(one)
+            job.status.items += len(page)
+            end = page[-1].row
+            if len(candidates) >= DEAD_MAX:
+                may_expire = await self._remove_unused(candidates, start, end)
+                candidates, start = Candidates(), end
+        await self.grace.store()
+        if candidates:
+            await self._remove_unused(candidates, start, end)
+        if needs_turn:
+            await self._schedule.ask_for_turn()
+        if job.status.mended > dropped_before:
+            self._jobs.run_soon("compaction", self._limits.collect_soon_s)
+        if end:
+            job.run_soon(self._limits.grace_s)
+
+    async def _queue(self, after: bytes) -> AsyncIterator[list[QueueEntry]]:
+        while page := await self._store.scan_queue(after, PAGE_REFERENCES):
+            await self.job.step()
+            yield page
+            after = page[-1].row
+
+    async def _triage(self, page: Sequence[QueueEntry]) -> dict[Reference, float | None]:
+        """Return {reference that is due: the time of its first check}. Hint the misplaced ones among the others, and
+        take the rest off the queue."""
+        due, misplaced, done = dict[Reference, float | None](), list[Reference](), list[QueueEntry]()
+        now_ms = self._clock.wall_ms()
+        for entry in page:
+            await self.job.turn.give_way()
+            one = entry.reference
+            if one is not None and not is_within(one, now_ms, self._age_ms):
+                due[one] = self.grace.first_check_s(entry)
+            elif one is not None and self._cluster.me not in self._cluster.owners(one.chunk_id):
+                misplaced.append(one)
+            else:
+                done.append(entry._replace(note=None))
+        if done:
+            await self._gather([self._store.update_queue(done)])
+        if misplaced:
+            await self._gather([self._handoff.strays.count(one.chunk_id for one in misplaced)])
+            await self._hint_misplaced(misplaced)
+        return due
+
+    async def _check(self, due: dict[Reference, float | None], *, may_expire: bool) -> list[Reference]:
+        """Check references that are due: confirm those in use, return those found unused twice."""
+        # Nothing could follow from a check during the grace.
+        due = {one: at_s for one, at_s in due.items() if at_s is None or (may_expire and self.grace.is_over(one, at_s))}
+        if not (due := self._answerable(due)):
+            return []
+        known = await self._look_up(due)
+        expired, in_use = list[Reference](), list[Reference]()
+        notes: dict[Reference, bytes] = {}
+        for one, first_check_s in due.items():
+            await self.job.turn.give_way()
+            if (one.key, one.upload_id) in known.unsure:
+                continue
+            if known.holders[one.key, one.upload_id]:
+                in_use.append(one)
+            elif first_check_s is None:
+                notes[one] = self.grace.begin(one)
+            else:
+                expired.append(one)
+        notes |= {one: b"" for one in in_use if due[one] is not None}
+        if notes:
+            entries = [QueueEntry(one.chunk_id + one.upload_id, one, note) for one, note in notes.items()]
+            await self._gather([self._store.update_queue(entries)])
+        settled = [one for one in in_use if self._is_settled(one, known)]
+        await self._gather(map(self._keep, settled))
+        await self._recheck(settled)
+        return expired
+
+    async def _recheck(self, confirmed: Sequence[Reference]) -> None:
+        """Release confirmed references again, unless all owners still answer that they hold the version.
+
+        A confirmation undoes a release that arrived during the check, and the chunk would stay until the reference is
+        old. A release is sent only after an owner has dropped the version, which a later lookup shows.
+        """
+        known = await self._look_up(confirmed)
+        unsettled = (one for one in confirmed if not self._is_settled(one, known))
+        await self._gather(self._store.release_reference(one.chunk_id, one.upload_id) for one in unsettled)
+
+    async def _look_up(self, references: Iterable[Reference]) -> Found:
+        view, asked = self._cluster.view, list(references)
+        known = await self._uploads.find(((one.key, one.upload_id) for one in asked), self._cluster.possible_holders)
+        if out := view.out | self._cluster.view.out:
+            unheld = [one for one in asked if not known.holders[one.key, one.upload_id]]
+            known.unsure.update((one.key, one.upload_id) for one in await self._hidden.among(unheld, out, self.job))
+        return known
+
+    def _answerable(self, due: dict[Reference, float | None]) -> dict[Reference, float | None]:
+        """Leave out references whose check needs a node that is down: each run would ask all others in vain."""
+        down = {node for node in self._cluster.view.required if not self._cluster.is_up(node)}
+        if not down:
+            return due
+        needed = {one: down.intersection(self._cluster.possible_holders(file_hash(one.key))) for one in due}
+        if awaited := set().union(*needed.values()):
+            self.job.note(PeerUnreachable(min(awaited), "collection waits for it"))
+        return {one: at_s for one, at_s in due.items() if not needed[one]}
+
+    async def _remove_unused(self, candidates: Candidates, start: bytes, end: bytes) -> bool:
+        """Remove the candidates' chunks, unless a version lists them; return whether the scan was complete.
+
+        start, end: their part of the queue.
+        """
+        if not self.job.is_requested:
+            await self._schedule.wait_to_ask()
+        if not await self._rescue.may_collect():
+            return False
+        began_s = self._clock.monotonic_s()
+        try:
+            await self._scan.note_uses(candidates)
+        except DynafsError as error:
+            self.job.note(error)
+            return False
+        self._schedule.note_work("collector", began_s)
+        async for page in self._queue(start):
+            # A reference that was confirmed or released again in the meantime has no valid note.
+            noted = (
+                one.reference
+                for one in page
+                if one.reference and self.grace.is_over(one.reference, self.grace.first_check_s(one))
+            )
+            is_used = {one: candidates.is_used(one.chunk_id) for one in noted if one in candidates}
+            await self._drop_all([one for one in is_used if not is_used[one]], keeps_last=False)
+            # Now, beside the reference that the scan has restored: a handoff may remove that before the next run.
+            await self._drop_all([one for one in is_used if is_used[one]], keeps_last=True)
+            if page[-1].row >= end:
+                break
+        return True
+
+    async def _hint_misplaced(self, misplaced: list[Reference]) -> None:
+        """Hint chunks that belong to other nodes since the ring changed, before their references are due.
+
+        Unused references become due at once. Uploads under way are safe: their references are never as old as their
+        grace.
+        """
+        known = await self._look_up(misplaced)
+        now_ms, grace_ms = self._clock.wall_ms(), 1000 * self._limits.unreleased_grace_s
+        for one in misplaced:
+            upload = one.key, one.upload_id
+            try:
+                if self._is_settled(one, known):
+                    await self._keep(one)
+                elif not (known.holders[upload] or upload in known.unsure or is_within(one, now_ms, grace_ms)):
+                    await self._store.release_reference(one.chunk_id, one.upload_id, is_guess=True)
+            except DynafsError as error:
+                self.job.note(error)
+
+    async def _drop_all(self, expired: Sequence[Reference], *, keeps_last: bool) -> list[Reference]:
+        """Remove references; return those that are still stored unchanged."""
+        await self._gather(self._store.drop_reference(one, keeps_last=keeps_last) for one in expired)
+        stored: dict[Reference, Reference | None] = {}
+        for one in expired:
+            await self.job.turn.give_way()
+            stored[one] = self._store.reference(one.chunk_id, one.upload_id)
+        dropped = [one.chunk_id for one, now in stored.items() if now is None]
+        self.job.status.mended += len(dropped)
+        for chunk_id in dict.fromkeys(dropped):
+            await self.job.turn.give_way()
+            if self._store.chunk_state(chunk_id) == "missing":
+                metrics.chunks_collected.inc()
+                log.debug("chunk.collected", chunk=chunk_id.hex())
+        return [one for one, now in stored.items() if now == one]
+
+    async def _gather(self, steps: Iterable[Awaitable[None]]) -> None:
+        """Run steps together, so that one sync serves all of them, and note those that fail."""
+        for outcome in await asyncio.gather(*steps, return_exceptions=True):
+            if isinstance(outcome, DynafsError):
+                self.job.note(outcome)
+            elif outcome is not None:
+                raise outcome
+
+    def _is_settled(self, reference: Reference, known: Found) -> bool:
+        """Return whether all owners hold the version. If only some do, a write or delete is under way."""
+        upload = reference.key, reference.upload_id
+        owners, holders = self._cluster.owners(file_hash(reference.key)), known.holders[upload]
+        view = self._cluster.view
+        if upload not in known.in_rows:
+            return set(owners) - view.out <= set(holders)
+        # A row has as many owners as its head, but other ones.
+        return len(holders) >= max(len(owners) - len(view.out.difference(view.ring.vacated)), 1)
+
+    async def _keep(self, reference: Reference) -> None:
+        """Confirm a reference, and hint its chunk if other nodes own it."""
+        await self._store.confirm_reference(reference.chunk_id, reference.upload_id, reference.key)
+        if await self._handoff.hint_chunk(reference):
+            self.job.note_repair()

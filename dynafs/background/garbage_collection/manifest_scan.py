@@ -1,0 +1,189 @@
+"""The manifest scan: proves that chunks are unused, from the records of all nodes.
+
+Problem: a copy of a chunk may lack references. Read repair and handoff bring only one, a transfer can be interrupted, a
+rebuilt index has one per chunk, a disk may be rolled back, and an owner may have been down while an upload reused the
+chunk. After a few such events no owner has the reference of a live file.
+
+Rule: the collector removes a chunk only after all members have read all their records, and no manifest lists the chunk.
+Every such read happens after the collector has chosen its candidates, also if it serves other collectors too
+(`shared_pass`). A version that is committed behind the scan has just stored references at W owners, which keep their
+copies. The collector asks for the partitions of its candidates, whether it owns them or not.
+
+A record that is handed off could slip past the scan, so a handoff or a restart invalidates it. The scan needs no writes
+and keeps nothing on disk that a crash, a rollback or a downgrade could make wrong.
+
+A version may move from its head on one node to its row on another during the scan. The row is written first, and stays
+even if the version becomes current again. So the scan reads the heads of all members before it reads any rows.
+
+A member that is out is not read. Every acknowledged version is also on another one, except in buckets that the
+collector leaves alone meanwhile, and its return withdraws the others if their chunks are gone (`return_review`).
+
+The scan restores the missing references of the chunks in question. The first one after a start does so for all chunks.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+
+import msgspec
+
+from dynafs.background.garbage_collection.candidates import Candidates
+from dynafs.background.garbage_collection.use_reader import ATTEMPTS_MAX, PAGE_RECORDS, UseReader
+from dynafs.background.repair.cold_rows import load_rows
+from dynafs.background.repair.transfer import add_references
+from dynafs.errors import DynafsError, PeerError, RingOutdated
+from dynafs.files.manifest import split_ids
+from dynafs.files.name import ROWS_PREFIX
+from dynafs.jobs.job import Job
+from dynafs.jobs.tasks import gather_bounded
+from dynafs.membership.cluster import Cluster
+from dynafs.ports import Answer, Reference, Store
+from dynafs.ports.peers import R
+from dynafs.ring.fragments import SLOTS, fragment_id
+from dynafs.ring.view import RingView
+from dynafs.wire.messages.message import Question
+from dynafs.wire.messages.references import ScanManifests, manifest_rows
+from dynafs.wire.messages.scans import END_KEY, Cursor, ScanUses, Use, checked_uses
+
+#: References restored with one sync.
+PAGE_REFERENCES = 512
+#: Chunk ids or uses examined before client requests get their turn.
+IDS_PER_TURN = 256
+#: Ranges of keys, each of which is read on all members before the next. Rows sort last.
+ALL_KEYS = b"", END_KEY
+PASSES = (b"", ROWS_PREFIX.encode()), (ROWS_PREFIX.encode(), END_KEY)
+
+
+class ManifestScan:
+    """Finds out which of one node's chunks are in use, on behalf of a job."""
+
+    def __init__(self, cluster: Cluster, store: Store, reader: UseReader, job: Job) -> None:
+        self._cluster, self._store, self._reader, self._job = cluster, store, reader, job
+        self._is_first = True
+        #: scans that have begun since the last complete one
+        self._attempts = 0
+
+    async def note_uses(self, candidates: Candidates) -> None:
+        """Note the candidates that a version on any member lists. Raises DynafsError if the scan is incomplete."""
+        view, missing, count = self._cluster.view, list[Reference](), 0
+        repaired = self._owned_partitions(view) if self._is_first else set()
+        # All members read at the same time, so this node's own part stands for the whole scan.
+        self._job.progress.begin("records", self._store.estimated_rows("records"))
+        read_count = self._reader.read_count
+        async for uses in self._all_uses(view, candidates.partitions(view.partition_count) | repaired):
+            self._job.progress.advance(self._reader.read_count - read_count)
+            read_count = self._reader.read_count
+            for use in uses:
+                for chunk_id in split_ids(use.ids) if repaired or candidates.may_be_among(use.ids) else ():
+                    if candidates.note_use(chunk_id) or view.partition_of(chunk_id) in repaired:
+                        # Due at once, because the version may be deleted and its release sent before this is stored.
+                        missing += [
+                            Reference(one, use.upload_id, use.key, since_ms=0)
+                            for one in _piece_ids(view, chunk_id)
+                            if await self._lacks_reference(one, use.upload_id)
+                        ]
+                    if (count := count + 1) % IDS_PER_TURN == 0:
+                        await asyncio.sleep(0)
+                if (count := count + 1) % IDS_PER_TURN == 0:
+                    await asyncio.sleep(0)
+                if len(missing) >= PAGE_REFERENCES:
+                    await self._restore(missing)
+                    missing = []
+        await self._restore(missing)
+        self._job.progress.end()
+        self._is_first = False
+
+    def _owned_partitions(self, view: RingView) -> set[int]:
+        me = self._cluster.me
+        return {one for one in range(view.partition_count) if me in view.owners_of(one) or me in view.holders_of(one)}
+
+    async def _lacks_reference(self, chunk_id: bytes, upload_id: bytes) -> bool:
+        await load_rows(partial(self._store.load_chunks, upload_id=upload_id), [chunk_id])
+        return self._store.reference(chunk_id, upload_id) is None and self._store.chunk_state(chunk_id) == "present"
+
+    async def _restore(self, missing: Sequence[Reference]) -> None:
+        try:
+            await add_references(self._store, missing)
+        except DynafsError as error:
+            # A disk that is too full for them must still collect.
+            self._job.note(error)
+
+    async def _all_uses(self, view: RingView, partitions: set[int]) -> AsyncIterator[list[Use]]:
+        """Yield at least the uses of all chunks in these partitions."""
+        self._attempts += 1
+        # No member reads before all have named their tokens.
+        probes = await self._ask_all(dict.fromkeys(view.required, ScanManifests(b"", 0, view.version)))
+        tokens = {node: answer.message.handoff_token for node, answer in probes.items()}
+        older = [node for node in tokens if not self._cluster.supports(node, ScanUses, unknown="old")]
+        sharing = {node: token for node, token in tokens.items() if node not in older}
+        assert {*sharing, *older} == set(view.required), "the scan would leave out a member that is in"
+        # The first switch to versioning changes the ring's version, which fails a scan that is under way.
+        for start, stop in PASSES if view.state.has_history else [ALL_KEYS]:
+            async for uses in self._shared_uses(sharing, partitions, start, stop, view.version):
+                yield uses
+            for node in older:
+                async for uses in self._uses_at_older(node, tokens[node], start, stop, view.version):
+                    yield uses
+        self._check_ring(view)
+        self._attempts = 0
+
+    def _check_ring(self, view: RingView) -> None:
+        if (current := self._cluster.view.version) != view.version:
+            raise RingOutdated("the ring has changed; the scan will be repeated", version=current)
+
+    async def _shared_uses(
+        self, tokens: Mapping[str, bytes], partitions: set[int], start: bytes, stop: bytes, ring_version: int
+    ) -> AsyncIterator[list[Use]]:
+        """Read a range of keys on all these members at once, since other collectors do so too."""
+        cursors, body = dict.fromkeys(tokens, Cursor(start)), msgspec.msgpack.encode(sorted(partitions))
+        while unfinished := {node: at for node, at in cursors.items() if at.key < stop}:
+            # A slow scan is more exposed to whatever has failed the last one.
+            is_routine = self._job.is_routine and self._attempts <= 1
+            requests = {node: ScanUses(at, stop, ring_version, is_routine) for node, at in unfinished.items()}
+            for node, answer in (await self._ask_all(requests, body)).items():
+                _check_token(node, answer.message.handoff_token, tokens[node])
+                yield checked_uses(answer.body)
+                cursors[node] = answer.message.after
+            # A member that has not advanced is waiting for all collectors to ask at once.
+            if any(cursors[node] != request.after for node, request in requests.items()):
+                await self._job.step()
+
+    async def _uses_at_older(
+        self, node: str, token: bytes, start: bytes, stop: bytes, ring_version: int
+    ) -> AsyncIterator[list[Use]]:
+        """Read a range of keys on a member of wire version 5, which sends all its manifests to each collector."""
+        after: bytes | None = start
+        while after is not None and after < stop:
+            await self._job.step()
+            answer = await self._ask(node, ScanManifests(after, PAGE_RECORDS, ring_version))
+            _check_token(node, answer.message.handoff_token, token)
+            for key, upload_id, manifest in manifest_rows(answer.body):
+                yield [Use(key, upload_id, manifest.ids)]
+                for page_id in manifest.listed() if manifest.paged else ():
+                    await self._job.step()
+                    yield [Use(key, upload_id, await self._reader.read_page(key, page_id, [upload_id]))]
+            after = answer.message.after
+
+    async def _ask_all(self, requests: Mapping[str, Question[R]], body: bytes = b"") -> dict[str, Answer[R]]:
+        calls = (self._ask(node, request, body) for node, request in requests.items())
+        return dict(zip(requests, await gather_bounded(calls, len(requests)), strict=True))
+
+    async def _ask(self, node: str, request: Question[R], body: bytes = b"") -> Answer[R]:
+        timeout_s = self._cluster.timeout_s
+        for _ in range(ATTEMPTS_MAX - 1):
+            with suppress(DynafsError):
+                return await self._cluster.call(node, request, body, is_bulk=True, timeout_s=timeout_s)
+            # The member may itself be waiting for a slow read of a manifest page.
+            timeout_s *= 2
+        return await self._cluster.call(node, request, body, is_bulk=True, timeout_s=timeout_s)
+
+
+def _piece_ids(view: RingView, chunk_id: bytes) -> list[bytes]:
+    """Return all ids under which a chunk may be stored here. Candidates compare only what these have in common."""
+    return [chunk_id, *(fragment_id(chunk_id, slot) for slot in range(SLOTS if view.state.has_used_code else 0))]
+
+
+def _check_token(node: str, token: bytes, first: bytes) -> None:
+    if token != first:
+        raise PeerError(f"node {node} restarted or handed off a record; the scan will be repeated", node)

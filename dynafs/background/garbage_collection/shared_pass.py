@@ -1,0 +1,210 @@
+"""The shared pass: a member reads its records once for all collectors that are scanning.
+
+Problem: if each collector reads every member's records, a node's work grows with the size of the cluster.
+
+Rule: requests are answered in batches, like writes in a group commit. A batch reads on from the lowest cursor of its
+requests, and each request gets the uses after its own cursor and in its own partitions. So a collector that is behind
+catches up, and then they advance together. **A batch is closed before its first read, and nothing that it read is
+kept.** Each reply is therefore as fresh as if the collector had scanned alone, and any request can be repeated.
+
+Before a batch, the member waits for the collectors of the last one. If one stays away, the others go on without it.
+Unless one of them is in a hurry, the member reads within its budget of routine work.
+
+Alternatives: a stored result of a pass grows with the node's data, and is too old for any collector that asks later.
+Sending the candidates to the members would make each of them hold those of the whole cluster.
+
+Tested by the scenarios in `sim.scenarios.shared_scans`.
+"""
+
+import asyncio
+import math
+from collections.abc import Sequence
+from contextlib import aclosing, suppress
+from dataclasses import dataclass, field
+from functools import partial
+
+import msgspec
+
+from dynafs.background.garbage_collection.scan_schedule import ScanSchedule
+from dynafs.background.garbage_collection.use_reader import UseReader
+from dynafs.errors import RingBehind
+from dynafs.files.manifest import split_ids
+from dynafs.jobs.budget import Allowance, Budget
+from dynafs.jobs.throttle import Throttle
+from dynafs.membership.cluster import Cluster
+from dynafs.observe.supervision import outcome_of, supervised
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer
+from dynafs.replica.fence import Fence
+from dynafs.replica.hints import HintBook
+from dynafs.ring.keyspace import partition_of
+from dynafs.wire.messages.scans import END_KEY, Cursor, ScannedUses, ScanUses, Use, checked_partitions
+
+#: For the replies of one member to all collectors, and so for those of all members to one collector. Each reply may
+#: exceed its share by the ids of one record or manifest page.
+REPLIES_SIZE_BYTES_MAX = 4 << 20
+#: Memory for a use, without its key and ids.
+USE_SIZE_BYTES = 160
+#: How long a member waits for a collector, in units of the schedule's slack: enough to repeat a lost request.
+PATIENCE_SLACKS = 8
+#: Work after which client requests get their turn.
+TURN_S = 0.002
+
+
+@dataclass(eq=False, slots=True)
+class _Pending:
+    """A request, and its reply so far."""
+
+    peer: str
+    partitions: set[int]
+    after: Cursor
+    stop: bytes
+    is_routine: bool
+    done: asyncio.Future[None]
+    uses: list[Use] = field(default_factory=list)
+    size_bytes: int = 0
+
+
+class _Batch:
+    """Distributes uses to the requests that they concern."""
+
+    def __init__(self, requests: Sequence[_Pending], partition_count: int, reply_size_bytes_max: int) -> None:
+        self._partition_count, self._size_bytes_max = partition_count, reply_size_bytes_max
+        self._by_partition: dict[int, list[_Pending]] = {}
+        for one in requests:
+            for partition in one.partitions:
+                self._by_partition.setdefault(partition, []).append(one)
+        self.is_full = False
+
+    def add(self, cursor: Cursor, use: Use) -> None:
+        """Add the ids of a use to the replies."""
+        shares: dict[_Pending, list[bytes]] = {}
+        for chunk_id in split_ids(use.ids):
+            for one in self._by_partition.get(partition_of(chunk_id, self._partition_count), ()):
+                shares.setdefault(one, []).append(chunk_id)
+        for one, share in shares.items():
+            if cursor > one.after:
+                one.uses.append(Use(use.key, use.upload_id, ids := b"".join(share)))
+                one.size_bytes += USE_SIZE_BYTES + len(use.key) + len(ids)
+                self.is_full |= one.size_bytes >= self._size_bytes_max
+
+
+class SharedPass:
+    """Tells collectors which chunks the records of one node list."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        reader: UseReader,
+        fence: Fence,
+        hints: HintBook,
+        schedule: ScanSchedule,
+        throttle: Throttle,
+        budget: Budget,
+    ) -> None:
+        self._cluster, self._reader, self._fence, self._hints = cluster, reader, fence, hints
+        self._schedule, self._throttle, self._now_s = schedule, throttle, budget.clock.monotonic_s
+        #: the collectors watch the time, so the allowance of a pass has no end
+        self._budget, self._allowance = budget, Allowance(budget, math.inf)
+        self._waiting: list[_Pending] = []
+        #: collectors that will ask again; the event is set when the last of them has
+        self._absent, self._all_here = set[str](), asyncio.Event()
+        #: slacks for which the next batch has waited
+        self._waits = 0
+        self._task: asyncio.Task[None] | None = None
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Register the handler."""
+        dispatcher.register(ScanUses, self._serve)
+
+    async def close(self) -> None:
+        """Stop reading."""
+        if self._task is not None:
+            self._task.cancel()
+            await asyncio.gather(self._task, return_exceptions=True)
+
+    async def _serve(self, peer: str, request: ScanUses, body: bytes | bytearray) -> Answer[ScannedUses]:
+        self._check(request.ring_version)
+        partitions = checked_partitions(body, self._cluster.view.partition_count)
+        done = self._cluster.loop.create_future()
+        pending = _Pending(peer, partitions, request.after, request.stop, request.is_routine, done)
+        self._waiting.append(pending)
+        self._absent.discard(peer)
+        if not self._absent:
+            self._all_here.set()
+        if self._task is None or self._task.done():
+            self._task = supervised("shared pass", self._run)
+        await pending.done
+        # The ring, the disk and the token must have lasted until the end of the reads.
+        self._check(request.ring_version)
+        return Answer(ScannedUses(pending.after, self._hints.handoff_token), msgspec.msgpack.encode(pending.uses))
+
+    def _check(self, ring_version: int) -> None:
+        self._fence.check_all_held()
+        self._fence.check(ring_version)
+        if ring_version != (current := self._cluster.view.version):
+            # By an outdated ring, a manifest page that has moved would count as lost.
+            raise RingBehind(f"request sent by ring version {ring_version}, this node has {current}", version=current)
+
+    async def _run(self) -> None:
+        while self._waiting:
+            is_ready = await self._gather()
+            requests, self._waiting = [one for one in self._waiting if not one.done.done()], []
+            # While some collectors are absent, the others get empty replies, so that their requests do not time out.
+            error = await outcome_of(partial(self._read, requests)) if is_ready and requests else None
+            for one in requests:
+                if one.done.done():
+                    continue
+                if error is not None:
+                    one.done.set_exception(error)
+                    continue
+                one.done.set_result(None)
+                if one.after.key < END_KEY or one.stop < END_KEY:
+                    self._absent.add(one.peer)
+            self._absent -= {one.peer for one in self._waiting}
+
+    async def _gather(self) -> bool:
+        """Wait a little for more requests; return whether the next batch should begin."""
+        if self._absent:
+            self._all_here.clear()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._schedule.slack_s):
+                    await self._all_here.wait()
+            self._waits += 1
+            if self._absent and self._waits < PATIENCE_SLACKS:
+                return False
+        self._absent, self._waits = set(), 0
+        await self._schedule.wait_to_read()
+        return True
+
+    async def _read(self, requests: Sequence[_Pending]) -> None:
+        """Fill the replies until one is full or due. Raises DynafsError."""
+        view, (cursor, stop) = self._cluster.view, _hindmost(requests)
+        batch = _Batch(requests, view.partition_count, REPLIES_SIZE_BYTES_MAX // len(view.nodes))
+        turn_s = began_s = self._now_s()
+        due_s = began_s + self._cluster.limits.scan_page_s
+        is_routine = all(one.is_routine for one in requests)
+        if cursor == Cursor(b""):
+            self._allowance = Allowance(self._budget, math.inf)
+        self._allowance.begin_step()
+        async with aclosing(self._reader.uses_after(cursor)) as steps:
+            async for cursor, uses in steps:
+                for use in uses:
+                    batch.add(cursor, use)
+                if (now_s := self._now_s()) >= due_s or batch.is_full or cursor.key >= stop:
+                    break
+                if now_s - turn_s >= TURN_S:
+                    pause_s = (now_s - turn_s) * (1 / self._throttle.share() - 1)
+                    if is_routine:
+                        pause_s = max(pause_s, self._allowance.end_step())
+                    await asyncio.sleep(min(pause_s, due_s - now_s))
+                    self._allowance.begin_step()
+                    turn_s = self._now_s()
+        for one in requests:
+            one.after = max(one.after, cursor)
+        self._schedule.note_work("member", began_s)
+
+
+def _hindmost(requests: Sequence[_Pending]) -> tuple[Cursor, bytes]:
+    """Return the range of the request that is furthest behind. Reading from there leaves a gap for none."""
+    return min((one.after, one.stop) for one in requests)

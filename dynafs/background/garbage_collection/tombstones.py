@@ -1,0 +1,184 @@
+"""Tombstone reaping: removes tombstones once no older version of their file can return.
+
+Problem: a tombstone removed too early lets the deleted file return, from a node that was down or in a delayed message.
+Tombstones that are never removed make a bucket slower for ever.
+
+Rule: the first owner of a file proposes to remove its tombstone. Every owner must hold exactly this record and find it
+older than `tombstone_grace_s` by its own clock (without a jump that it doubts), and no other node may hold any record
+of the file, so no hint for it can be under way. If one of them does not answer, the tombstone stays. An owner that
+missed the removal brings the tombstone back to the others, which is harmless: a missing record never counts as newer
+than an existing one.
+
+Members that hold nothing of the file's partition are not asked about each file (`stray_survey`).
+
+Nothing is reaped while the ring changes or a member is out. A head with a delete marker or a note is never reaped.
+
+Tested in the simulator with nodes that are down for long, delayed messages, and clocks that jump.
+"""
+
+import asyncio
+from collections.abc import Callable, Iterable, Sequence
+
+import msgspec
+
+from dynafs.background.rejoin.stray_survey import NODES_AT_ONCE, StraySurvey
+from dynafs.background.repair.cold_rows import load_rows
+from dynafs.background.repair.record_comparison import differing_keys
+from dynafs.coordinator.backdated_delete import written_by_ms
+from dynafs.errors import DynafsError, StoreCorrupt
+from dynafs.files import Version
+from dynafs.files.history.upkeep import is_reapable
+from dynafs.jobs.tasks import gather_bounded
+from dynafs.membership import DiskHistory
+from dynafs.membership.clock_jumps import ClockJumps
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.last_run import LastRun
+from dynafs.observe import metrics
+from dynafs.observe.events import get_logger
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer, Store
+from dynafs.replica.promises import PromiseBook
+from dynafs.ring import file_hash
+from dynafs.ring.transition import Step
+from dynafs.storage.index.stored import stored_record
+from dynafs.wire.messages.bulk import checked_rows
+from dynafs.wire.messages.message import Stored
+from dynafs.wire.messages.records import ReapRecords
+from dynafs.wire.records import record_digest
+
+log = get_logger()
+
+
+class TombstoneReaper:
+    """Proposes tombstones for removal, and removes those that its peers propose."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        store: Store,
+        disk: DiskHistory,
+        promises: PromiseBook,
+        clock: ClockJumps,
+        last_run: LastRun,
+        grace_s: float,
+    ) -> None:
+        self._cluster, self._store, self._disk, self._promises = cluster, store, disk, promises
+        self._clock, self._last_run, self._grace_ms = clock, last_run, 1000 * grace_s
+        self._strays = StraySurvey(cluster)
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Answer peers that propose tombstones for removal."""
+        dispatcher.register(ReapRecords, lambda _, _request, body: self.serve(bytes(body)))
+
+    async def reap(self, keys: Sequence[bytes]) -> int:
+        """Remove those of the given records that are tombstones and may go; return how many. Raises DynafsError."""
+        view = self._cluster.view
+        if view.state.step is not Step.STABLE or view.away:
+            return 0
+        digests = {
+            key: record_digest(data)
+            for key in keys
+            if self._cluster.owners(file_hash(key))[0] == self._cluster.me
+            and self._is_due(key, data := self._settled(key))
+        }
+        if not digests:
+            return 0
+        try:
+            holders = await self._strays.holders(view)
+        except DynafsError:
+            return 0
+        asked = _by_node(digests, lambda place: holders[view.partition_of(place)])
+        for objections in await gather_bounded((self._objections(*one) for one in asked.items()), NODES_AT_ONCE):
+            for key in objections:
+                digests.pop(key, None)
+        if self._cluster.view is not view:
+            return 0
+        proposed = _by_node(digests, view.owners)
+        for node, some in proposed.items():
+            assert some.keys() <= asked.get(node, {}).keys(), "an owner was not asked whether it holds the tombstone"
+        removals = (
+            self._cluster.call(node, ReapRecords(), msgspec.msgpack.encode(list(some.items())))
+            for node, some in proposed.items()
+        )
+        # An owner that fails must not cancel the removals at the others.
+        await asyncio.gather(*removals)
+        metrics.tombstones_reaped.inc(len(digests))
+        return len(digests)
+
+    def _settled(self, key: bytes) -> bytes:
+        """Return a record if it is durable and no write of it is pending, else nothing."""
+        data = self._store.read_record(key)
+        return data if data == self._store.latest_record(key) else b""
+
+    def _is_due(self, key: bytes, data: bytes) -> bool:
+        try:
+            versions, promised_ms = stored_record(data).versions, self._promises.of(key).wall_ms
+        except StoreCorrupt:
+            # The store has logged it. Other owners repair it; the tombstones beside it need not wait for that.
+            return False
+        # The promise goes with the record, so it has to be as old.
+        return self.is_old_tombstone(versions) and self._is_past_grace(promised_ms)
+
+    def is_old_tombstone(self, versions: Sequence[Version]) -> bool:
+        """Return whether a record with these versions is worth passing to `reap`."""
+        if not versions or not all(map(is_reapable, versions)):
+            return False
+        return self._is_past_grace(max(written_by_ms(one.stamp) for one in versions))
+
+    def _is_past_grace(self, wall_ms: int) -> bool:
+        return self._clock.steady_ms() - self._last_run.counted_ms(wall_ms) > self._grace_ms
+
+    async def _objections(self, node: str, digests: dict[bytes, bytes]) -> list[bytes]:
+        """Return the keys whose removal a node rejects, since it holds another record than it should; all if it is
+        silent."""
+        owners = self._cluster.owners
+        rows = [(key, digest if node in owners(file_hash(key)) else b"") for key, digest in digests.items()]
+        try:
+            return await differing_keys(self._cluster, node, rows)
+        except DynafsError:
+            return list(digests)
+
+    async def serve(self, body: bytes) -> Answer[Stored]:
+        """Remove tombstones that every owner holds, unless they are too young by this node's clock."""
+        # One digest for each key, so that a record that changes meanwhile cannot match another.
+        rows = list(dict(checked_rows(body, "key and digest")).items())
+        await load_rows(self._store.load_records, [key for key, _ in rows])
+        due = self._due(rows)
+        times_ms = [one.stamp.wall_ms for key in due for one in stored_record(self._settled(key)).versions]
+        if times_ms and max(times_ms) > (self._disk.reaped_ms or 0):
+            # First, because `zombies` relies on it. Records and promises may change meanwhile.
+            await self._disk.note_reaped(max(times_ms))
+            due = {key: promise for key, promise in self._due(rows).items() if due.get(key) == promise}
+        self._assert_reapable(due)
+        # All at once: a promise that is made while the disk syncs must stay.
+        removals = [self._store.put_record(key, b"") for key in due]
+        removals += [self._store.put_promise(key, b"") for key in due if self._store.promise(key)]
+        await asyncio.gather(*removals)
+        return Answer(Stored())
+
+    def _assert_reapable(self, keys: Iterable[bytes]) -> None:
+        versions = [one for key in keys for one in stored_record(self._store.latest_record(key)).versions]
+        if versions:
+            assert not any(one.is_file for one in versions), "a file would be reaped"
+            assert not any(one.is_marker for one in versions), "a delete marker would be reaped, and hide its versions"
+            newest_ms = max(one.stamp.wall_ms for one in versions)
+            assert newest_ms <= (self._disk.reaped_ms or 0), "a tombstone would go before its time is recorded"
+
+    def _due(self, rows: Sequence[tuple[bytes, bytes]]) -> dict[bytes, bytes]:
+        """Return {key: its promise} for the proposed tombstones that may go now."""
+        return {
+            key: self._store.promise(key)
+            for key, digest in rows
+            if self._cluster.view.state.step is Step.STABLE
+            and record_digest(data := self._settled(key)) == digest
+            and self._is_due(key, data)
+        }
+
+
+def _by_node(digests: dict[bytes, bytes], nodes_of: Callable[[bytes], Sequence[str]]) -> dict[str, dict[bytes, bytes]]:
+    """Return {node: {key: digest}}. nodes_of: returns the nodes for the hash of a key."""
+    found: dict[str, dict[bytes, bytes]] = {}
+    for key, digest in digests.items():
+        for node in nodes_of(file_hash(key)):
+            found.setdefault(node, {})[key] = digest
+    return found

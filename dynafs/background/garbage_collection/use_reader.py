@@ -1,0 +1,112 @@
+"""Reads which chunks the records of this node list, in steps of at most one record or one manifest page."""
+
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import TypeVar
+
+from dynafs.background.garbage_collection.accepted_losses import is_accepted
+from dynafs.background.repair.cold_rows import load_rows
+from dynafs.coordinator.chunk_reads import HedgedChunkRead
+from dynafs.coordinator.chunks import ChunkUse, ReplicatedChunks
+from dynafs.errors import ChunkCorrupt, ChunkUnavailable, DynafsError
+from dynafs.files.name import file_key
+from dynafs.membership.cluster import Cluster
+from dynafs.observe import metrics
+from dynafs.ports import Store
+from dynafs.replica.manifests import manifests_in
+from dynafs.wire.messages.chunks import StatChunks
+from dynafs.wire.messages.references import ManifestRow
+from dynafs.wire.messages.scans import END_KEY, Cursor, Use
+from dynafs.wire.records import may_list_chunks
+
+T = TypeVar("T")
+
+#: Records per read.
+PAGE_RECORDS = 256
+#: Attempts at each read, so that one lost message does not waste a long scan.
+ATTEMPTS_MAX = 3
+
+
+class UseReader:
+    """Reads one node's records, whether it owns them or not, and their manifest pages from wherever those are."""
+
+    def __init__(self, cluster: Cluster, store: Store, chunks: ReplicatedChunks) -> None:
+        self._cluster, self._store, self._chunks = cluster, store, chunks
+        #: records read since the start, for all collectors
+        self.read_count = 0
+
+    async def uses_after(self, start: Cursor) -> AsyncGenerator[tuple[Cursor, list[Use]]]:
+        """Yield ascending cursors, each with all uses since the one before, up to END_KEY. Raises DynafsError."""
+        await load_rows(self._store.load_records, [start.key])
+        rows = manifests_in(start.key, self._store.read_record(start.key))
+        for page_id, listing in _pages_after(rows, start.page_id):
+            yield Cursor(start.key, page_id), await self._uses_in_page(page_id, listing)
+        after: bytes | None = start.key
+        while after is not None:
+            page = await self._store.sift_records(after, PAGE_RECORDS, _may_list_chunks, PAGE_RECORDS)
+            metrics.collection_records_read.inc(page.read_count)
+            self.read_count += page.read_count
+            after = page.after
+            for key, data in page.rows:
+                rows = manifests_in(key, data)
+                yield Cursor(key), [Use(one.key, one.upload_id, one.manifest.ids) for one in rows]
+                for page_id, listing in _pages_after(rows, b""):
+                    yield Cursor(key, page_id), await self._uses_in_page(page_id, listing)
+            if after is not None and (not page.rows or page.rows[-1][0] != after):
+                # A run of records without chunks must end in a step too, or it could outlast a request.
+                yield Cursor(after), []
+        yield Cursor(END_KEY), []
+
+    async def _uses_in_page(self, page_id: bytes, rows: Sequence[ManifestRow]) -> list[Use]:
+        ids = await self.read_page(rows[0].key, page_id, [one.upload_id for one in rows])
+        return [Use(one.key, one.upload_id, ids) for one in rows]
+
+    async def read_page(self, key: bytes, page_id: bytes, upload_ids: Sequence[bytes]) -> bytes:
+        """Return the ids in a manifest page of a file. A page of which no copy is left has none: one lost file must not
+        stop collection for ever. Raises DynafsError if a node that may have it does not answer, and ChunkCorrupt if one
+        has it in quarantine: the read error may pass, unless an operator has accepted the loss of all these uploads.
+        Their references then keep the chunks that are left."""
+        try:
+            return bytes(await _retried(partial(self._chunks.read_without_repair, page_id)))
+        except ChunkUnavailable as error:
+            holders = self._cluster.possible_holders(page_id)
+            if not all(error.failures.get(node) in HedgedChunkRead.LACKING for node in holders):
+                raise
+        if not (awaited := [one for one in upload_ids if not is_accepted(self._store, one)]):
+            return b""
+        for node in holders:
+            # To a read, a quarantined copy is missing too.
+            answer = await _retried(partial(self._cluster.call, node, StatChunks(page_id)))
+            if answer.message.states != ["missing"]:
+                self._chunks.on_lost(ChunkUse(page_id, awaited[0], file_key(key)))
+                name = key.replace(b"\0", b"/").decode(errors="replace")
+                raise ChunkCorrupt(
+                    f"collection waits until {node} can read the list of chunks of {name!r}; if the damage lasts, "
+                    "upload the same contents again, delete the version that `dynafs lost` lists, or run "
+                    "`dynafs lost --accept`",
+                    chunk=page_id.hex(),
+                )
+        return b""
+
+
+def _may_list_chunks(_key: bytes, data: bytes) -> bool:
+    return may_list_chunks(data)
+
+
+async def _retried(read: Callable[[], Awaitable[T]]) -> T:
+    for _ in range(ATTEMPTS_MAX - 1):
+        with suppress(DynafsError):
+            return await read()
+    return await read()
+
+
+def _pages_after(rows: Sequence[ManifestRow], after: bytes) -> list[tuple[bytes, list[ManifestRow]]]:
+    """Return the pages of a record with the versions that list them. They are ordered by id, so that a cursor stays
+    valid for a version while its siblings come and go."""
+    pages: dict[bytes, list[ManifestRow]] = {}
+    for row in rows:
+        for page_id in set(row.manifest.listed()) if row.manifest.paged else ():
+            if page_id > after:
+                pages.setdefault(page_id, []).append(row)
+    return sorted(pages.items())

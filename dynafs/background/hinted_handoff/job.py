@@ -1,0 +1,361 @@
+"""Hinted handoff: fallbacks store the writes that an owner missed, and deliver them when it is up again.
+
+Problem: an owner that was down for a minute should not need a comparison with all its peers to catch up, and in the
+meantime there should be as many copies as the write asked for.
+
+Rule: for each owner that fails, the coordinator of a write also sends it to a fallback. The fallback stores the record
+or chunk and, in the same commit, a hint that names the owner. When the owner is up again, the fallback sends it
+everything, many at a time. It removes a hint only after the owner's ack, which means fsynced and verified,
+and its own copy when no hint for it is left. The index finds hints by their target, so they survive a restart. If a
+fallback stores too much, the walk repairs the owner instead. So it does after a hint has got too old; but that hint
+goes only when a majority of the owners have verified their copies, or have been sent good ones in the same way.
+
+An owner may keep a hint beside its own copy, for another owner that was slow. That one is up, so it is served at once.
+
+Records and chunks of other nodes that have no hint (left by a crash or a ring change) get hints for all their owners.
+A page of such records is first compared with the owners, and those that all of them hold are removed at once.
+`rescue` guards the copies of a node that may be out of the ring.
+
+Tested in the simulator: after every run no hint is left, and no copy is on a node that does not own it.
+"""
+
+import asyncio
+from collections.abc import Collection, Iterable, Sequence
+from functools import partial
+
+from dynafs.background.repair.cold_rows import load_rows
+from dynafs.background.repair.record_comparison import differing_keys
+from dynafs.background.repair.rescue import RescueGuard
+from dynafs.background.repair.strays import StraySpace
+from dynafs.background.repair.transfer import Transfers
+from dynafs.background.repair.verification import verified_hash
+from dynafs.config import HealingSettings
+from dynafs.coordinator.chunk_reads import ChunkBytes
+from dynafs.coordinator.copies import repair_chunk, send_copy
+from dynafs.errors import DynafsError, PeerRefused, PeerTimeout, PeerUnreachable, RingOutdated
+from dynafs.files.history.upkeep import is_reapable
+from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
+from dynafs.jobs.tasks import gather_bounded
+from dynafs.jobs.window import BATCHES_MAX, Move
+from dynafs.membership.cluster import Cluster
+from dynafs.observe import metrics
+from dynafs.observe.events import get_logger
+from dynafs.ports import Clock, Hint, Reference, Store
+from dynafs.replica.hints import HINT_SIZE_BYTES, HintBook
+from dynafs.ring import file_hash
+from dynafs.ring.fragments import Place, is_fragment, slot_of
+from dynafs.storage.index.stored import stored_record
+from dynafs.wire.erasure import encode
+from dynafs.wire.messages.bulk import ROWS_MAX
+from dynafs.wire.messages.chunks import StoreChunk
+from dynafs.wire.messages.records import StoreRecord
+from dynafs.wire.messages.references import ConfirmReferences, ReleaseReferences
+from dynafs.wire.records import record_digest
+from dynafs.wire.segments import chunk_id_of
+
+log = get_logger()
+
+#: The hints for a slow owner are gathered for this long, so that one run delivers many.
+GATHER_S = 1.0
+#: A smaller record costs little more than the question whether an owner has it.
+COMPARED_SIZE_BYTES_MIN = 512
+#: From this many records that other nodes own in one page, the owners are asked about them together.
+COMPARED_STRAYS_MIN = 8
+
+
+class Handoff:
+    """Delivers one node's hints to their targets."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        store: Store,
+        hints: HintBook,
+        rescue: RescueGuard,
+        transfers: Transfers,
+        clock: Clock,
+        jobs: JobRegistry,
+        settings: HealingSettings,
+        strays: StraySpace,
+    ) -> None:
+        self._cluster, self._store, self._hints, self._clock = cluster, store, hints, clock
+        self._rescue, self._window, self._age_ms = rescue, transfers.window, 1000 * settings.hint_age_s
+        self._transfers, self.strays = transfers, strays
+        self.job = jobs.add("handoff", self._hand_over, settings.handoff_interval_s, UNLIMITED)
+        hints.on_written = self._on_hint
+
+    def _on_hint(self, hint: Hint) -> None:
+        if self._cluster.me in self._owners(hint) and self._cluster.is_up(hint.target):
+            self.job.run_soon(GATHER_S)
+
+    def on_peer_up(self) -> None:
+        """Run now: the peer may have hints waiting."""
+        self.job.run_soon()
+
+    async def _hand_over(self, job: Job) -> None:
+        targets, total_bytes = await self._store.hint_targets(), 0
+        for target in filter(self._cluster.is_up, targets):
+            async for page in self._hints.pages_for(target):
+                # No pause for clients: every delivery waits for this count.
+                await job.admit(0)
+                total_bytes += sum(await self._sizes_of(page))
+        job.progress.begin("hints", total_bytes)
+        left = await gather_bounded((self._empty(job, one) for one in targets), min(len(targets), BATCHES_MAX))
+        self._hints.recount(sum(count for count, _ in left), sum(size_bytes for _, size_bytes in left))
+
+    async def _empty(self, job: Job, target: str) -> tuple[int, int]:
+        """Process the hints for one node; return the number and size of those that are left."""
+        count = size_bytes = 0
+        async for page in self._hints.pages_for(target):
+            await job.admit(0)
+            peers = set(await self._rescue.checked_peers())
+            left, is_up = dict.fromkeys(page), target in peers
+            due = [one for one in page if is_up or self._may_expire(one, peers) or not self._is_for_owner(one)]
+            if due:
+                # If this fails, the hints stay for the next run.
+                await self._rescue.before_removal()
+            moves = (
+                Move(partial(self._process, one, size, left, peers), size if is_up else 0, size, size if is_up else 0)
+                for one, size in zip(due, await self._sizes_of(due), strict=True)
+            )
+            await self._window.run(job, moves)
+            await self.strays.pass_on()
+            count, size_bytes = count + len(left), size_bytes + sum(one.size_bytes for one in left)
+        return count, size_bytes
+
+    async def _sizes_of(self, hints: Sequence[Hint]) -> list[int]:
+        """Return the bytes that each hint may move. One for a chunk that was here before it counts none of them."""
+        bare = [one.chunk_id for one in hints if one.chunk_id and one.size_bytes <= HINT_SIZE_BYTES]
+        if bare and (loading := self._store.load_chunks(bare)) is not None:
+            await loading
+        sizes = {one: self._store.chunk_size_bytes(one) for one in bare}
+        return [max(one.size_bytes, sizes.get(one.chunk_id, 0)) for one in hints]
+
+    def _is_old(self, hint: Hint) -> bool:
+        return not hint.is_counted and not 0 <= self._clock.wall_ms() - hint.since_ms <= self._age_ms
+
+    def _owners(self, hint: Hint) -> tuple[str, ...]:
+        return self._cluster.owners(hint.chunk_id or file_hash(hint.key))
+
+    def _heirs(self, hint: Hint, peers: Collection[str]) -> list[str]:
+        """Return the owners in reach that can take the place of a hint's target."""
+        return [one for one in self._owners(hint) if one != hint.target and (one in peers or one == self._cluster.me)]
+
+    def _is_enough(self, hint: Hint, count: int) -> bool:
+        """Return whether this many owners are a majority; of two, one has to do."""
+        owners = len(self._owners(hint))
+        return count >= max(min(owners // 2 + 1, owners - 1), 1)
+
+    def _may_expire(self, hint: Hint, peers: Collection[str]) -> bool:
+        """Return whether a hint is old, and enough owners are in reach to do without it."""
+        return self._is_old(hint) and self._is_enough(hint, len(self._heirs(hint, peers)))
+
+    async def _is_dispensable(self, hint: Hint, peers: Collection[str]) -> bool:
+        """Deliver an old hint to the other owners; return whether enough of them hold its record or chunk."""
+        if not self._may_expire(hint, peers):
+            return False
+        count = 0
+        for node in self._heirs(hint, peers):
+            try:
+                if await self._send(hint._replace(target=node)):
+                    count += 1
+            except PeerRefused as error:
+                self.job.note(error)
+        return self._is_enough(hint, count)
+
+    def _is_for_owner(self, hint: Hint) -> bool:
+        return hint.target in self._owners(hint)
+
+    async def _process(self, hint: Hint, size_bytes: int, left: dict[Hint, None], peers: Collection[str]) -> int:
+        """Deliver a hint if its target is up, or drop it if it is too old, and remove it from `left`; return the bytes
+        delivered. Raises DynafsError."""
+        is_sent = False
+        if not self._is_for_owner(hint):
+            await self._readdress(hint)
+        else:
+            await self._load(hint)
+            is_sent = self._cluster.is_up(hint.target) and await self._send(hint)
+            # The move may have waited for long, and the hint of a later write may count for its quorum.
+            if not is_sent and not (await self._is_dispensable(hint, peers) and self._hints.is_current(hint)):
+                return 0
+            # At once, or it could be the hint of a newer write of the same record.
+            await self._store.remove_hint(hint)
+            await self._drop_copy(hint)
+            if is_sent:
+                self.job.status.mended += 1
+            self.job.status.items += 1
+        del left[hint]
+        self._hints.note_removed()
+        return size_bytes if is_sent else 0
+
+    async def _load(self, hint: Hint) -> None:
+        """Load the rows that are read when a hint is removed."""
+        if (loading := self._store.load_hints([hint._replace(target=one) for one in self._owners(hint)])) is not None:
+            await loading
+        if hint.chunk_id and (loading := self._store.load_chunks([hint.chunk_id], hint.upload_id)) is not None:
+            await loading
+
+    async def _readdress(self, hint: Hint) -> None:
+        """Replace a hint whose target is no longer an owner by hints for the new owners."""
+        await self._add_hints(hint, self._owners(hint))
+        await self._store.remove_hint(hint)
+
+    async def _send(self, hint: Hint) -> bool:
+        """Send a hint's record or chunk; return whether the hint is done: the target has it, or the local copy is
+        gone."""
+        try:
+            if hint.chunk_id:
+                if not await self._is_deleted(hint):
+                    await self._send_chunk(hint)
+                await self._pass_on_release(hint)
+                return True
+            await load_rows(self._store.load_records, [hint.key])
+            data = self._store.read_record(hint.key)
+            if data and not await self._has_stray(hint, data):
+                await send_copy(self._cluster, hint.target, StoreRecord(hint.key), data)
+                metrics.records_repaired.inc()
+            return data == self._store.latest_record(hint.key)
+        except (PeerUnreachable, PeerTimeout):
+            return False
+        except PeerRefused as error:
+            # An owner that takes a member for a former one has yet to learn the ring.
+            if error.remote_code != RingOutdated.code or self._cluster.is_member:
+                raise
+            # The file was deleted since this node was a member, or the cluster has lost it.
+            if not all(map(is_reapable, stored_record(self._store.read_record(hint.key)).versions)):
+                await self._rescue.keep()
+            return True
+
+    async def _has_stray(self, hint: Hint, data: bytes) -> bool:
+        """Return whether the target holds the same record durably. After a ring change it does, and small files are in
+        their records. A write's hint is for a node that has missed it, so that one is not asked."""
+        is_stray = hint.size_bytes <= HINT_SIZE_BYTES
+        # A returning member may still withdraw what it has.
+        if not is_stray or len(data) < COMPARED_SIZE_BYTES_MIN or hint.target in self._cluster.view.away:
+            return False
+        try:
+            return not await differing_keys(self._cluster, hint.target, [(hint.key, record_digest(data))])
+        except PeerRefused:
+            return False
+
+    async def _send_chunk(self, hint: Hint) -> None:
+        """Raises ChunkUnavailable if no node has good bytes. The hint then stays: a read error may pass."""
+        piece_id, store = hint.chunk_id, self._store
+        await load_rows(store.load_chunks, [piece_id])
+        # A piece that is missing here was collected or converted.
+        if store.chunk_state(piece_id) == "missing" or (body := await self._lacking_body(hint)) is None:
+            return
+        await repair_chunk(self._cluster, hint.target, StoreChunk(piece_id, hint.upload_id, hint.key), body)
+        if self._cluster.me in self._owners(hint) and store.chunk_state(piece_id) == "quarantined":
+            await store.put_chunk(piece_id, hint.upload_id, hint.key, body, is_verified=True, keeps_release=True)
+
+    async def _is_deleted(self, hint: Hint) -> bool:
+        """Return whether an owner has a chunk only for a version that is gone. It keeps its copy, so anti-entropy can
+        still send that if it is in use after all."""
+        if self._cluster.me not in self._owners(hint):
+            return False
+        return [one.has_ended for one in await self._store.references_to([hint.chunk_id], 2)] == [True]
+
+    async def _pass_on_release(self, hint: Hint) -> None:
+        """Repeat a release that has reached the target before the chunk, which would stay there for a day."""
+        await load_rows(partial(self._store.load_chunks, upload_id=hint.upload_id), [hint.chunk_id])
+        if (held := self._store.reference(hint.chunk_id, hint.upload_id)) is not None and held.has_ended:
+            await self._cluster.call(hint.target, ReleaseReferences(hint.chunk_id, hint.upload_id))
+
+    async def _lacking_body(self, hint: Hint) -> ChunkBytes | None:
+        """Return the bytes to send; None if the target has read the right ones, and has the reference of this upload.
+        Raises DynafsError."""
+        piece_id = hint.chunk_id
+        # The local piece is dropped next, and may be the last good one.
+        theirs = await verified_hash(self._cluster, Place(hint.target, piece_id))
+        if theirs and is_fragment(piece_id) and theirs != chunk_id_of(await self._transfers.good_copy(piece_id)):
+            # Only the chunk's id can tell which of the two is wrong.
+            return encode(*await self._transfers.chunks.stripes.decode(piece_id, []))[slot_of(piece_id)]
+        if theirs:
+            answer = await self._cluster.call(hint.target, ConfirmReferences(piece_id, hint.upload_id, hint.key))
+            if answer.message.states == ["present"]:
+                return None
+        return await self._transfers.good_copy(piece_id)
+
+    async def _drop_copy(self, hint: Hint) -> None:
+        """Remove the local copy of a record or chunk that other nodes own, once no hint for it is left."""
+        # Again: the node may have learned the ring since the page began.
+        await self._rescue.before_removal()
+        owners = self._owners(hint)
+        if self._cluster.me in owners or self._hints.has_hint(hint, owners):
+            return
+        if not hint.chunk_id:
+            if (data := self._store.read_record(hint.key)) == self._store.latest_record(hint.key):
+                self._hints.note_handoff()
+                await self._store.put_record(hint.key, b"")
+                self.strays.note_dropped(len(data))
+        elif (reference := self._store.reference(hint.chunk_id, hint.upload_id)) is not None:
+            size_bytes = self._store.chunk_size_bytes(hint.chunk_id)
+            await self._store.drop_reference(reference)
+            if self._store.chunk_state(hint.chunk_id) == "missing":
+                self.strays.note_chunk_dropped(size_bytes)
+
+    async def drop_held(self, keys: Sequence[bytes]) -> Sequence[bytes]:
+        """Remove those local records that other nodes own and all of them hold, as they do after a ring change. Return
+        the keys that still need hints."""
+        if len(keys) < COMPARED_STRAYS_MIN or self.job.status.is_paused:
+            return keys
+        try:
+            view, peers = self._cluster.view, await self._rescue.checked_peers()
+            await load_rows(self._store.load_records, keys)
+            # A returning member may still withdraw what it has.
+            held = await self._held_by_owners(keys, {node for node in peers if node not in view.away})
+            await self._rescue.before_removal()
+            if self._cluster.view.version != view.version:
+                return keys
+            store = self._store
+            due = [key for key, data in held.items() if data == store.read_record(key) == store.latest_record(key)]
+            if due:
+                self._hints.note_handoff()
+                await asyncio.gather(*[store.put_record(key, b"") for key in due])
+                self.strays.note_dropped(sum(len(held[key]) for key in due))
+                await self.strays.pass_on()
+        except DynafsError as error:
+            self.job.note(error)
+            return keys
+        self.job.status.items += len(due)
+        return sorted(set(keys).difference(due))
+
+    async def _held_by_owners(self, keys: Sequence[bytes], peers: set[str]) -> dict[bytes, bytes]:
+        """Return {key: local record} for those whose owners are all among the peers, and hold the same durably."""
+        held: dict[bytes, bytes] = {}
+        asked: dict[str, list[tuple[bytes, bytes]]] = {}
+        for key in keys:
+            owners = self._cluster.owners(file_hash(key))
+            if peers.issuperset(owners) and (data := self._store.read_record(key)):
+                held[key] = data
+                digest = record_digest(data)
+                for node in owners:
+                    asked.setdefault(node, []).append((key, digest))
+        for node, digests in asked.items():
+            for start in range(0, len(digests), ROWS_MAX):
+                for key in await differing_keys(self._cluster, node, digests[start : start + ROWS_MAX]):
+                    held.pop(key, None)
+        return held
+
+    async def hint_record(self, key: bytes) -> None:
+        """Create hints for a local record that other nodes own."""
+        await self._add_hints(Hint("", key, is_counted=True), self._cluster.owners(file_hash(key)))
+
+    async def hint_chunk(self, reference: Reference) -> bool:
+        """Create hints for a local chunk that other nodes own; return whether any were needed."""
+        hint = Hint("", reference.key, reference.chunk_id, reference.upload_id, is_counted=True)
+        return await self._add_hints(hint, self._cluster.owners(reference.chunk_id))
+
+    async def _add_hints(self, template: Hint, owners: Iterable[str]) -> bool:
+        if self._cluster.me in owners or self._hints.has_hint(template, owners):
+            return False
+        writes = []
+        try:
+            for node in owners:
+                hint = self._hints.admit(template._replace(target=node), is_stored=True)
+                writes.append(self._hints.track(hint, self._store.put_hint(hint)))
+        finally:
+            await asyncio.gather(*writes)
+        self.job.run_soon()
+        return True

@@ -1,0 +1,87 @@
+"""Promises from before a ring change, which must not lead to a write after it.
+
+Problem: a conditional write has the promises of owners that the next ring may not have. Another version, which these
+owners had promised to refuse, could be copied to enough new owners to be read; a node that was away and has accepted
+the conditional write would then bring that to light.
+
+Rule: before others copy from an owner during a ring change, it decides every file about which it has a promise above
+its newest version. From then on, promises of both rings count (`coordinator.decision`).
+
+Found by the model in `tests/model`, rule 12; the simulator replays it (`promise-from-before-the-ring-changes`).
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+
+from dynafs.background.repair.cold_rows import load_rows
+from dynafs.coordinator.decision import Decider
+from dynafs.coordinator.goal import Goal, keep
+from dynafs.coordinator.lesser_quorums import upkeep_quorum
+from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.errors import NotFound
+from dynafs.files import FileName
+from dynafs.membership.cluster import Cluster
+from dynafs.ports import Store
+from dynafs.quorum import QuorumPolicy
+from dynafs.replica.promises import PromiseBook
+from dynafs.ring import file_hash
+from dynafs.ring.view import RingView
+from dynafs.storage.index.stored import stored_record
+
+#: Promises read, and files decided, at the same time.
+PAGE_KEYS = 32
+
+
+class PromiseSettlement:
+    """Settles the promises of one node during a ring change."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        store: Store,
+        promises: PromiseBook,
+        decider: Decider,
+        records: ReplicatedRecords,
+        quorum_of: Callable[[FileName], Awaitable[QuorumPolicy]],
+    ) -> None:
+        """quorum_of: returns the quorum of a file's bucket."""
+        self._cluster, self._store, self._promises = cluster, store, promises
+        self._decider, self._records, self._quorum_of = decider, records, quorum_of
+
+    async def settle(self, view: RingView) -> None:
+        """Decide the files about which this node has open promises, once for each state of the ring; then others may
+        copy from it. Raises DynafsError; the next call begins again."""
+        if self._promises.is_settled(view.version):
+            return
+        if view.state.is_recovery:
+            # There may be no quorum to decide with, and no absent owner can bring back a write: they are all expelled.
+            self._promises.note_settled(view.version)
+            return
+        after = b""
+        while keys := await self._store.scan_promises(after, PAGE_KEYS):
+            await load_rows(self._store.load_records, keys)
+            await asyncio.gather(*(self._decide(key) for key in keys if self._is_open(key, view)))
+            after = keys[-1]
+        self._promises.note_settled(view.version)
+
+    def _is_open(self, key: bytes, view: RingView) -> bool:
+        """Return whether a conditional write that this node promised to wait for may still take effect, and the file
+        gets other owners."""
+        if len(view.writers(file_hash(key))) == 1:
+            return False
+        newest = stored_record(self._store.latest_record(key)).newest
+        return newest is None or newest.stamp < self._promises.of(key)
+
+    async def _decide(self, key: bytes) -> None:
+        try:
+            policy = await self._quorum_of(FileName.from_key(key))
+        except NotFound:
+            return  # A deleted bucket: no request can reach the file any more.
+        if policy.is_available:
+            return
+        policy = upkeep_quorum(self._cluster, key, policy)
+        # A former owner has kept the promise but not the version. A needless new stamp is harmful on restored disks:
+        # it puts an outdated version above those that they have lost.
+        newest = (await self._records.read(key, policy)).newest
+        if newest is None or newest.stamp < self._promises.of(key):
+            await self._decider.decide(Goal(key, policy, keep, is_fresh=True))

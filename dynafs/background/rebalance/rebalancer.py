@@ -1,0 +1,196 @@
+"""Rebalancing: moves one node, and the cluster, towards the next ring.
+
+Every node gets the current ring state from replies to its calls, and asks for it at an interval. While the ring moves,
+each node pulls the partitions that it will own. The first node that is up checks whether the conditions of
+`ring.transition` for the next step hold, and proposes it. If two nodes believe that they are the first, no harm is
+done: each step is agreed on only once.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+
+from dynafs.background.rebalance.partition_pull import PartitionPull, packed, unpacked
+from dynafs.background.rebalance.policy_survey import PolicySurvey
+from dynafs.background.rebalance.promise_settlement import PromiseSettlement
+from dynafs.coordinator.lesser_quorums import older_members
+from dynafs.errors import DynafsError, RingChanged
+from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
+from dynafs.membership import RingConsensus, RingRegister
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.peer_keys import PeerKeys
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer
+from dynafs.quorum import majority_of
+from dynafs.ring.transition import RingState, Step
+from dynafs.ring.view import RingView
+from dynafs.wire.messages.ring import LearnRing, Pulled, ReadPulled, ReadRing
+from dynafs.wire.ring import encode_ring_state
+
+#: Pause between checks of the ring state, and between runs while the ring moves.
+INTERVAL_S, MOVING_INTERVAL_S = 60.0, 1.0
+#: Pause between runs while the disk rejects the ring state. Catching up tries to store it again.
+STORE_RETRY_S = 5.0
+#: Peers that one run asks for their ring state. A reply holds the whole ring, so in a larger cluster they take turns.
+ASKED_MAX = 8
+
+
+class Rebalancer:
+    """Carries out one node's part in a ring change."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        register: RingRegister,
+        consensus: RingConsensus,
+        policies: PolicySurvey,
+        puller: PartitionPull,
+        promises: PromiseSettlement,
+        jobs: JobRegistry,
+        keys: PeerKeys,
+        request_recount: Callable[[], Awaitable[None]],
+    ) -> None:
+        self._cluster, self._register, self._consensus, self._puller = cluster, register, consensus, puller
+        self._policies, self._promises, self._keys, self._request_recount = policies, promises, keys, request_recount
+        self.job = jobs.add("ring", self._work, INTERVAL_S, UNLIMITED)
+        #: whether a peer has sent its ring state since this node started
+        self.has_asked = not cluster.others
+        self._last_asked = cluster.me
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Answer peers that ask how far the pull is."""
+        dispatcher.register(ReadPulled, lambda _, request, _body: self.serve(request))
+
+    def on_peer_up(self) -> None:
+        """Run now: the peer may have a newer ring."""
+        self.job.run_soon()
+
+    def on_disk_lost(self) -> None:
+        """Run now: this node does not vote until the job has recovered the ring state and renewed it."""
+        self.job.run_soon()
+
+    def serve(self, request: ReadPulled) -> Answer[Pulled]:
+        """Return the partitions that this node has pulled for an epoch."""
+        done = self._puller.done(request.epoch, request.needed)
+        return Answer(Pulled(), packed(done, self._cluster.view.partition_count))
+
+    async def _work(self, job: Job) -> None:
+        nodes = [node for node in self._cluster.others if self._cluster.is_up(node)]
+        if self._register.stored is not self._register.state:
+            job.run_soon(STORE_RETRY_S)
+        asked = self._in_turn(nodes) if self.has_asked else nodes
+        self.has_asked |= await self._consensus.catch_up(asked) > 0
+        if not self.has_asked:
+            job.run_soon(MOVING_INTERVAL_S)
+        job.status.items += len(asked)
+        if self._consensus.is_split:
+            job.run_soon(MOVING_INTERVAL_S)
+            return
+        if (pending := self._register.pending) is not None:
+            # The node that proposed it may have crashed before it announced the result.
+            job.run_soon(MOVING_INTERVAL_S)
+            await self._consensus.propose(pending)
+        while self._keys.provisional:
+            job.run_soon(MOVING_INTERVAL_S)
+            node, key = next(iter(self._keys.provisional.items()))
+            await self._consensus.propose(self._register.state.trusting(node, key))
+        if not self._register.is_reliable:
+            job.run_soon(MOVING_INTERVAL_S)
+            await self._consensus.recover(nodes)
+        if self._register.unmet != (state := self._register.state).unmet and state.descent:
+            # Else the cluster would go on counting as a guess.
+            job.run_soon(MOVING_INTERVAL_S)
+            with suppress(RingChanged):
+                await self._consensus.propose(state.renewed())
+        view = self._cluster.view
+        if view.state.step is Step.STABLE:
+            if self._register.is_abstaining:
+                # Else disks that are replaced one after the other would leave too few votes for any change.
+                job.run_soon(MOVING_INTERVAL_S)
+                with suppress(RingChanged):  # any decision ends the abstention
+                    await self._consensus.propose(view.state.renewed())
+            return
+        job.run_soon(MOVING_INTERVAL_S)
+        if view.state.step is Step.MOVING:
+            await self._promises.settle(view)
+            await self._puller.pull(view)
+        if next((node for node in view.nodes if self._cluster.is_up(node)), None) == self._cluster.me:
+            await self._drive(view)
+
+    def _in_turn(self, nodes: list[str]) -> list[str]:
+        """Return the peers for this run. Each node starts after its own name, so that all are asked equally often."""
+        if len(nodes) <= ASKED_MAX:
+            return nodes
+        asked = sorted(nodes, key=lambda node: (node <= self._last_asked, node))[:ASKED_MAX]
+        self._last_asked = asked[-1]
+        return asked
+
+    async def _drive(self, view: RingView) -> None:
+        """Propose the next step if its conditions hold. Raises DynafsError."""
+        r_min, needed = await self._quorums(view.state)
+        if view.state.step is Step.MOVING:
+            may_advance = await self._is_pulled(view, r_min, needed)
+        else:
+            may_advance = view.state.is_known_to_enough(await self._up_to_date(view.state), r_min)
+        if may_advance and self._register.state is view.state:
+            if view.state.is_recovery and view.state.has_history and view.state.step is Step.SWITCHED:
+                # The lost nodes may have taken a file's head and left its rows, or the reverse.
+                await self._request_recount()
+            await self._consensus.propose(view.state.advanced())
+
+    async def _is_pulled(self, view: RingView, r_min: int, needed: int) -> bool:
+        """Return whether enough was pulled to switch the ring, and every new owner that is up has pulled all it can.
+
+        Less would be enough, but the rest would then have to come from nodes that are no owners any more.
+        """
+        pulled = await self._pulled(view, needed)
+        done = {(partition, node) for node, partitions in pulled.items() for partition in partitions}
+        up = [node for node in view.nodes if self._cluster.is_up(node)]
+        is_all = all(len(pulled.get(node, ())) >= len(view.state.pulls(node)) for node in up)
+        return is_all and view.state.is_pulled(done, r_min)
+
+    async def progress(self, view: RingView) -> dict[str, list[int]]:
+        """Return {new owner: partitions that it has pulled completely}, without nodes that do not answer. Raises
+        ReadQuorumLost."""
+        _, needed = await self._quorums(view.state)
+        return await self._pulled(view, needed)
+
+    async def _quorums(self, state: RingState) -> tuple[int, int]:
+        """Return the fewest owners that anyone asks in the ring that the next step counts, and the sources that a pull
+        needs."""
+        if state.is_recovery:
+            # The policies may be unreadable, so assume the most demanding ones.
+            return 1, len(state.voters)
+        quorums = await self._policies.in_use()
+        if state.step is Step.MOVING:
+            # A later pull may ask fewer owners than a read does.
+            n = state.newest.n
+            fewest = n + 1 - majority_of(n)
+        else:
+            n = state.ring.n
+            fewest = majority_of(n)
+        older = [one.at(n).r for one in quorums.policies if older_members(self._cluster, one.at(n))]
+        return min([fewest, *older]), quorums.sources(state.ring.n)
+
+    async def _pulled(self, view: RingView, needed: int) -> dict[str, list[int]]:
+        """Return {new owner: partitions that it has pulled completely}, without nodes that do not answer."""
+        nodes = [member.node for member in view.ring.members]
+        asked = await self._cluster.ask_all(nodes, ReadPulled(view.ring.epoch, needed))
+        for error in asked.failures.values():
+            self.job.note(error)
+        return {node: unpacked(bytes(answer.body)) for node, answer in asked.replies.items()}
+
+    async def _up_to_date(self, state: RingState) -> list[str]:
+        """Return the nodes that have this ring state; send it to those with an older one."""
+        outcomes = await asyncio.gather(*(self._update_ring(node, state) for node in state.nodes))
+        return [node for node, is_current in zip(state.nodes, outcomes, strict=True) if is_current]
+
+    async def _update_ring(self, node: str, state: RingState) -> bool:
+        try:
+            answer = await self._cluster.call(node, ReadRing())
+            if answer.message.version < state.version:
+                await self._cluster.call(node, LearnRing(), encode_ring_state(state))
+        except DynafsError as error:
+            self.job.note(error)
+            return False
+        return True

@@ -1,0 +1,126 @@
+"""The confirmation of all members that stands in for the collection grace.
+
+Rule: two rounds after the first checks. In each, a member finishes its commits in flight and names its pins
+(`contents.pins`). The first round shows that no member is frozen with a version in its hands. During the pause that
+follows, the writes that were sent before it arrive or are dropped, so the second checks see them. Reads of records end
+too, and the downloads and copies that they start are pinned by the second round.
+
+A member that is out is not asked, nor is a node outside the ring. Their uploads have references that are not released,
+and their commits run at members. Only their downloads and copies of deleted objects can fail.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+
+import msgspec
+
+from dynafs.background.garbage_collection.grace import Clearance
+from dynafs.contents.pins import Pins
+from dynafs.contents.references import ReferenceNotifier
+from dynafs.errors import DynafsError, PeerOutdated, PeerTimeout, PeerUnreachable, RingOutdated, failure_code
+from dynafs.membership.cluster import Cluster
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer
+from dynafs.wire.messages.operations import decode_report
+from dynafs.wire.messages.reclaim import ConfirmTransfers, PinnedUploads
+
+#: Requests to a member that is busy or silent, and the pause between them.
+ATTEMPTS_MAX, RETRY_S = 4, 0.5
+#: Rounds for which releases are awaited. While clients keep deleting, there are always some.
+RELEASE_ROUNDS_MAX = 20
+_REASONS = {
+    PeerUnreachable.code: "it is down",
+    PeerTimeout.code: "it does not answer",
+    PeerOutdated.code: "it runs an earlier release",
+}
+
+
+def reason_of(error: DynafsError) -> str:
+    """Return why a member has not answered, in words."""
+    return _REASONS.get(failure_code(error), error.message)
+
+
+class Unconfirmed(Exception):
+    """The grace stands. members: {one that could not confirm: why}."""
+
+    def __init__(self, members: dict[str, str]) -> None:
+        super().__init__(", ".join(members))
+        self.members = members
+
+
+class Confirmation:
+    """Asks all members about their transfers, and answers for this one."""
+
+    def __init__(
+        self, cluster: Cluster, pins: Pins, releases: ReferenceNotifier, drain: Callable[[], Awaitable[None]]
+    ) -> None:
+        """drain: returns when this node's commits in flight have ended."""
+        self._cluster, self._pins, self._releases, self._drain = cluster, pins, releases, drain
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Answer nodes that reclaim."""
+        dispatcher.register(ConfirmTransfers, lambda *_: self._confirm())
+
+    async def _confirm(self) -> Answer[PinnedUploads]:
+        self._releases.resend()
+        is_drained = await self._is_drained()
+        reply = PinnedUploads(is_drained, self._releases.is_sending, self._cluster.view.version)
+        return Answer(reply, msgspec.msgpack.encode(self._pins.upload_ids()))
+
+    async def _is_drained(self) -> bool:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self._cluster.limits.handler_s):
+                await self._drain()
+            return True
+        return False
+
+    async def wait_for_releases(self) -> None:
+        """Give the releases of recent deletes time to arrive. Raises Unconfirmed."""
+        for _ in range(RELEASE_ROUNDS_MAX):
+            # Also at first: the owner that sends them need not be one of those that have acknowledged the delete.
+            await asyncio.sleep(RETRY_S)
+            if not any(answer.message.is_releasing for answer in await self._round()):
+                return
+
+    async def clear(self, now_s: float) -> Clearance:
+        """Return the clearance for the first checks up to this running time. Raises Unconfirmed, DynafsError."""
+        members = self._cluster.view.required
+        answers = await self._round()
+        await self._pause()
+        answers += await self._round()
+        if self._cluster.view.required != members:
+            raise RingOutdated("the members of the ring have just changed", version=self._cluster.view.version)
+        return Clearance(now_s, {one for answer in answers for one in decode_report(answer.body, list[bytes])})
+
+    async def _pause(self) -> None:
+        limits, waited_s = self._cluster.limits, 0.0
+        # A peer may announce longer timeouts meanwhile.
+        while (needed_s := limits.settled_s) > waited_s:
+            await asyncio.sleep(needed_s - waited_s)
+            waited_s = needed_s
+
+    async def _round(self) -> list[Answer[PinnedUploads]]:
+        members = sorted({self._cluster.me, *self._cluster.view.required})
+        outcomes = dict(zip(members, await asyncio.gather(*map(self._ask, members)), strict=True))
+        if failed := {node: one for node, one in outcomes.items() if isinstance(one, str)}:
+            raise Unconfirmed(failed)
+        return [one for one in outcomes.values() if not isinstance(one, str)]
+
+    async def _ask(self, node: str) -> Answer[PinnedUploads] | str:
+        """Return a member's confirmation, or why there is none."""
+        for _ in range(ATTEMPTS_MAX):
+            try:
+                answer = await self._cluster.call(node, ConfirmTransfers())
+                if answer.message.ring_version > self._cluster.view.version:
+                    # It may have members that this node would not ask.
+                    reason = "it has a later ring"
+                    await self._cluster.catch_up([node])
+                elif answer.message.is_drained:
+                    return answer
+                else:
+                    reason = "its writes take long"
+            except DynafsError as error:
+                reason = reason_of(error)
+            await asyncio.sleep(RETRY_S)
+        return reason

@@ -1,0 +1,144 @@
+"""The job that frees one node's deleted data now: first checks, the confirmation, collection, compaction."""
+
+import math
+from collections.abc import Awaitable, Iterator
+from contextlib import contextmanager
+
+from dynafs.api.operating.reclaim import NodeReclaim
+from dynafs.background.compaction.job import Compactor
+from dynafs.background.garbage_collection.job import GarbageCollector
+from dynafs.background.reclaim.checkpoint_renewal import CheckpointRenewal
+from dynafs.background.reclaim.confirmation import Confirmation, Unconfirmed
+from dynafs.errors import DynafsError, NotSafe
+from dynafs.jobs.job import Job, JobRegistry
+from dynafs.membership.cluster import Cluster
+from dynafs.observe.events import get_logger
+from dynafs.ports import Store
+
+log = get_logger()
+
+STEPS = ("checking", "confirming", "collecting", "compacting")
+_WORK = "freeing deleted data early"
+
+
+class Reclaimer:
+    """Runs the reclaims of one node, and reports the latest."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        store: Store,
+        confirmation: Confirmation,
+        collector: GarbageCollector,
+        compactor: Compactor,
+        jobs: JobRegistry,
+    ) -> None:
+        self._cluster, self._store, self._confirmation = cluster, store, confirmation
+        self._collector, self._compactor = collector, compactor
+        self.checkpoints = CheckpointRenewal(cluster)
+        self.job = jobs.add("reclaim", self._reclaim, None)
+        #: see `NodeReclaim`
+        self._state, self._progress, self._freed_bytes = "none", 0.0, 0
+        self._unconfirmed, self._error = dict[str, str](), ""
+        self._step_began_s, self._is_automatic = 0.0, False
+        #: whether the next run counts as one with the last
+        self._is_repeated = False
+        #: of the latest reclaim: the time of its checks, checkpoints and scan, and the loop time of its end
+        self.worked_s, self.ended_s = 0.0, -math.inf
+
+    @property
+    def is_running(self) -> bool:
+        """Whether a reclaim runs, or was asked for."""
+        return self._state in STEPS or self.job.is_requested
+
+    @property
+    def was_refused(self) -> bool:
+        """Whether a member or an error was in the way of the latest reclaim."""
+        return bool(self._unconfirmed or self._error)
+
+    def start(self, *, is_automatic: bool = False) -> None:
+        """Start a reclaim. One that runs may have missed recent deletes, so it is repeated, and both count as one.
+
+        is_automatic: leave the dead bytes to compaction, which spares mostly live segments once the disk has room.
+        """
+        self._is_automatic = is_automatic
+        self._is_repeated |= self._state in STEPS
+        self.job.run_now()
+
+    async def _reclaim(self, _: Job) -> None:
+        self._progress, self._unconfirmed, self._error, self.worked_s = 0.0, {}, "", 0.0
+        is_automatic, self._is_automatic = self._is_automatic, False
+        if not self._is_repeated:
+            self._freed_bytes = 0
+        self._is_repeated = False
+        try:
+            with self._noting():
+                await self._collect()
+            if not is_automatic:
+                # Dead bytes need nobody's confirmation.
+                self._begin("compacting")
+                with self._noting():
+                    self._freed_bytes += await self._compactor.free_now()
+        finally:
+            self._state, self.ended_s = "done", self._cluster.loop.time()
+
+    async def _collect(self) -> None:
+        self._begin("checking")
+        await self._confirmation.wait_for_releases()
+        with self._noting():
+            await self._work(self._collector.run_at_once())
+        if self._collector.job.status.is_paused or not await self._store.scan_queue(b"", 1):
+            return
+        self._begin("confirming")
+        clearance = await self._confirmation.clear(self._collector.grace.now_s())
+        log.info("reclaim.confirmed", deleted_bytes=self._collector.backlog.size_bytes)
+        await self._work(self.checkpoints.renew_all())
+        self._begin("collecting")
+        await self._work(self._collector.run_at_once(clearance))
+
+    async def _work(self, work: Awaitable[None]) -> None:
+        began_s = self._cluster.loop.time()
+        try:
+            await work
+        finally:
+            self.worked_s += self._cluster.loop.time() - began_s
+
+    @contextmanager
+    def _noting(self) -> Iterator[None]:
+        """Note what is in the way of a step, and go on. This job is not to blame: the others count their failures."""
+        try:
+            yield
+        except Unconfirmed as refusal:
+            self._unconfirmed = refusal.members
+            self.job.note(NotSafe(_WORK, [f"{node} cannot confirm: {why}" for node, why in refusal.members.items()]))
+        except DynafsError as error:
+            self._error = error.message
+            self.job.note(NotSafe(_WORK, [error.message]))
+
+    def _begin(self, step: str) -> None:
+        self._state, self._step_began_s = step, self._cluster.loop.time()
+
+    def report(self) -> NodeReclaim:
+        """Return how far the current reclaim is, else how the last one has ended."""
+        backlog, is_starting = self._collector.backlog, self.is_running and self._state not in STEPS
+        return NodeReclaim(
+            self._cluster.me,
+            STEPS[0] if is_starting else self._state,
+            0.0 if is_starting else self._advance(),
+            0 if is_starting and not self._is_repeated else self._freed_bytes,
+            backlog.size_bytes,
+            None if (left_s := backlog.left_s) is None else math.ceil(left_s),
+            self._unconfirmed,
+            self.job.status.last_error if self.job.status.state == "failed" else self._error,
+        )
+
+    def _advance(self) -> float:
+        """Return the progress of all steps. It never falls, although that of a job begins anew with each phase."""
+        if self._state not in STEPS:
+            return float(self._state == "done")
+        if self._state == "confirming":
+            part = min((self._cluster.loop.time() - self._step_began_s) / self._cluster.limits.settled_s, 1.0)
+        else:
+            part = (self._compactor if self._state == "compacting" else self._collector).job.status.progress or 0.0
+        self._progress = max(self._progress, round((STEPS.index(self._state) + part) / len(STEPS), 3))
+        return self._progress

@@ -1,0 +1,121 @@
+"""Watches the data that waits to be freed: starts a reclaim on a full disk, and reports a backlog that grows.
+
+It looks at counters only, and not at all while nothing waits.
+"""
+
+import asyncio
+from contextlib import suppress
+
+from dynafs.api.operating.status import Problem
+from dynafs.api.sizes import human_size
+from dynafs.background.compaction.job import CLOSE_SIZE_BYTES_MIN, Compactor
+from dynafs.background.garbage_collection.deleted_backlog import DeletedBacklog
+from dynafs.background.garbage_collection.scan_schedule import SCAN_PAUSE_FACTOR_URGENT
+from dynafs.background.reclaim.backlog_age import BacklogAge
+from dynafs.background.reclaim.reclaimer import Reclaimer
+from dynafs.config import HealingSettings
+from dynafs.errors import StoreError
+from dynafs.membership.cluster import Cluster
+from dynafs.observe.supervision import supervised
+from dynafs.ports import Store
+
+#: Between two looks. A reclaim starts this long after a delete, and so serves those that follow it too.
+LOOK_S = 5.0
+#: Entries of the queue that are counted at once. Writes of chunks wait for that long.
+PAGE_REFERENCES = 256
+#: Least pause before a reclaim is repeated for the same data, which a transfer or a silent member has kept.
+RETRY_S = 20.0
+#: Share of the disk that has to be deleted for a reclaim to start during the pause after a scan.
+WORTHWHILE_SHARE = 0.01
+#: Dead bytes that compaction leaves in small open segments.
+DEAD_BYTES_KEPT = 2 * CLOSE_SIZE_BYTES_MIN
+
+
+class BacklogWatch:
+    """Watches the backlogs of one node's collection and compaction."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        store: Store,
+        deleted: DeletedBacklog,
+        compactor: Compactor,
+        reclaimer: Reclaimer,
+        settings: HealingSettings,
+    ) -> None:
+        self._cluster, self._store, self._now_s = cluster, store, cluster.loop.time
+        self._deleted, self._compactor, self._reclaimer = deleted, compactor, reclaimer
+        self._collection = BacklogAge(
+            "collection", settings.collection_grace_s + 3 * settings.collection_interval_s, store
+        )
+        self._compaction = BacklogAge("compaction", 1.5 * settings.compaction_interval_s, store)
+        self._changed = asyncio.Event()
+        deleted.on_changed, deleted.reclaims = self._changed.set, self._reclaims
+        #: the size of the deleted data when the last reclaim was started here
+        self._tried_bytes = 0
+        self._task: asyncio.Task[None] | None = None
+
+    def start(self) -> None:
+        """Start watching."""
+        self._task = supervised("watch for deleted data", self._watch)
+
+    async def close(self) -> None:
+        """Stop watching."""
+        if self._task is not None:
+            self._task.cancel()
+            await asyncio.gather(self._task, return_exceptions=True)
+
+    async def _watch(self) -> None:
+        while True:
+            self._changed.clear()
+            with suppress(StoreError):  # the status reports a failing index
+                while not await self._store.count_deleted(PAGE_REFERENCES):
+                    pass
+            self._look()
+            if not (self._collection.size_bytes or self._compaction.size_bytes):
+                await self._changed.wait()
+            await asyncio.sleep(LOOK_S)
+
+    def _look(self) -> None:
+        self._collection.note(self._deleted.size_bytes, LOOK_S)
+        if self._compactor.dead_bytes is not None:
+            self._compaction.note(max(self._compactor.backlog_bytes - DEAD_BYTES_KEPT, 0), LOOK_S)
+        if not self._is_needed():
+            self._tried_bytes = 0
+        elif not self._reclaimer.is_running and self._is_due():
+            self._tried_bytes = self._deleted.size_bytes
+            self._reclaimer.start(is_automatic=True)
+
+    def _is_due(self) -> bool:
+        """Return whether the pause after the last reclaim is over. Clients go on deleting beside a disk that stays
+        full, and each reclaim makes all members read all their records."""
+        size_bytes, space = self._deleted.size_bytes, self._store.space()
+        new_bytes = min(abs(size_bytes - self._tried_bytes), size_bytes)
+        if space is not None and new_bytes >= WORTHWHILE_SHARE * space.total_bytes:
+            return True
+        pause_s = max(SCAN_PAUSE_FACTOR_URGENT * self._reclaimer.worked_s, 0.0 if new_bytes else RETRY_S)
+        return self._now_s() - self._reclaimer.ended_s >= pause_s
+
+    def _is_needed(self) -> bool:
+        """Return whether the disk is full, and a reclaim has a chance to help."""
+        if not self._deleted.size_bytes or not self._store.is_full():
+            return False
+        return self._deleted.left_s is not None and not self._reclaimer.job.status.is_paused
+
+    def _reclaims(self) -> bool:
+        return self._reclaimer.is_running or (self._is_needed() and not self._reclaimer.was_refused)
+
+    def problems(self) -> list[Problem]:
+        """Return a warning for each job that has fallen behind."""
+        me, found = self._cluster.me, []
+        for backlog in self._collection, self._compaction:
+            if not backlog.is_late:
+                continue
+            size, hours = human_size(backlog.size_bytes), backlog.age_s / 3600
+            text = f"{backlog.job} is falling behind: {size} of deleted data waits, some of it for {hours:.0f} h"
+            action = f"run `dynafs space reclaim`; `dynafs jobs --node {me}` shows what holds the job back"
+            if backlog is self._collection and (awaited := self._deleted.awaited):
+                # The problem of that member has the next step.
+                text, action = f"{text}; it needs {', '.join(awaited)}", ""
+            found.append(Problem("warning", text, action))
+        return found

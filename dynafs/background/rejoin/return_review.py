@@ -1,0 +1,361 @@
+"""The review: a member that was out goes through its records before anyone may read them.
+
+Problem: a write that failed may have reached this node alone. While the node was out, the others may have collected its
+chunks, deleted its bucket, or begun to keep the file's history. It would replace a good version by an unreadable one,
+bring a file into a deleted bucket, or overwrite a locked one.
+
+Rule: the node merges what the other owners have into each record that differs from theirs. A version that none of them
+holds then stays, like any failed write, and so does an acknowledged one whose other copy was lost with a disk. It is
+withdrawn only for a reason such as those above, and only if all other owners confirm that they lack it, which shows
+that it was never acknowledged. Their quorum first takes over whatever it had replaced here.
+
+An owner that has lost its disk since the version was written can confirm nothing, even once it is refilled: this may be
+the last copy. The version is then withdrawn only if it would destroy a version that the others hold, or if another
+owner confirms it for a bucket or chunks that are gone. The store is set aside first. A version with a lock does not go
+for its bucket's sake then: the bucket's record may be the one that is wrong.
+
+Buckets that acknowledge writes at few nodes (`QuorumPolicy.may_hide`) are not deleted or switched meanwhile, and lose
+only the chunks of versions that an owner has replaced. Nothing is withdrawn in them: a chunk that seems gone may be on
+a fallback.
+
+Alternatives: withdrawing every version that only this node has needs no reasons, but loses a write if a second disk has
+failed. Emptying the node, as after a leave, moves all its data again.
+
+Tested by the model in `tests/model/absence`, and by the scenarios in `sim.scenarios.absence`.
+"""
+
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from typing import NamedTuple
+
+from dynafs.background.rejoin.unconfirmed_records import UnconfirmedRecords
+from dynafs.background.repair.cold_rows import load_rows
+from dynafs.background.repair.transfer import Merge, merge_pulled
+from dynafs.catalog.buckets import Buckets
+from dynafs.catalog.commit_modes import CommitModes
+from dynafs.causality.stamp import hybrid_time
+from dynafs.causality.version_set import covers
+from dynafs.contents.claims import ChunkClaim, Claims
+from dynafs.contents.files import FileReader
+from dynafs.contents.references import all_chunk_ids
+from dynafs.coordinator.chunk_reads import HedgedChunkRead
+from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.errors import (
+    BucketClosing,
+    ChunkUnavailable,
+    Promised,
+    ReadQuorumLost,
+    ReplicaIncomplete,
+    StoreCorrupt,
+    StoreFull,
+    WriteQuorumLost,
+)
+from dynafs.files import FileName, Record, Version
+from dynafs.files.bucket_fields import predates
+from dynafs.files.history.upkeep import is_reapable
+from dynafs.files.name import SYSTEM_BUCKETS, file_key
+from dynafs.files.version import EMPTY
+from dynafs.jobs.job import Job
+from dynafs.jobs.progress import Progress
+from dynafs.jobs.tasks import gather_bounded, note_failure
+from dynafs.jobs.window import Window
+from dynafs.membership import DiskHistory, RingConsensus
+from dynafs.membership.cluster import Cluster
+from dynafs.observe.events import get_logger
+from dynafs.ports import Clock, Store
+from dynafs.replica.forked_heads import kept_row
+from dynafs.replica.remade_buckets import merge_records
+from dynafs.ring import file_hash
+from dynafs.storage.index.stored import stored_record
+from dynafs.wire.messages.records import ReadRecord
+from dynafs.wire.messages.ring import AskStatus, NodeStatus
+from dynafs.wire.records import decode_record, encode_record
+
+log = get_logger()
+
+#: Records that are reviewed at the same time.
+RECORDS_AT_ONCE = 32
+BUCKET_DELETED = "its bucket was deleted"
+
+
+class ReviewServices(NamedTuple):
+    """What a review uses. merge: merges a peer's record into the local one, also on a full disk. set_aside:
+    keeps the whole store for an export. expect_forks: see `replica.forked_heads`."""
+
+    cluster: Cluster
+    consensus: RingConsensus
+    store: Store
+    merge: Merge
+    records: ReplicatedRecords
+    buckets: Buckets
+    modes: CommitModes
+    files: FileReader
+    claims: Claims
+    max_clock_skew_ms: int
+    clock: Clock
+    disk: DiskHistory
+    set_aside: Callable[[], Awaitable[None]]
+    expect_forks: Callable[[], Awaitable[None]]
+    window: Window
+
+
+class _Others(NamedTuple):
+    """The other owners of a key. record: merged from those that replied. failures: {node: code} of the rest."""
+
+    record: Record
+    replied: list[str]
+    failures: dict[str, str]
+
+    @property
+    def silent(self) -> dict[str, str]:
+        """The failures of owners that may have the record. One that refills has lost it."""
+        return {node: code for node, code in self.failures.items() if code != ReplicaIncomplete.code}
+
+
+class _Objection(NamedTuple):
+    """Why a version must not come back. is_harmful: it would destroy a version that the other owners hold.
+    is_void: its bucket or its chunks are gone. is_unsure: it may have been acknowledged all the same."""
+
+    reason: str
+    is_harmful: bool = False
+    is_void: bool = False
+    is_unsure: bool = False
+
+
+async def _statuses(cluster: Cluster, nodes: Sequence[str]) -> list[NodeStatus]:
+    answers = await gather_bounded((cluster.call(node, AskStatus()) for node in nodes), len(nodes))
+    return [one.message for one in answers]
+
+
+async def lost_in_fork(cluster: Cluster, disk: DiskHistory, peers: Sequence[str]) -> int:
+    """Return how many nodes have lost their disks since this one was last used; 0 if they are too few to have changed
+    the heads of versioned files without it. Raises DynafsError."""
+    if not cluster.view.state.has_history:
+        return 0
+    absence = cluster.view.state.away.get(cluster.me)
+
+    def is_lost_since(node: str, status: NodeStatus) -> bool:
+        if absence is None or disk.is_rolled_back:
+            return disk.has_missed_loss(node, status)
+        # A node that was only cut off has run since before losses that it knows of.
+        return status.lost_before > hybrid_time(absence.since_ms)
+
+    statuses = zip(peers, await _statuses(cluster, peers), strict=True)
+    lost = [node for node, status in statuses if not status.is_whole or is_lost_since(node, status)]
+    count = len(lost) + (1 if disk.is_rolled_back else 0)
+    return count if 2 * count > cluster.view.n else 0
+
+
+class ReturnReview:
+    """One review of a node's records."""
+
+    def __init__(self, services: ReviewServices, progress: Progress) -> None:
+        self._services, self._cluster, self._store = services, services.cluster, services.store
+        self._unconfirmed = UnconfirmedRecords(services.cluster, services.store, services.window, progress)
+        #: whether so many nodes have lost their disks that the heads of versioned files may have forked
+        self._may_have_forked = False
+
+    async def run(self, job: Job | None = None) -> None:
+        """Review the records that differ at another owner, or after a fork at any, whether this node owns them or not.
+        Raises DynafsError; the next call resumes."""
+        cluster = self._cluster
+        peers = [node for node in cluster.others if cluster.is_up(node) and node not in cluster.view.away]
+        told = await self._services.consensus.tell(peers)
+        if not self._may_have_forked and (lost := await lost_in_fork(cluster, self._services.disk, told)):
+            if lost >= cluster.view.n:
+                self._services.disk.note_total_loss()
+            await self._services.expect_forks()
+            self._may_have_forked = True
+        await self._unconfirmed.run(told, partial(self._review_all, job), job, asks_all=self._may_have_forked)
+
+    async def _review_all(self, job: Job | None, keys: Sequence[bytes]) -> None:
+        await load_rows(self._store.load_records, keys)
+        await gather_bounded(map(self._review, keys), min(len(keys), RECORDS_AT_ONCE))
+        if job is not None:
+            job.status.mended += len(keys)
+
+    def _owners(self, key: bytes) -> list[str]:
+        view = self._cluster.view
+        return [node for node in view.readers(file_hash(key)) if node != self._cluster.me and node not in view.away]
+
+    async def _ask_others(self, key: bytes) -> _Others:
+        """Read a record at the other owners. Raises ReadQuorumLost unless they make a quorum with this node."""
+        view, record = self._cluster.view, EMPTY
+        asked = await self._cluster.ask_all(self._owners(key), ReadRecord(key, whole=True, ring_version=view.version))
+        for answer in asked.replies.values():
+            record = merge_records(key, record, decode_record(answer.body))
+        replied, failures = list(asked.replies), asked.codes
+        others, readers = _Others(record, replied, failures), view.readers(file_hash(key))
+        r = self._services.buckets.own_quorum.at(len(readers)).readers
+        # An owner that refills may be waiting for this node, but says nothing about what a silent one has.
+        count = len(replied) if others.silent else len(replied) + len(failures)
+        if self._cluster.me in readers:
+            count += 1
+        if count < r:
+            raise ReadQuorumLost(r, replied, failures)
+        return others
+
+    async def _review(self, key: bytes) -> None:
+        others = await self._ask_others(key)
+        try:
+            if self._may_have_forked:
+                await self._withdraw_collected_head(key, others)
+            await self._withdraw_rival(key, others)
+            own = stored_record(self._store.latest_record(key))
+            await self._take(key, others.record)
+            held = stored_record(self._store.latest_record(key))
+        except Promised:
+            replaced = _Objection("the other owners have replaced it", is_harmful=True)
+            await self._withdraw(key, self._store.latest_record(key), others, replaced, own.time_max)
+            return
+        except StoreCorrupt:
+            return  # it cannot spread, and the store has logged it
+        judged = self._store.latest_record(key)
+        for version in (one for one in held.versions if one.stamp not in others.record.stamps):
+            if objection := await self._objection(key, version, own, others):
+                await self._withdraw(key, judged, others, objection, version.stamp.time)
+                return
+        if others.failures and not self._services.disk.is_rolled_back:
+            # An owner that refills may have another head, which this node will not see before it replaces this one.
+            self._keep_version(key, judged)
+
+    async def _withdraw_rival(self, key: bytes, others: _Others) -> None:
+        """Where a plain write meets a head with history, judge this node's side before a merge keeps both."""
+        own = stored_record(judged := self._store.latest_record(key))
+        if own.withstands(others.record) or others.record.withstands(own):
+            version = own.versions[0]
+            if objection := await self._objection(key, version, own, others):
+                await self._withdraw(key, judged, others, objection, version.stamp.time)
+
+    async def _withdraw_collected_head(self, key: bytes, others: _Others) -> None:
+        """Withdraw a head whose chunks are gone, before a merge keeps it as a version that nobody could read."""
+        judged = self._store.latest_record(key)
+        head = stored_record(judged).newest
+        if head is None or head.stamp in others.record.stamps or kept_row(key, head) is None:
+            return
+        if (objection := await self._objection_to_chunks(key, head, others)) and objection.is_void:
+            await self._withdraw(key, judged, others, objection, head.stamp.time)
+
+    def _keep_version(self, key: bytes, data: bytes) -> None:
+        """After a fork, store the version of a head in a row. That is durable before any later write."""
+        head = stored_record(data).newest if self._may_have_forked else None
+        if head is not None and (row := kept_row(key, head)) is not None:
+            self._services.merge(*row).add_done_callback(note_failure)
+
+    async def _take(self, key: bytes, record: Record) -> None:
+        if record.versions and (stored := merge_pulled(self._services.merge, "", key, encode_record(record))):
+            await stored
+
+    async def _withdraw(self, key: bytes, judged: bytes, others: _Others, objection: _Objection, time: int) -> None:
+        """Remove the local record, unless it may be a last copy. Anti-entropy brings that of the other owners.
+
+        time: the hybrid time of the version in question.
+        """
+        if others.silent:
+            raise ReadQuorumLost(len(self._owners(key)), others.replied, others.silent)
+        statuses = zip(others.replied, await _statuses(self._cluster, others.replied), strict=True)
+        confirming = [node for node, status in statuses if status.lost_before <= time]
+        is_confirmed = not others.failures and confirming == others.replied
+        if not (is_confirmed or objection.is_harmful or (objection.is_void and confirming)):
+            return
+        is_locked = any(one.lock.is_set for one in stored_record(judged).versions)
+        is_certain = is_confirmed and not objection.is_unsure and not self._may_have_forked
+        if is_locked and objection.reason == BUCKET_DELETED and not is_certain:
+            return
+        if not is_confirmed or objection.is_unsure or self._services.disk.is_rolled_back:
+            # With a lost or restored disk among the owners, nothing shows that the version was never acknowledged.
+            await self._services.set_aside()
+        if not others.failures:
+            # This node may have acknowledged what the version replaced, and must not be needed for that any more.
+            await self._services.records.read(key, self._services.buckets.own_quorum)
+        if self._store.latest_record(key) != judged:
+            # A node that reviews a rolled-back disk takes writes meanwhile.
+            await self._review(key)
+            return
+        if not objection.is_void:
+            self._keep_version(key, judged)
+        await self._store.put_record(key, b"")
+        log.warning("record.withdrawn", key=file_key(key).decode(errors="replace"), reason=objection.reason)
+
+    async def _objection(self, key: bytes, version: Version, own: Record, others: _Others) -> _Objection | None:
+        """Return why a version that only this node has must not come back, None if it may. Raises DynafsError.
+
+        own: this node's record before the review.
+        """
+        theirs = others.record.newest
+        name, buckets, skew_ms = FileName.from_key(key), self._services.buckets, self._services.max_clock_skew_ms
+        if name.file.bucket and name.file.bucket not in SYSTEM_BUCKETS:
+            if (bucket := await self._bucket(name.file.bucket)) is None:
+                return None  # like a recovery, keep the files of a bucket whose record is lost
+            if not bucket.is_file:
+                return None if is_reapable(version) else _Objection(BUCKET_DELETED, is_void=True)
+            state = buckets.state_of(bucket)
+            may_hide = buckets.quorum(state.policy).may_hide(buckets.own_quorum, self._cluster.view.n)
+            if predates(version, bucket, self._services.clock.wall_ms(), skew_ms):
+                # A bucket that was made under a wrong clock looks younger than its files, too.
+                return None if is_reapable(version) else _Objection(BUCKET_DELETED, is_void=True, is_unsure=may_hide)
+            if may_hide:
+                return None
+            # This node's clock may have been behind the floor. But beside a lost disk, the version may be a good one.
+            margin = 0 if others.failures != others.silent else hybrid_time(skew_ms)
+            is_late = version.stamp.time + margin > state.versioning.floor
+            if state.versioning.is_versioned and version.history is None and not name.is_row and is_late:
+                has_history = theirs is not None and theirs.history is not None
+                return _Objection("its bucket keeps history now", is_harmful=has_history)
+        if self._may_have_forked and theirs and version.lock.is_set and version.internal_id == theirs.internal_id:
+            return None  # it replaces no other version, and theirs may lack its lock
+        if version.lineage is not None and self._cluster.me not in self._cluster.owners(file_hash(key)):
+            # An owner has refilled without this node, perhaps, and lost the promise that the write relied on.
+            is_overtaken = theirs is not None and not covers(own.context, theirs.stamp)
+            return _Objection("its condition may no longer hold", is_harmful=is_overtaken)
+        return await self._objection_to_chunks(key, version, others)
+
+    async def _objection_to_chunks(self, key: bytes, version: Version, others: _Others) -> _Objection | None:
+        try:
+            if await self._claim(key, version):
+                return None
+        except WriteQuorumLost as error:
+            # Beside a lost disk, the version may be a good one, and worth the wait.
+            if others.failures or StoreFull.code not in error.failures.values():
+                raise
+            return _Objection("the other owners have no room for its chunks")
+        return _Objection("its chunks were collected", is_harmful=bool(others.record.files), is_void=True)
+
+    async def _bucket(self, name: str) -> Version | None:
+        """Return the record of a bucket, which may be a tombstone; None if too few owners know. Raises DynafsError
+        while it is being changed."""
+        key, services, view = FileName.of_bucket(name).key, self._services, self._cluster.view
+        others, r = await self._ask_others(key), services.buckets.own_quorum.at(view.n).readers
+        record, count = others.record, len(others.replied)
+        if count < r and self._cluster.me in view.readers(file_hash(key)):
+            record = merge_records(key, record, stored_record(self._store.latest_record(key)))
+            count += 1
+        if (version := record.newest) is None or count < r:
+            return None
+        if not version.is_file:
+            return version
+        state = services.buckets.state_of(version)
+        # If their quorum needs an owner that refills from this node, such a change can only fail.
+        can_end = len(others.replied) + len(others.silent) >= r
+        if (state.is_closing or state.versioning.switch_id) and can_end:
+            # It began without this node. If it was given up, these end it.
+            await services.buckets.check_open(name, state)
+            await services.modes.settled(name)
+            raise BucketClosing(name)
+        return version
+
+    async def _claim(self, key: bytes, version: Version) -> bool:
+        """Secure the chunks of a version against collection; return False if one is gone. Raises DynafsError."""
+        if version.manifest is None:
+            return True
+        services, size_bytes = self._services, version.manifest.chunk_size_bytes
+        claim = ChunkClaim(file_key(key), version.upload_id, services.buckets.own_quorum, (), size_bytes, is_copy=True)
+        try:
+            async for ids in all_chunk_ids(services.files, key, version):
+                await services.claims.secure(claim._replace(ids=ids))
+        except ChunkUnavailable as error:
+            out = self._cluster.view.out
+            if any(code not in HedgedChunkRead.LACKING and node not in out for node, code in error.failures.items()):
+                raise
+            return False
+        return True

@@ -1,0 +1,94 @@
+"""The return of a member that was out: from learning it, through the review, to being in again."""
+
+import asyncio
+import math
+
+from dynafs.background.rejoin.return_review import ReturnReview, ReviewServices
+from dynafs.coordinator.commit_gate import CommitGate
+from dynafs.errors import ReplicaIncomplete, RingChanged
+from dynafs.jobs.job import Job, JobRegistry
+from dynafs.jobs.progress import SAMPLE_INTERVAL_S
+from dynafs.observe.events import get_logger
+from dynafs.ring.absence import returning, taken_in
+from dynafs.ring.transition import Absence, RingState
+
+log = get_logger()
+
+#: Pause before a step that has failed is tried again.
+RETRY_S = 1.0
+#: How long a member that is in again keeps its data for the change back.
+KEEP_S = 3600.0
+#: The jobs that act on what a node holds. They wait while its records are closed, and while it is vacated: they would
+#: hand over all that the change back would then fetch again.
+HELD_JOBS = ("handoff", "anti-entropy", "walk", "collection", "conversion", "expiry", "lifecycle")
+
+
+class Return:
+    """Brings one node back in."""
+
+    def __init__(self, services: ReviewServices, gate: CommitGate, jobs: JobRegistry) -> None:
+        self._services, self._cluster, self._consensus = services, services.cluster, services.consensus
+        self._disk, self._gate, self._jobs = services.disk, gate, jobs
+        #: loop time at which this node started, or was last away
+        self._away_s = self._cluster.loop.time()
+        self.job = jobs.add("return", self._work, None)
+        #: the review, the absence that it is for, and the loop time at which this node began it
+        self._review, self._absence, self._began_s = ReturnReview(services, self.job.progress), Absence(0), -math.inf
+
+    def wake(self) -> None:
+        """Follow the current ring state."""
+        view, me, now_s = self._cluster.view, self._cluster.me, self._cluster.loop.time()
+        if me in view.away:
+            self._away_s = now_s
+            self.job.run_soon()
+        # If the change back cannot begin, the old records here must not keep deleted chunks for ever.
+        left_s = self._away_s + KEEP_S - now_s if me in view.ring.vacated else 0.0
+        for name in HELD_JOBS:
+            self._jobs[name].hold(is_on=me in view.away or left_s > 0)
+        if left_s > 0:
+            self.job.run_soon(left_s)
+
+    async def _work(self, job: Job) -> None:
+        cluster, me = self._cluster, self._cluster.me
+        if me not in cluster.view.away:
+            self.wake()
+            return
+        if self._disk.progress.failure:
+            return
+        job.run_soon(RETRY_S)
+        await cluster.catch_up([node for node in cluster.others if cluster.is_up(node)])
+        if me in cluster.view.out:
+            # They may follow settings from before the absence.
+            await self._gate.drain(None)
+            await self._consensus.amend(self._returning)
+        if (absence := cluster.view.state.away.get(me)) is None:
+            return
+        if self._disk.may_hold_deleted:
+            raise ReplicaIncomplete(cluster.witnesses)
+        if absence != self._absence:
+            self._review = ReturnReview(self._services, job.progress)
+            self._absence, self._began_s = absence, cluster.loop.time()
+        await self._review.run(job)
+        await self._wait_for_copies(job)
+        self._away_s = cluster.loop.time()
+        await self._consensus.amend(self._taken_in)
+        log.info("node.returned")
+
+    async def _wait_for_copies(self, job: Job) -> None:
+        """A copy that was sent before must not arrive when the peers take records from this node again."""
+        left_s = self._began_s + self._cluster.limits.delivered_s - self._cluster.loop.time()
+        job.progress.begin("wait", left_s)
+        while left_s > 0:
+            await asyncio.sleep(pause_s := min(left_s, SAMPLE_INTERVAL_S))
+            job.progress.advance(pause_s)
+            left_s -= pause_s
+
+    def _returning(self, state: RingState) -> RingState:
+        if self._cluster.me not in state.out:
+            raise RingChanged(state.version)
+        return returning(state, self._cluster.me)
+
+    def _taken_in(self, state: RingState) -> RingState:
+        if state.away.get(self._cluster.me) != self._absence or not self._absence.returning_at:
+            raise RingChanged(state.version)
+        return taken_in(state, self._cluster.me)

@@ -1,0 +1,166 @@
+"""Zombies: files on a rolled-back disk that were deleted since, and whose tombstones have been reaped.
+
+Problem: repair would spread such a file again. But a file that the other owners lack may also be the last copy of a
+confirmed write, so the disk cannot simply be emptied.
+
+Rule: every node stores the stamp of the newest tombstone that it has reaped. A newer version is no zombie, since its
+tombstone would still exist. An older one is if an owner with an intact disk knows neither it nor an earlier version,
+and no such owner holds it. A full disk accepts tombstones but no files, so it is evidence only if all other owners are
+intact. An owner that has lost its disk since the snapshot was taken is no evidence at all. Without evidence, everything
+stays. The whole store is set aside before the first removal. Delete markers and noncurrent versions count as files.
+
+Tested by the scenarios in `sim.scenarios.rollback`, and with real nodes in `tests/recovery`.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+
+from dynafs.background.rejoin.return_review import lost_in_fork
+from dynafs.background.rejoin.unconfirmed_records import UnconfirmedRecords
+from dynafs.background.repair.cold_rows import load_rows
+from dynafs.background.repair.record_comparison import differing_keys
+from dynafs.background.repair.rescue import RescueGuard
+from dynafs.errors import ReplicaIncomplete, StoreCorrupt
+from dynafs.files.history.upkeep import is_reapable, may_be_deleted
+from dynafs.files.version import Record, Version
+from dynafs.membership import DiskHistory
+from dynafs.membership.cluster import Cluster
+from dynafs.observe.events import get_logger
+from dynafs.ports import Clock, Store
+from dynafs.ring import file_hash
+from dynafs.ring.view import RingView
+from dynafs.storage.index.stored import stored_record
+from dynafs.wire.messages.records import ReadRecord
+from dynafs.wire.messages.ring import AskStatus, NodeStatus
+from dynafs.wire.records import decode_record, encode_record, record_digest
+
+log = get_logger()
+
+
+class ZombieSweep:
+    """Removes the zombies from one node's disk."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        store: Store,
+        disk: DiskHistory,
+        rescue: RescueGuard,
+        clock: Clock,
+        grace_s: float,
+        review: Callable[[], Awaitable[None]],
+        rule_out_forks: Callable[[], None],
+        new_search: Callable[[], UnconfirmedRecords],
+    ) -> None:
+        """grace_s: minimum age of a reaped tombstone. review: see `ReturnReview`. rule_out_forks: see `ForkedHeads`."""
+        self._review = review
+        self._rule_out_forks = rule_out_forks
+        self._cluster = cluster
+        self._store = store
+        self._disk = disk
+        self._clock = clock
+        self._grace_s = grace_s
+        self._rescue, self._new_search, self._removed = rescue, new_search, 0
+        self._unconfirmed = new_search()
+
+    @property
+    def _reapable_ms(self) -> int:
+        """The newest tombstone that a node may have reaped while it kept no record of that."""
+        return self._clock.wall_ms() - int(1000 * self._grace_s)
+
+    async def start_recording(self) -> None:
+        """Give a new or upgraded disk its first `reaped_ms`. Raises StoreError."""
+        if self._disk.reaped_ms is None:
+            await self._disk.note_reaped(self._reapable_ms)
+
+    async def run(self) -> None:
+        """Sweep the records that an intact owner does not have alike. Needs every peer. Raises DynafsError; the next
+        call resumes."""
+        # A disk that was set up without the others has their ring to learn first.
+        if not set(await self._rescue.checked_peers()).issuperset(self._cluster.witnesses):
+            raise ReplicaIncomplete(self._cluster.witnesses)
+        intact, reaped_ms = await self._survey()
+        if not await lost_in_fork(self._cluster, self._disk, self._cluster.witnesses):
+            # The sweep may take long, and writes at all owners need this one.
+            self._rule_out_forks()
+        if intact:
+            await self._unconfirmed.run(list(intact), partial(self._sweep, intact, reaped_ms))
+        if (state := self._cluster.view.state).has_wire_7 or state.has_history:
+            # This node may have been out, and the disk may hold again what its return has withdrawn. Or it has written
+            # files without knowing that their bucket keeps history.
+            await self._review()
+        await self._disk.note_swept()
+        self._unconfirmed = self._new_search()
+        log.info("node.swept", removed=self._removed, intact=list(intact))
+
+    async def _survey(self) -> tuple[dict[str, NodeStatus], int]:
+        """Return the peers with intact disks, and the time of the newest tombstone that one of them has reaped."""
+        intact, reaped_ms = {}, 0
+        for node in self._cluster.witnesses:
+            status = (await self._cluster.call(node, AskStatus())).message
+            if not status.is_checked:
+                # It may have been rolled back too, without knowing yet.
+                raise ReplicaIncomplete([node])
+            if status.is_whole:
+                intact[node] = status
+                reaped_ms = max(reaped_ms, self._reapable_ms if status.reaped_ms is None else status.reaped_ms)
+        return intact, reaped_ms
+
+    async def _sweep(self, intact: Mapping[str, NodeStatus], reaped_ms: int, keys: Sequence[bytes]) -> None:
+        """Remove the versions that the intact peers show to be zombies."""
+        await load_rows(self._store.load_records, keys)
+        rows = [(key, data) for key in keys if _old_files(data := self._store.latest_record(key), reaped_ms)]
+        view = self._cluster.view
+        copies = {node: await self._read_copies(node, rows, view) for node in intact}
+        zombies: dict[bytes, list[Version]] = {}
+        for key, _ in rows:
+            owners = [node for node in view.readers(file_hash(key)) if node != self._cluster.me]
+            theirs = {node: copies[node][key] for node in owners if node in intact}
+            evidence = [
+                one
+                for node, one in theirs.items()
+                if self._has_kept_its_disk(node, intact[node])
+                and (len(theirs) == len(owners) or not intact[node].is_full)
+            ]
+            old = _old_files(self._store.latest_record(key), reaped_ms)
+            if found := [version for version in old if _is_zombie(version, theirs.values(), evidence, reaped_ms)]:
+                assert evidence, "a version would be swept without the word of an intact owner"
+                assert not any(map(is_reapable, found)), "a tombstone would be swept"
+                zombies[key] = found
+        if zombies:
+            await (self._rescue.keep_old_disk() if self._cluster.is_member else self._rescue.keep())
+        self._removed += len(zombies)
+        await asyncio.gather(*(self._remove(key, versions) for key, versions in zombies.items()))
+
+    def _has_kept_its_disk(self, node: str, status: NodeStatus) -> bool:
+        """A peer that has lost its disk meanwhile may have been refilled while this one, the last copy, was away."""
+        return not self._disk.has_missed_loss(node, status)
+
+    async def _read_copies(self, node: str, rows: Sequence[tuple[bytes, bytes]], view: RingView) -> dict[bytes, Record]:
+        """Return a peer's records of those keys that it owns."""
+        copies = {key: data for key, data in rows if node in view.readers(file_hash(key))}
+        if digests := [(key, record_digest(data)) for key, data in copies.items()]:
+            for key in await differing_keys(self._cluster, node, digests):
+                # The ring version keeps a former owner, which has handed the record over, from answering.
+                reply = await self._cluster.call(node, ReadRecord(key, whole=True, ring_version=view.version))
+                copies[key] = bytes(reply.body)
+        return {key: decode_record(data) for key, data in copies.items()}
+
+    async def _remove(self, key: bytes, zombies: Sequence[Version]) -> None:
+        held = stored_record(self._store.latest_record(key))
+        rest = tuple(version for version in held.versions if version not in zombies)
+        await self._store.put_record(key, encode_record(Record(held.context, rest)) if rest else b"")
+
+
+def _old_files(data: bytes, reaped_ms: int) -> list[Version]:
+    # A damaged record cannot spread, and the store has logged it.
+    with suppress(StoreCorrupt):
+        return [one for one in stored_record(data).versions if not is_reapable(one) and one.stamp.wall_ms <= reaped_ms]
+    return []
+
+
+def _is_zombie(version: Version, intact: Collection[Record], evidence: Collection[Record], reaped_ms: int) -> bool:
+    is_held = any(version in record.versions for record in intact)
+    return not is_held and any(may_be_deleted(version, record, reaped_ms) for record in evidence)

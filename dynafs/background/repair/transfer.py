@@ -1,0 +1,209 @@
+"""Transfers between owners: verified copies of chunks, their references, and records."""
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any, NamedTuple, TypeVar, cast
+
+from dynafs.background.repair.cold_rows import load_rows
+from dynafs.coordinator.chunk_reads import ChunkBytes
+from dynafs.coordinator.chunks import ReplicatedChunks
+from dynafs.coordinator.copies import repair_chunk, repair_pieces
+from dynafs.errors import DynafsError, RemoteProtocolError, RequestInvalid, StoreError, StoreFull
+from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES
+from dynafs.files.policy import CHUNK_SIZE_BYTES_MAX
+from dynafs.jobs.job import Job
+from dynafs.jobs.window import Window
+from dynafs.membership.cluster import Cluster
+from dynafs.observe import metrics
+from dynafs.observe.events import get_logger
+from dynafs.ports import Reference, Store
+from dynafs.ports.rows import GUESSED_MS
+from dynafs.replica.absence_gate import check_in
+from dynafs.replica.gains import check_gain
+from dynafs.replica.references import REFERENCES_MAX
+from dynafs.ring.fragments import Place
+from dynafs.ring.names import excerpt
+from dynafs.wire.messages.bulk import reply_rows
+from dynafs.wire.messages.chunks import ReadChunk, StoreChunk
+from dynafs.wire.messages.records import ReadRecord
+from dynafs.wire.messages.references import FindReferences
+
+log = get_logger()
+
+#: Merges a record that another owner stores into the local one; the future resolves when the result is durable.
+Merge = Callable[[bytes, bytes], "asyncio.Future[None]"]
+
+T = TypeVar("T")
+
+
+class MissingCopy(NamedTuple):
+    """An owner that has no good copy of a chunk, and the upload that uses the chunk, of the file under `key`."""
+
+    node: str
+    chunk_id: bytes
+    upload_id: bytes
+    key: bytes
+
+
+class OfferedChunk(NamedTuple):
+    """A chunk at another node. references: the first page of them. size_bytes: 0 if the node does not tell."""
+
+    references: list[Reference]
+    has_more: bool
+    size_bytes: int
+
+    @property
+    def memory_bytes(self) -> int:
+        """What fetching it may need."""
+        return self.size_bytes or CHUNK_SIZE_BYTES_MAX
+
+
+class Transfers:
+    """Copies single chunks between this node and others. window: in which all transfers of the node run."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        store: Store,
+        chunks: ReplicatedChunks,
+        window: Window,
+        run_apart: Callable[..., Awaitable[Any]],
+    ) -> None:
+        """run_apart: see `Ground`."""
+        self._run_apart, self._computing = run_apart, asyncio.Lock()
+        self._cluster, self._store, self.chunks, self.window = cluster, store, chunks, window
+        #: how often the disk had no room for a piece
+        self.refusals = 0
+
+    async def compute(self, function: Callable[..., T], *arguments: object) -> T:
+        """Encode or hash a chunk outside the event loop, one at a time, which leaves the other cores to clients."""
+        async with self._computing:
+            return cast("T", await self._run_apart(function, *arguments))
+
+    def check_room(self, place: bytes) -> None:
+        """Raise StoreFull if this node may not fetch a chunk or fragment, or the record with this hash, now."""
+        try:
+            self._store.check_room()
+            check_gain(self._cluster.view, self._cluster.me, self._store, place)
+        except StoreFull:
+            self.refusals += 1
+            raise
+
+    async def send_chunk(self, job: Job, lack: MissingCopy) -> int:
+        """Send a verified chunk; return its size. Raises DynafsError if no good copy is found or the node rejects
+        it."""
+        with self.chunks.reporting_loss(lack.chunk_id, lack.upload_id, lack.key):
+            body = await self.good_copy(lack.chunk_id)
+        await repair_chunk(self._cluster, lack.node, StoreChunk(lack.chunk_id, lack.upload_id, lack.key), body)
+        job.status.mended += 1
+        return len(body)
+
+    async def send_fragments(self, job: Job, request: StoreChunk, places: Sequence[Place]) -> int:
+        """Rebuild some fragments of a chunk; return its size. Raises DynafsError if it cannot be read."""
+        with self.chunks.reporting_loss(request.chunk_id, request.upload_id, request.key):
+            body = await self.chunks.read_without_repair(request.chunk_id, is_likely_coded=True)
+        repaired = await repair_pieces(self._cluster, request, body, places)
+        job.status.mended += repaired
+        return len(body)
+
+    async def good_copy(self, chunk_id: bytes) -> ChunkBytes:
+        """Return a verified chunk or fragment, from this node if possible. Raises ChunkUnavailable."""
+        with suppress(StoreError):
+            return await self._store.read_chunk(chunk_id)
+        return await self.chunks.read_without_repair(chunk_id)
+
+    async def fetch_chunk(self, job: Job, node: str, offered: OfferedChunk) -> int:
+        """Copy a chunk and all its references from a node; when they are durable, return the bytes fetched. Raises
+        DynafsError."""
+        first, size_bytes = offered.references[0], 0
+        await load_rows(self._store.load_chunks, [first.chunk_id])
+        if self._store.chunk_state(first.chunk_id) != "present":
+            size_bytes = await self._fetch_body(node, first)
+            job.status.mended += 1
+            metrics.chunks_repaired.inc()
+        await self.copy_references(node, offered, first.chunk_id)
+        return size_bytes
+
+    async def copy_references(self, node: str, offered: OfferedChunk, piece_id: bytes) -> None:
+        """Give a local chunk or fragment all references of one that a node has offered. Raises DynafsError."""
+        await add_references(self._store, (one._replace(chunk_id=piece_id) for one in offered.references))
+        if offered.has_more:
+            async for page in _later_references(self._cluster, node, offered.references[-1]):
+                await add_references(self._store, (one._replace(chunk_id=piece_id) for one in page))
+
+    async def _fetch_body(self, node: str, first: Reference) -> int:
+        # A full disk would refuse every chunk only after it has crossed the network.
+        self.check_room(first.chunk_id)
+        try:
+            body = (await self._cluster.call(node, ReadChunk(first.chunk_id), is_bulk=True)).body
+        except DynafsError:
+            # The source's copy is corrupt or gone; take a good one from any other owner.
+            body = await self.chunks.read_without_repair(first.chunk_id)
+        await self._store.put_chunk(
+            first.chunk_id, first.upload_id, first.key, body, keeps_release=True, is_followed=True
+        )
+        return len(body)
+
+
+async def offered_chunks(
+    cluster: Cluster, node: str, chunk_ids: Sequence[bytes], after: bytes = b""
+) -> dict[bytes, OfferedChunk]:
+    """Return those of a page of chunks to which a node has references, after an upload id. The times of the references
+    tell only whether they are released. Raises DynafsError."""
+    answer = await cluster.call(node, FindReferences(b"".join(chunk_ids), after))
+    reply, released = answer.message, set(answer.message.released)
+    pages: dict[bytes, list[Reference]] = {}
+    for number, (row, key) in enumerate(reply_rows(answer.body, "reference and key")):
+        chunk_id, upload_id = row[:CHUNK_ID_SIZE_BYTES], row[CHUNK_ID_SIZE_BYTES:]
+        since_ms = 0 if number in released else GUESSED_MS + 1
+        pages.setdefault(chunk_id, []).append(Reference(chunk_id, upload_id, key, since_ms))
+    sizes = dict(zip(chunk_ids, reply.sizes_bytes, strict=False))
+    return {
+        one: OfferedChunk(pages[one], reply.has_more and len(pages[one]) >= REFERENCES_MAX, sizes.get(one, 0))
+        for one in chunk_ids
+        if one in pages
+    }
+
+
+async def _later_references(cluster: Cluster, node: str, last: Reference) -> AsyncIterator[list[Reference]]:
+    while offered := (await offered_chunks(cluster, node, [last.chunk_id], last.upload_id)).get(last.chunk_id):
+        yield offered.references
+        if not offered.has_more:
+            return
+        last = offered.references[-1]
+
+
+async def add_references(store: Store, references: Iterable[Reference]) -> None:
+    """Store references to local chunks; released ones stay released. Raises StoreError."""
+    references, writes = list(references), []
+    for one in references:
+        await load_rows(partial(store.load_chunks, upload_id=one.upload_id), [one.chunk_id])
+    for one in references:
+        if store.reference(one.chunk_id, one.upload_id) is None:
+            writes.append(store.confirm_reference(one.chunk_id, one.upload_id, one.key, keeps_release=True))
+        if one.is_released:
+            writes.append(store.release_reference(one.chunk_id, one.upload_id, is_guess=not one.has_ended))
+    await asyncio.gather(*writes)
+
+
+async def pull_record(cluster: Cluster, merge: Merge, node: str, key: bytes) -> bytes:
+    """Read a record from another node, merge it into the local one, and return it. Raises DynafsError."""
+    data = bytes((await cluster.call(node, ReadRecord(key, whole=True), is_bulk=True)).body)
+    check_in(cluster.view, node)
+    if data and (stored := merge_pulled(merge, node, key, data)) is not None:
+        await stored
+    return data
+
+
+def merge_pulled(merge: Merge, node: str, key: bytes, data: bytes) -> "asyncio.Future[None] | None":
+    """Merge a record that another node returned; the future resolves when it is durable. Raises DynafsError.
+
+    One that is damaged, or that no node may store, is logged and left out: it would stop all that come after it.
+    """
+    try:
+        return merge(key, data)
+    except (RequestInvalid, RemoteProtocolError) as error:
+        log.warning("record.refused", peer=node, key=excerpt(key.decode(errors="replace")), reason=error.message)
+        return None

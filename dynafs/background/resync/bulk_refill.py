@@ -1,0 +1,113 @@
+"""The job `refill`: a node that lost its disk fetches its records and chunks from all peers, at once.
+
+Problem: `refill` may count a peer's records as copied only after a wait, and needs those of every peer. Anti-entropy
+would bring the rest, but late, from both ends at the same time, and without anyone knowing how far it is.
+
+Rule: as soon as the loss is known, the node fetches each record from one peer, then its chunks (`tree_pull`). Nothing
+relies on this pass: afterwards `refill` finds little left to copy, and anti-entropy repairs what has failed. While it
+runs, anti-entropy leaves the node alone, unless an operator has paused the job. It resumes after a restart.
+"""
+
+import asyncio
+
+from dynafs.background.anti_entropy.tree_comparison import TreeReader
+from dynafs.background.repair.transfer import Merge, Transfers
+from dynafs.background.resync.bulk_copy import BulkCopy
+from dynafs.background.resync.record_stream import RecordStream
+from dynafs.background.resync.tree_pull import TreePull
+from dynafs.errors import RingChanged
+from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
+from dynafs.membership import DiskHistory
+from dynafs.membership.cluster import Cluster
+from dynafs.ports import Store
+from dynafs.wire.messages.trees import TREE_KINDS
+
+#: Not empty from a loss until a run has ended.
+DUE_FACT = "refill_due"
+#: How long the job waits for further peers to connect, and the pause between two looks.
+CONNECT_S, LOOK_S = 1.0, 0.02
+
+
+class BulkRefill:
+    """Fetches what one node has lost with its disk."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        store: Store,
+        disk: DiskHistory,
+        transfers: Transfers,
+        merge: Merge,
+        records: RecordStream,
+        jobs: JobRegistry,
+    ) -> None:
+        """merge: merges a peer's record into the local one."""
+        self._cluster = cluster
+        self._store = store
+        self._disk = disk
+        self._transfers = transfers
+        self._merge = merge
+        self.job = jobs.add("refill", self._run, None, UNLIMITED)
+        self.records = records
+        self._is_due = False
+        #: kinds of trees that the current run has yet to fetch
+        self._kinds: list[str] = []
+        disk.observe(self._schedule)
+        if store.fact(DUE_FACT) or (disk.is_lost and disk.must_refill):
+            self._schedule()
+
+    def _schedule(self) -> None:
+        self._is_due = True
+        self.job.run_soon()
+
+    def is_fetching(self, kind: str) -> bool:
+        """Return whether the current run fetches records or chunks, or has yet to. A run that waits for the end of this
+        one does not count: that may take days."""
+        return kind in self._kinds and not self.job.status.is_paused
+
+    async def _run(self, job: Job) -> None:
+        if not self._is_due:
+            return
+        self._is_due, self._kinds = False, list(TREE_KINDS)
+        job.progress.begin("records", 1)
+        try:
+            await self._store.put_fact(DUE_FACT, b"1")
+            await self._meet_peers()
+            # A disk that went back in time has most of its records, and must get rid of deleted ones first.
+            if self._disk.must_refill and not self._disk.is_rolled_back and not self._disk.is_unchecked_copy:
+                await self._fetch_records(job)
+            self._kinds.remove("records")
+            await self._fetch_chunks(job)
+            await self._store.put_fact(DUE_FACT, b"")
+        finally:
+            self._kinds.clear()
+
+    async def _meet_peers(self) -> None:
+        """Wait a moment for all sources, and learn from them which partitions this node owns."""
+        deadline_s = self._cluster.loop.time() + CONNECT_S
+        while self._cluster.loop.time() < deadline_s and not all(map(self._cluster.is_up, self._cluster.required)):  # noqa: ASYNC110  no event
+            await asyncio.sleep(LOOK_S)
+        await self._cluster.catch_up([node for node in self._cluster.others if self._cluster.is_up(node)])
+
+    def _sources(self) -> dict[int, list[str]]:
+        """Return {partition of this node: its other owners that are up}, without those that have none."""
+        view, me = self._cluster.view, self._cluster.me
+        owned = {one: view.owners_of(one) for one in range(view.partition_count) if me in view.owners_of(one)}
+        found = {
+            one: [node for node in owners if node != me and self._cluster.is_up(node)] for one, owners in owned.items()
+        }
+        return {one: nodes for one, nodes in found.items() if nodes}
+
+    async def _fetch_records(self, job: Job) -> None:
+        trees = TreeReader(job, self._cluster, self._store, self._transfers.window)
+        await BulkCopy(job, self.records, trees).run(self._sources(), self._cluster.view.partition_count)
+
+    async def _fetch_chunks(self, job: Job) -> None:
+        partitions_of: dict[str, list[int]] = {}
+        for partition, nodes in self._sources().items():
+            for node in nodes:
+                partitions_of.setdefault(node, []).append(partition)
+        try:
+            await TreePull(job, self._cluster, self._store, self._transfers, self._merge).run(["chunks"], partitions_of)
+        except RingChanged:
+            await self._fetch_chunks(job)

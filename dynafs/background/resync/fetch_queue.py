@@ -1,0 +1,173 @@
+"""The fetch queue: the chunks or fragments that a pull lacks, in the order of their sources' disks.
+
+Problem: a pull finds them in the order of their hashes, in which each costs a hard disk a seek.
+
+Rule: the pull asks its sources where the pieces are, and sorts them by that. When the listing has ended, each source
+sends runs of neighbours, and skips what another one has sent. A few pieces are fetched as they are found, so a small
+pull needs no queue, and a long listing is no standstill.
+
+Nothing relies on the queue: the pull then lists again, and fetches what is still missing. So positions may be outdated
+or unknown, and the queue may lose pieces to a failed source, a full disk or a restart.
+"""
+
+import asyncio
+import math
+import struct
+from collections import deque
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+from typing import NamedTuple
+
+from dynafs.background.repair.cold_rows import load_rows
+from dynafs.background.repair.disk_order import BATCH_ROWS
+from dynafs.errors import DynafsError, RingChanged, StoreError
+from dynafs.files.policy import CHUNK_SIZE_BYTES_MAX
+from dynafs.jobs.job import Job
+from dynafs.jobs.tasks import gather_bounded
+from dynafs.jobs.window import BATCHES_MAX, Window
+from dynafs.membership.cluster import Cluster
+from dynafs.ports import Store
+from dynafs.ports.sorter import Sorter
+from dynafs.replica.references import PAGE_CHUNKS
+from dynafs.ring.fragments import Place
+from dynafs.wire.messages.bulk import ROWS_MAX
+from dynafs.wire.messages.chunks import NOWHERE, LocateChunks, PieceRange, PrefetchChunks
+
+#: In each such interval, a page of pieces is fetched as they are found.
+DIRECT_INTERVAL_S = 5.0
+#: A run ends at this size, or with a page. A seek adds less than a tenth to its time.
+RUN_BYTES = 16 << 20
+#: segment, offset and size at the source, and the id here; the note follows
+_ROW = struct.Struct(">QQI32s")
+
+
+class Wanted(NamedTuple):
+    """A missing piece. note: what else the pull needs to fetch it, of the same size for all."""
+
+    piece_id: bytes
+    note: bytes = b""
+
+
+#: Takes a source, a run of its pieces, the part of the job's progress for each, and the turn for `Window.run`.
+Fetch = Callable[[str, Sequence[Wanted], float, asyncio.Lock], Awaitable[object]]
+#: Takes a source and one of its pieces, and returns what fetching that will read.
+Reads = Callable[[str, Wanted], Iterable[Place]]
+
+
+@dataclass
+class _Source:
+    """rows: taken from the sorter. choosing: held while a run is chosen. turn: held while one enters the window."""
+
+    node: str
+    sorter: Sorter
+    rows: deque[bytes] = field(default_factory=deque)
+    choosing: asyncio.Lock = field(default_factory=asyncio.Lock)
+    turn: asyncio.Lock = field(default_factory=asyncio.Lock)
+
+
+class FetchQueue:
+    """What one pull has put off. count: of those pieces."""
+
+    def __init__(self, job: Job, cluster: Cluster, store: Store, window: Window) -> None:
+        self._job, self._cluster, self._store, self._window = job, cluster, store, window
+        self._view = cluster.view
+        self._sources: dict[str, _Source] = {}
+        self._fetching: set[bytes] = set()
+        self._direct_left, self._renewed_s = 0, -math.inf
+        self.count, self._progress = 0, 0.0
+
+    def split(self, count: int, part: float) -> int:
+        """Return how many of some pieces that were just found to fetch at once. The caller adds the others. part: of
+        the job's progress for each."""
+        now_s = self._cluster.loop.time()
+        if now_s - self._renewed_s >= DIRECT_INTERVAL_S:
+            self._direct_left, self._renewed_s = PAGE_CHUNKS, now_s
+        direct = min(count, self._direct_left)
+        self._direct_left -= direct
+        self.count += count - direct
+        self._progress += part * (count - direct)
+        return direct
+
+    async def add(self, pieces_at: Mapping[str, Mapping[bytes, Wanted]]) -> None:
+        """Add {source: {id of what it has to read: the piece}}. A piece may have several sources."""
+        await gather_bounded((self._add_at(*one) for one in pieces_at.items()), len(pieces_at))
+
+    async def _add_at(self, node: str, pieces: Mapping[bytes, Wanted]) -> None:
+        if node not in self._sources:
+            self._sources[node] = _Source(node, self._store.sorter(2 * BATCH_ROWS // len(self._view.nodes)))
+        ids = list(pieces)
+        for first in range(0, len(ids), ROWS_MAX):
+            page, places = ids[first : first + ROWS_MAX], {}
+            # Nodes up to 0.3.0 do not tell, and are read in the order of ids.
+            with suppress(DynafsError):
+                ask = partial(self._cluster.call, node, LocateChunks(b"".join(page)), is_bulk=True)
+                places = dict(zip(page, (await self._window.call(self._job, ask)).message.places, strict=False))
+            rows = (_ROW.pack(*places.get(one, NOWHERE), pieces[one].piece_id) + pieces[one].note for one in page)
+            await self._sources[node].sorter.add(rows)
+
+    async def drain(self, fetch: Fetch, reads: Reads) -> None:
+        """Try to fetch all pieces. Raises RingChanged."""
+        sources = self._sources.values()
+        # The references of one run are fetched while another is on its way.
+        each = max(BATCHES_MAX // max(len(sources), 1), 2)
+        workers = (self._work(source, fetch, reads) for source in sources for _ in range(each))
+        await gather_bounded(workers, each * min(len(sources), BATCHES_MAX))
+
+    async def _work(self, source: _Source, fetch: Fetch, reads: Reads) -> None:
+        while self._cluster.is_up(source.node):
+            if (version := self._cluster.view.version) != self._view.version:
+                raise RingChanged(version)
+            try:
+                async with source.choosing:
+                    run = await self._next_run(source)
+                    await self._prefetch(place for one in run for place in reads(source.node, one))
+            except StoreError as error:
+                self._job.note(error)
+                return
+            if not run:
+                return
+            await fetch(source.node, run, self._progress / self.count, source.turn)
+            self._fetching.difference_update(one.piece_id for one in run)
+
+    async def _next_run(self, source: _Source) -> list[Wanted]:
+        """Claim the next pieces that are neither here nor on their way. Raises StoreError."""
+        run, run_bytes = list[Wanted](), 0
+        # Else the first source would take all of a short queue.
+        length = min(self.count / BATCHES_MAX, PAGE_CHUNKS)
+        while len(run) < length and run_bytes < RUN_BYTES and (source.rows or await self._read_on(source)):
+            row = source.rows.popleft()
+            _, _, size_bytes, piece_id = _ROW.unpack_from(row)
+            if piece_id not in self._fetching and not self._store.chunk_size_bytes(piece_id):
+                self._fetching.add(piece_id)
+                run.append(Wanted(piece_id, row[_ROW.size :]))
+                run_bytes += size_bytes
+        return run
+
+    async def _prefetch(self, places: Iterable[Place]) -> None:
+        """Have a run read in one sweep, unless clients are slow. The threads that serve its requests would make the
+        head jump between them."""
+        if self._job.status.share < 1:
+            return
+        ranges: dict[str, list[PieceRange]] = {}
+        for node, piece_id in places:
+            ranges.setdefault(node, []).append(PieceRange(piece_id, 0, CHUNK_SIZE_BYTES_MAX))
+
+        async def ask(node: str) -> None:
+            with suppress(DynafsError):
+                await self._cluster.call(node, PrefetchChunks(ranges[node]))
+
+        await gather_bounded(map(ask, ranges), len(ranges))
+
+    async def _read_on(self, source: _Source) -> bool:
+        source.rows.extend(await source.sorter.take(4 * PAGE_CHUNKS))
+        await load_rows(self._store.load_chunks, [_ROW.unpack_from(row)[-1] for row in source.rows])
+        # Another source may have sent thousands in a row.
+        await asyncio.sleep(0)
+        return bool(source.rows)
+
+    def close(self) -> None:
+        """Free the lists."""
+        for source in self._sources.values():
+            source.sorter.close()

@@ -1,0 +1,220 @@
+"""Refill: a node with an empty disk answers no reads until it has pulled the records that it may have lost.
+
+Problem: a node that acknowledged writes and then lost its disk would answer that they do not exist. Together with one
+stale owner, that is a read quorum.
+
+Rule: an empty data directory is a new generation of its node. The node accepts writes as soon as it has the current
+ring, which it asks its peers for. It rejects reads of a partition until it has pulled the records of every other owner
+of that partition. Each peer stores the generation under which it first saw a node. If a peer has another generation
+for this node, the disk was lost, and the node first waits until every operation that may have counted a reply from its
+earlier generation is over, by the longest timeout that it has heard of when it turns to a peer. If no peer has one, the
+cluster is new, and `membership.founding` decides whether the node waits for members that have not started yet.
+
+After a loss, `bulk_refill` fetches most records during that wait, so the node then pulls only the leaves in which the
+tree of a peer differs from its own.
+
+A disk that has gone back in time is refilled like a lost one. It keeps its records, which may be the last copies,
+except for those of files that were deleted since (`zombies`).
+
+Alternatives: refilling on demand cannot work, since the node does not know what is missing. Riak and Swift count the
+fresh disk as an owner at once and accept the risk. Two disks lost at the same time with W = 2 lose data in any design.
+
+Tested by the scenario `lost-disk` and by random plans with lost disks in the simulator, and with real nodes.
+"""
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
+
+from dynafs.background.anti_entropy.tree_comparison import TreeReader
+from dynafs.background.rejoin.zombies import ZombieSweep
+from dynafs.background.resync.bulk_refill import BulkRefill
+from dynafs.background.resync.record_stream import leaf_bits, partition_bits
+from dynafs.errors import DynafsError, ReplicaIncomplete, failure_code
+from dynafs.membership import DiskHistory, RingConsensus
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.founding import Founding
+from dynafs.observe.events import get_logger
+from dynafs.observe.supervision import supervised
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ring import leaves_per_partition
+from dynafs.wire.messages.operations import DropBuckets
+from dynafs.wire.messages.records import PulledRecords, PullRecords
+
+log = get_logger()
+
+#: Pause between checks for peers that came up, and the longest pause after a failed pull.
+LOOK_S = 0.05
+RETRY_S_MAX = 2.0
+#: How early a timer may fire.
+TIMER_ERROR_S = 0.001
+
+
+class Refill:
+    """Pulls a new node's records from its peers, and answers peers that do the same."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        trees: TreeReader,
+        disk: DiskHistory,
+        consensus: RingConsensus,
+        note_loss: Callable[[str], None],
+        zombies: ZombieSweep,
+        bulk: BulkRefill,
+        founding: Founding,
+    ) -> None:
+        """note_loss: called with the evidence of a lost disk."""
+        self._cluster = cluster
+        self._trees = trees
+        self._disk = disk
+        self._consensus = consensus
+        self._bulk, self._headway = bulk, bulk.job.progress.headway
+        self._note_loss, self._zombies, self._founding = note_loss, zombies, founding
+        disk.observe(self._restart)
+        self._founds_alone = disk.is_blank and not cluster.others and not founding.has_unknown_peers
+        if self._founds_alone:
+            disk.note_no_peers()
+        self._task: asyncio.Task[None] | None = None
+        self._began_s = cluster.loop.time()
+        #: peers that have answered since this node started
+        self._answered: dict[str, None] = {}
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Answer peers that refill their disks."""
+        dispatcher.register(PullRecords, lambda peer, request, _body: self._bulk.records.serve(peer, request))
+
+    def start(self) -> None:
+        """Refill in the background if needed. From then on, exchange generations with peers that do not have ours
+        yet: those that were away, and those that join later."""
+        self._task = supervised("refill", self._work)
+
+    def _restart(self) -> None:
+        """Begin again after a loss was found: what is being pulled may lack writes that are still in flight."""
+        if self._task is not None and self._task.cancel():
+            self.start()
+
+    async def _work(self) -> None:
+        # Else a lone founder would take its disk for a new one at its first restart with peers.
+        while self._founds_alone and self._disk.is_first and not await self._try(self._disk.complete()):  # noqa: ASYNC110
+            await asyncio.sleep(RETRY_S_MAX)
+        if self._disk.must_refill:
+            await self._run()
+            self._headway.clear()
+        while True:
+            await self._try(self._zombies.start_recording())
+            await self._exchange_generations()
+            await asyncio.sleep(RETRY_S_MAX)
+
+    async def _exchange_generations(self) -> None:
+        """Send every new peer an empty pull request, so that both sides store each other's generation."""
+        for node in [one for one in self._cluster.others if not self._disk.has_generation(one)]:
+            with suppress(DynafsError):
+                answer = await self._cluster.call(node, PullRecords(b"", 0, self._disk.generation))
+                await self._note_generations(node, answer.message)
+
+    async def _note_generations(self, node: str, reply: PulledRecords) -> None:
+        if reply.knows_other and not self._disk.is_lost:
+            # This cancels the calling task, by `_restart`.
+            self._note_loss(f"{node} remembers another disk of this node")
+            await asyncio.sleep(0)
+        await self._disk.note_generation(node, reply.generation)
+
+    async def close(self) -> None:
+        """Stop. The next start continues with the peers that are missing."""
+        if self._task is not None:
+            self._task.cancel()
+            await asyncio.gather(self._task, return_exceptions=True)
+
+    async def _run(self) -> None:
+        self._began_s = self._cluster.loop.time()
+        if self._disk.is_lost:
+            while (left_s := self._wait_left_s()) > 0:  # noqa: ASYNC110  the wait may grow
+                await asyncio.sleep(left_s)
+            while self._bulk.is_fetching("records"):  # noqa: ASYNC110  also ends when the job is paused
+                await asyncio.sleep(LOOK_S)
+        while not await self._try(self._prepare()):  # noqa: ASYNC110  retries
+            await asyncio.sleep(RETRY_S_MAX / 2)
+        self._headway.clear()
+        pause_s = LOOK_S
+        while True:
+            done = [await self._try(self._pull(node)) for node in self._cluster.others if self._can_pull(node)]
+            if self._is_enough() and await self._try(self._finish()):
+                log.info("node.refilled", pulled=self._disk.pulled, is_lost=self._disk.is_lost)
+                return
+            pause_s = LOOK_S if all(done) else min(2 * pause_s, RETRY_S_MAX)
+            await asyncio.sleep(pause_s)
+
+    async def _prepare(self) -> None:
+        await self._disk.keep_loss()
+        if self._disk.is_unchecked_copy:
+            raise ReplicaIncomplete(self._cluster.others)
+        if self._disk.must_sweep:
+            # The sweep needs every peer, and the last one to connect may make the wait longer.
+            if not all(map(self._cluster.is_up, self._cluster.witnesses)) or self._wait_left_s() > 0:
+                raise ReplicaIncomplete(self._cluster.others)
+            await self._zombies.run()
+
+    def _wait_left_s(self) -> float:
+        """Return how long an operation may still count a reply from before the loss."""
+        left_s = self._began_s + self._cluster.limits.after_loss_s - self._cluster.loop.time()
+        return left_s if self._disk.is_lost and left_s > TIMER_ERROR_S else 0.0
+
+    def _can_pull(self, node: str) -> bool:
+        if self._consensus.is_split:
+            return False  # what this node owns is not decided
+        return node not in self._disk.pulled and self._cluster.is_up(node) and not self._wait_left_s()
+
+    def _is_enough(self) -> bool:
+        if self._founding.has_unknown_peers:
+            return False
+        if all(node in self._disk.pulled for node in self._cluster.witnesses):
+            return True
+        return not self._disk.is_lost and self._founding.is_allowed(self._answered)
+
+    async def _try(self, work: Coroutine[None, None, None]) -> bool:
+        """Do work that a peer or the disk may refuse; return whether it succeeded."""
+        try:
+            await work
+        except DynafsError as error:
+            log.debug("node.refill_delayed", code=failure_code(error))
+            if self._disk.must_refill:
+                self._headway.note_error(error)
+            return False
+        return True
+
+    async def _finish(self) -> None:
+        if self._disk.is_lost:
+            await self._consensus.recover(self._cluster.others)
+        elif self._cluster.is_member and self._cluster.view.ring.epoch == 1:
+            # Reaping needs every member, so none precedes a founder's first disk.
+            await self._disk.note_reaped(0)
+        was_rolled_back = self._disk.is_rolled_back
+        await self._disk.complete()
+        if was_rolled_back:
+            # They may have cached a bucket that was made again while this disk was missing, without its Deny.
+            # One that does not answer starts without a cache, or drops it when it returns.
+            await self._cluster.ask_all([self._cluster.me, *self._cluster.others], DropBuckets())
+
+    async def _pull(self, node: str) -> None:
+        leaves = await self._wanted_leaves(node) if self._disk.is_lost else b""
+        await self._bulk.records.copy(node, leaves, on_reply=self._on_reply)
+        # This commit also makes the records durable that the trees have shown before their sync.
+        await self._disk.note_pulled(node)
+
+    async def _wanted_leaves(self, node: str) -> bytes:
+        """Return the leaves that differ in the partitions that both nodes own, and all leaves of the others: the peer
+        decides which ones this node owns, and may hold records for other owners."""
+        view, both = self._cluster.view, {self._cluster.me, node}
+        shared = [one for one in range(view.partition_count) if both.issubset(view.owners_of(one))]
+        span = leaves_per_partition(view.partition_count)
+        others = partition_bits(set(range(view.partition_count)).difference(shared), span)
+        differing = leaf_bits(await self._trees.differing("records", node, shared))
+        return (others | int.from_bytes(differing, "little")).to_bytes(len(differing), "little")
+
+    async def _on_reply(self, node: str, reply: PulledRecords) -> None:
+        await self._note_generations(node, reply)
+        if not reply.heals_by_default:
+            self._disk.note_older_cluster()
+        self._answered[node] = None
+        self._headway.note_advance()

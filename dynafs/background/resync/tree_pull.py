@@ -1,0 +1,240 @@
+"""Tree pull: a node copies what other nodes have in some partitions and it lacks. Refills and ring changes use it.
+
+The leaves that differ are worked on in batches, several at a time, while the comparison goes on. What more than one
+source has is fetched once, and the sources share the load; if one does not deliver, the next is asked. Records are
+merged, chunks are verified when they are stored. A partition is complete for a source when nothing that it listed is
+missing here, durably. Most chunks wait in a `fetch_queue` for the end of the comparison, which is then repeated. So
+is a comparison that finds most records missing, after a `bulk_copy`.
+"""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from contextlib import closing
+from functools import partial
+from typing import NamedTuple
+
+from dynafs.background.anti_entropy.tree_comparison import Rows, TreeReader, place_of
+from dynafs.background.anti_entropy.tree_descent import Ranges
+from dynafs.background.repair.cold_rows import load_rows
+from dynafs.background.repair.transfer import Merge, OfferedChunk, Transfers, offered_chunks, pull_record
+from dynafs.background.resync.bulk_copy import BulkCopy
+from dynafs.background.resync.fetch_queue import FetchQueue, Wanted
+from dynafs.background.resync.record_stream import RecordStream
+from dynafs.errors import ChunkMissing, DynafsError, Promised, RingChanged
+from dynafs.jobs.job import Job
+from dynafs.jobs.tasks import gather_bounded
+from dynafs.jobs.window import Move
+from dynafs.membership.cluster import Cluster
+from dynafs.ports import Store
+from dynafs.replica.references import PAGE_CHUNKS
+from dynafs.ring.fragments import Place
+from dynafs.wire.messages.records import PulledRecords
+from dynafs.wire.records import record_digest
+
+#: If about this many records are missing, and more than are here, they are streamed.
+STREAMED_MIN = 1000
+#: Written for its sync alone.
+SYNC_FACT = "pull_synced"
+
+
+class _MostAreMissing(Exception):
+    """Ends a comparison of records in favour of a stream."""
+
+
+class _Entry(NamedTuple):
+    """item: a record's key, or a chunk's id. digest: of the record, empty for a chunk."""
+
+    item: bytes
+    digest: bytes
+
+
+class TreePull:
+    """One pull, on behalf of a job. Failures are noted there."""
+
+    def __init__(
+        self,
+        job: Job,
+        cluster: Cluster,
+        store: Store,
+        transfers: Transfers,
+        merge: Merge,
+        ring_version: int = 0,
+        stream: RecordStream | None = None,
+    ) -> None:
+        """merge: merges a peer's record into the local one. ring_version: that sources must have, 0 for any. stream:
+        for records, if many are missing."""
+        self._stream = stream
+        self._job, self._cluster, self._transfers, self._merge = job, cluster, transfers, merge
+        self._store, self._view, self._window = store, cluster.view, transfers.window
+        self._trees = TreeReader(job, cluster, store, transfers.window, ring_version)
+        #: {source: partitions in which something could not be copied}
+        self._failed: dict[str, set[int]] = {}
+        #: {source: why its contents could not be listed}
+        self.errors: dict[str, DynafsError] = {}
+
+    async def run(self, kinds: Sequence[str], sources: Mapping[str, Sequence[int]]) -> dict[str, list[int]]:
+        """Pull {source: partitions}; return those that are complete. Raises RingChanged, StoreError."""
+        self._failed = {node: set() for node in sources}
+        for kind in kinds:
+            asked = {node: partitions for node, partitions in sources.items() if node not in self.errors}
+            # The comparison is the start of the phase.
+            self._job.progress.begin(kind, sum(map(len, asked.values())))
+            if kind == "records":
+                await self._pull_records(asked)
+                await self._wait_for_sync()
+            elif await self._pull_in_order(asked):
+                await self._trees.in_batches(kind, asked, self._pull_leaves, self._give_up)
+        return {
+            node: [one for one in partitions if node not in self.errors and one not in self._failed[node]]
+            for node, partitions in sources.items()
+        }
+
+    async def _pull_records(self, sources: Mapping[str, Sequence[int]]) -> None:
+        try:
+            await self._trees.in_batches("records", sources, self._pull_leaves, self._give_up)
+        except _MostAreMissing:
+            stream, self._stream = self._stream, None
+            assert stream is not None
+            holders: dict[int, list[str]] = {}
+            for node in (one for one in sources if one not in self.errors):
+                for partition in sources[node]:
+                    holders.setdefault(partition, []).append(node)
+            copy = BulkCopy(self._job, stream, self._trees, self._on_page)
+            await copy.run(dict(sorted(holders.items())), self._view.partition_count)
+            await self._pull_records(sources)
+
+    async def _wait_for_sync(self) -> None:
+        """The trees also show records whose sync is under way, or has failed. Raises StoreError."""
+        if self._store.unwritten_keys():
+            await self._store.put_fact(SYNC_FACT, b"")
+
+    async def _on_page(self, _node: str, _reply: PulledRecords) -> None:
+        self._check_ring()
+
+    def _check_ring(self) -> None:
+        if self._cluster.view.version != self._view.version:
+            raise RingChanged(self._cluster.view.version)
+
+    async def _pull_in_order(self, sources: Mapping[str, Sequence[int]]) -> bool:
+        """Pull chunks through a queue; return whether it was used, so that some may be missing unnoticed."""
+        with closing(FetchQueue(self._job, self._cluster, self._store, self._window)) as queue:
+            await self._trees.in_batches("chunks", sources, partial(self._pull_leaves, queue=queue), self._give_up)
+            await queue.drain(self._take_run, lambda node, one: [Place(node, one.piece_id)])
+            return queue.count > 0
+
+    async def _take_run(self, node: str, run: Sequence[Wanted], part: float, turn: asyncio.Lock) -> None:
+        await self._take_chunks(node, [_Entry(one.piece_id, b"") for one in run], part, turn)
+
+    def _give_up(self, node: str, error: DynafsError) -> None:
+        self._job.note(error)
+        self.errors[node] = error
+
+    async def _pull_leaves(self, kind: str, batch: Ranges, queue: FetchQueue | None = None) -> None:
+        self._check_ring()
+        holders: dict[_Entry, list[str]] = {}
+        leaves = (await self._trees.read_all(kind, batch, self._give_up)).values()
+        for leaf in leaves:
+            for node, rows in leaf.theirs.items():
+                for entry in _lacking(leaf.own, rows):
+                    holders.setdefault(entry, []).append(node)
+        if not holders:
+            self._job.progress.advance(batch.part)
+            return
+        are_many = kind == "records" and len(holders) >= STREAMED_MIN * batch.part > 0
+        if are_many and self._stream is not None and len(holders) > sum(len(leaf.own) for leaf in leaves):
+            raise _MostAreMissing
+        part = batch.part / len(holders)
+        if queue is not None:
+            later: dict[str, dict[bytes, Wanted]] = {}
+            for entry in list(holders)[queue.split(len(holders), part) :]:
+                for node in holders.pop(entry):
+                    later.setdefault(node, {})[entry.item] = Wanted(entry.item)
+            await queue.add(later)
+        await self._take_all(kind, holders, part)
+
+    async def _take_all(self, kind: str, holders: Mapping[_Entry, list[str]], part: float) -> None:
+        failed: dict[_Entry, list[str]] = {}
+        while holders:
+            turns = _take_turns(holders)
+            take = self._take_records if kind == "records" else self._take_chunks
+            outcomes = await gather_bounded((take(node, entries, part) for node, entries in turns.items()), len(turns))
+            for node, outcome in zip(turns, outcomes, strict=True):
+                for entry, is_done in outcome.items():
+                    if is_done:
+                        holders[entry].clear()
+                        failed.pop(entry, None)
+                    else:
+                        failed.setdefault(entry, []).append(node)
+            holders, part = {entry: nodes for entry, nodes in holders.items() if nodes}, 0.0
+        for entry, nodes in failed.items():
+            for node in nodes:
+                self._failed[node].add(self._view.partition_of(place_of(kind, entry.item)))
+
+    async def _take_records(self, node: str, entries: Sequence[_Entry], part: float) -> dict[_Entry, bool]:
+        """Merge a source's records into the local ones. Return {entry: whether it was copied}, without those that the
+        source does not have any more. part: of the job's progress for each."""
+        outcome: dict[_Entry, bool] = {}
+        moves = (Move(partial(self._take_record, node, one, outcome), progress=part) for one in entries)
+        failed = await self._window.run(self._job, moves)
+        return outcome | {entries[number]: False for number in failed}
+
+    async def _take_record(self, node: str, entry: _Entry, outcome: dict[_Entry, bool]) -> int:
+        await load_rows(self._store.load_records, [entry.item])
+        try:
+            data = await pull_record(self._cluster, self._merge, node, entry.item)
+        except Promised as error:
+            if not self._view.state.is_recovery:
+                raise
+            # Only a quorum can lift a promise, and there may be none until the recovery is over.
+            self._job.note(error)
+            return 0
+        self._job.status.mended += 1
+        # Another record than the listed one says nothing about the copies of the other sources.
+        if record_digest(data) == entry.digest:
+            outcome[entry] = True
+        return len(data)
+
+    async def _take_chunks(
+        self, node: str, entries: Sequence[_Entry], part: float, turn: asyncio.Lock | None = None
+    ) -> dict[_Entry, bool]:
+        """Copy chunks and their references from a source; otherwise like `_take_records`."""
+        outcome: dict[_Entry, bool] = {}
+        for start in range(0, len(entries), PAGE_CHUNKS):
+            page = entries[start : start + PAGE_CHUNKS]
+            try:
+                ask = partial(offered_chunks, self._cluster, node, [one.item for one in page])
+                offered = await self._window.call(self._job, ask)
+            except DynafsError as error:
+                self._job.note(error)
+                outcome |= dict.fromkeys(page, False)
+                offered = {}
+            # Without any reference, the source has removed the chunk since it was listed.
+            found = [(entry, offered[entry.item]) for entry in page if entry.item in offered]
+            self._job.progress.advance(part * (len(page) - len(found)))
+            moves = (
+                Move(partial(self._take_chunk, node, entry, one, outcome), one.size_bytes, one.memory_bytes, part)
+                for entry, one in found
+            )
+            for number in await self._window.run(self._job, moves, turn):
+                outcome[found[number][0]] = False
+        return outcome
+
+    async def _take_chunk(self, node: str, entry: _Entry, offered: OfferedChunk, outcome: dict[_Entry, bool]) -> int:
+        try:
+            size_bytes = await self._transfers.fetch_chunk(self._job, node, offered)
+        except ChunkMissing:
+            return 0  # collected here in the meantime
+        outcome[entry] = True
+        return size_bytes
+
+
+def _lacking(own: Rows, theirs: Rows) -> list[_Entry]:
+    return [_Entry(item, digest) for item, digest in theirs.items() if own.get(item) != digest]
+
+
+def _take_turns(holders: Mapping[_Entry, list[str]]) -> dict[str, list[_Entry]]:
+    """Remove one holder of each entry, evenly; return {holder: its entries}."""
+    turns: dict[str, list[_Entry]] = {}
+    for number, (entry, nodes) in enumerate(holders.items()):
+        turns.setdefault(nodes.pop(number % len(nodes)), []).append(entry)
+    return turns

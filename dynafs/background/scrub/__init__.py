@@ -1,0 +1,1 @@
+"""Full scans: the scrub verifies every chunk, and the record walk repairs what Merkle trees do not show."""

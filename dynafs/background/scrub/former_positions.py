@@ -1,0 +1,45 @@
+"""The positions that the walk and the scrub stored by themselves in releases without a logbook."""
+
+from typing import TypeVar
+
+import msgspec
+
+from dynafs.background.scrub.job import Cursor
+from dynafs.background.scrub.record_walk import WalkPosition
+from dynafs.jobs.logbook import Entry
+from dynafs.ports import Store
+
+T = TypeVar("T")
+
+WALK_FACT = "walk_progress"
+SCRUB_CURSOR_FACT, SCRUB_BEGAN_FACT = "scrub_cursor", "scrub_began"
+#: Up to 0.3.0, the scrub went by ids.
+SCRUB_ID_FACT = "scrub_position"
+
+
+class _Walk(msgspec.Struct, frozen=True):
+    after: bytes = b""
+    ring_version: int = 0
+    finished_ms: int = 0
+    stored_ms: int = 0
+
+
+def former_entries(store: Store) -> dict[str, Entry]:
+    """Return {job: what such a release knew of it}."""
+    entries = {}
+    if (walk := _read(store, WALK_FACT, _Walk)) is not None:
+        position = msgspec.msgpack.encode(WalkPosition(walk.after, walk.ring_version)) if walk.after else b""
+        entries["walk"] = Entry(finished_ms=walk.finished_ms, position=position, advanced_ms=walk.stored_ms)
+    cursor = _read(store, SCRUB_CURSOR_FACT, Cursor) or Cursor()
+    cursor = cursor._replace(after_id=store.fact(SCRUB_ID_FACT) or b"")
+    if cursor != Cursor():
+        began_ms = int.from_bytes((store.fact(SCRUB_BEGAN_FACT) or b"")[:8])
+        entries["scrub"] = Entry(began_ms=began_ms, position=msgspec.msgpack.encode(cursor))
+    return entries
+
+
+def _read(store: Store, fact: str, kind: type[T]) -> T | None:
+    try:
+        return msgspec.msgpack.decode(store.fact(fact) or b"", type=kind)
+    except msgspec.DecodeError:  # never stored, or damaged
+        return None

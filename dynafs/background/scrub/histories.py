@@ -1,0 +1,173 @@
+"""Repairs of version histories: notes that a crash left unfinished, and heads that disagree with their rows.
+
+Problem: a file's head and rows lie in different partitions, so losing a quorum can take one and leave the other. Rows
+that their head does not count are invisible, and can be neither read nor removed.
+
+Rule: the job `recount` lists heads and rows side by side. Where they disagree, it reads that file again, which takes a
+request to every node, and corrects the head if that has not changed meanwhile. The newest surviving version becomes
+current, and none is removed. It runs after a ring recovery, after a fork (`replica.forked_heads`), and on request.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import suppress
+
+from dynafs.background.repair.record_comparison import differing_keys
+from dynafs.catalog.buckets import Buckets
+from dynafs.catalog.listing import ListingReader
+from dynafs.coordinator.commit import Committer
+from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.errors import DynafsError, NotFound, Overloaded, PreconditionFailed
+from dynafs.files import FileName, Version
+from dynafs.files.history.fields import History
+from dynafs.files.history.recount import Tally
+from dynafs.files.name import ROWS_PREFIX, rows_bucket
+from dynafs.files.versioning import versioning_of
+from dynafs.jobs.job import Job, JobRegistry
+from dynafs.membership import DiskHistory
+from dynafs.membership.cluster import Cluster
+from dynafs.ports import Store
+from dynafs.replica.forked_heads import ForkedHeads
+from dynafs.ring import file_hash
+from dynafs.wire.messages.records import StoreRecord
+from dynafs.wire.records import record_digest
+
+PAGE_ROWS = 1000
+#: Counts of a file that clients keep changing.
+ATTEMPTS_MAX = 5
+#: Pause before a run that missed some files is repeated.
+RETRY_S = 60.0
+#: Pause before a run, in which the ring settles or the node connects to its peers.
+START_S = 1.0
+#: Not empty from a recovery until a run has covered all files, so that a restart resumes the job.
+DUE_FACT = "recount_due"
+
+
+class HistoryRepair:
+    """Brings the heads and rows of files into agreement."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        disk: DiskHistory,
+        forked: ForkedHeads,
+        buckets: Buckets,
+        lister: ListingReader,
+        records: ReplicatedRecords,
+        committer: Committer,
+        store: Store,
+        jobs: JobRegistry,
+    ) -> None:
+        self._buckets, self._lister, self._records, self._committer = buckets, lister, records, committer
+        self._cluster, self._disk, self._forked = cluster, disk, forked
+        self._store, self._requests = store, 0
+        self.job = jobs.add("recount", self._recount_all, None)
+        forked.on_kept = self._run_again
+        if store.fact(DUE_FACT) or forked.are_expected:
+            self.job.run_soon(START_S)
+
+    async def request(self) -> None:
+        """Schedule a run that survives a restart. Raises StoreError."""
+        self._requests += 1
+        await self._store.put_fact(DUE_FACT, b"1")
+        self.job.run_soon(START_S)
+
+    def _run_again(self) -> None:
+        self._requests += 1
+        self.job.run_soon(START_S)
+
+    async def finish_note(self, key: bytes, head: Version | None) -> None:
+        """Apply the note of a head, if it has one. Raises DynafsError."""
+        if head is not None and head.history is not None and head.history.note is not None:
+            with suppress(NotFound):  # its bucket was deleted
+                await self._committer.finish_note(key, await self._buckets.quorum_of(FileName.from_key(key)))
+
+    async def _recount_all(self, job: Job) -> None:
+        requests, is_complete = self._requests, True
+        if self._forked.are_expected and (not self._disk.is_complete or self._cluster.me in self._cluster.view.away):
+            job.run_soon(START_S)
+            return
+        try:
+            if self._forked.are_expected:
+                await self._spread_rows(job)
+            job.progress.begin("records", self._store.estimated_rows("records"))
+            async for name, is_suspect in self._files():
+                await job.step()
+                if is_suspect and not await self._recount(name):
+                    job.note(Overloaded(f"{name} changes faster than its versions can be counted"))
+                    job.run_soon(RETRY_S)
+                    is_complete = False
+                job.status.items += 1
+            if is_complete and requests == self._requests:
+                if self._forked.are_expected:
+                    await self._forked.expect(is_on=False)
+                await self._store.put_fact(DUE_FACT, b"")
+        except DynafsError:
+            job.run_soon(RETRY_S)
+            raise
+
+    async def _spread_rows(self, job: Job) -> None:
+        """Send this node's rows to the owners that lack them. Listings could miss a row that only this node has."""
+        cluster = self._cluster
+        # No other key sorts after this prefix.
+        after: bytes | None = ROWS_PREFIX.encode()
+        while after is not None:
+            await job.step()
+            page = await self._store.scan_records(after, PAGE_ROWS)
+            rows_of: dict[str, list[tuple[bytes, bytes]]] = {}
+            for key, data in page.rows:
+                for node in cluster.owners(file_hash(key)):
+                    if node != cluster.me and node not in cluster.view.out:
+                        rows_of.setdefault(node, []).append((key, data))
+            await asyncio.gather(*(self._send_differing(node, rows) for node, rows in rows_of.items()))
+            after = page.after
+
+    async def _send_differing(self, node: str, rows: list[tuple[bytes, bytes]]) -> None:
+        digests, records = [(key, record_digest(data)) for key, data in rows], dict(rows)
+        for key in await differing_keys(self._cluster, node, digests):
+            await self._cluster.call(node, StoreRecord(key), records[key], is_bulk=True)
+
+    async def _files(self) -> AsyncIterator[tuple[FileName, bool]]:
+        """Yield the files that have rows or whose heads say so, and whether the listings show a note or a mismatch."""
+        async for bucket, record in self._listed(""):
+            if not versioning_of(record.metadata).is_versioned:
+                continue
+            heads, rows = self._listed(bucket), self._listed(rows_bucket(bucket))
+            next_head, next_row = await anext(heads, None), await anext(rows, None)
+            while next_head or next_row:
+                path, head = min(one[0].partition("\0")[0] for one in (next_head, next_row) if one), None
+                if next_head and next_head[0] == path:
+                    head, next_head = next_head[1], await anext(heads, None)
+                tally, history, has_rows = Tally(head), (head and head.history) or History(), False
+                while next_row and next_row[0].startswith(f"{path}\0"):
+                    tally.add(next_row[1])
+                    has_rows, next_row = True, await anext(rows, None)
+                if has_rows or history.older or history.has_row:
+                    yield FileName(bucket, path), history.note is not None or tally.correction() is not None
+
+    async def _recount(self, name: FileName) -> bool:
+        """Correct a head; return whether it agrees with its rows now."""
+        policy = await self._buckets.quorum_of(name)
+        for _ in range(ATTEMPTS_MAX):
+            head = (await self._records.read(name.key, policy)).newest
+            await self.finish_note(name.key, head)
+            tally = Tally(head)
+            async for _, row in self._listed(rows_bucket(name.bucket), f"{name.path}\0"):
+                tally.add(row)
+            if (correction := tally.correction()) is None:
+                return True
+            with suppress(PreconditionFailed):
+                await self._committer.change(name.key, correction, policy)
+                self.job.status.mended += 1
+                return True
+        return False
+
+    async def _listed(self, bucket: str, prefix: str = "") -> AsyncIterator[tuple[str, Version]]:
+        policy = await self._buckets.quorum_of(FileName(bucket, ""))
+        after: bytes | None = b""
+        while after is not None:
+            page = await self._lister.page(bucket, prefix, "", after, PAGE_ROWS, policy, with_markers=bool(bucket))
+            for one in page.files:
+                yield one
+            self.job.progress.advance(len(page.files))
+            after = page.after

@@ -1,0 +1,180 @@
+"""The scrub: a node reads and verifies every chunk it stores, to find corruption while good copies exist.
+
+Problem: a flipped bit in a chunk that is never read goes unnoticed, and the other copies may decay in the meantime.
+
+Rule: all chunks are read in the order of the disk (`disk_order`) and verified against their ids, at the pace that
+finishes one pass in just under a quarter of `scrub_period_s`, but at least at `RATE_BYTES_PER_S_MIN`, and faster when
+an operator started the scrub. It then rests up to three times as long, so that an idle disk can spin down. A pass that
+lags behind this plan, as on a node that is off at night, doubles its pace for each tenth of the period that it lags.
+The store quarantines a corrupt chunk, and a good copy from another owner replaces it at once. Each run begins with the
+chunks that are still in quarantine.
+
+Tested in the simulator: bits flip at random, and all copies must be good again before any read.
+"""
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing, nullcontext
+from typing import NamedTuple
+
+import msgspec
+
+from dynafs.background.compaction.segment_usage import segment_usage
+from dynafs.background.garbage_collection.accepted_losses import is_accepted
+from dynafs.background.repair.disk_order import DiskOrder
+from dynafs.coordinator.chunks import ReplicatedChunks
+from dynafs.errors import ChunkCorrupt, ChunkMissing, DynafsError
+from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
+from dynafs.observe import metrics
+from dynafs.observe.events import get_logger
+from dynafs.ports import Store, StoredChunk
+
+log = get_logger()
+
+#: Limits of what is read in one go. Clients of the same disk wait for it.
+PAGE_CHUNKS, BATCH_BYTES_MAX = 256, 4 << 20
+#: Slowest pace. A small store is read quickly instead of a little all the time.
+RATE_BYTES_PER_S_MIN = 4 << 20
+#: The part of the time in which a node scrubs.
+BUSY_SHARE = 0.25
+#: Slowest pace when an operator started the scrub: fast enough to watch, a fraction of what disks and hashing can do.
+RATE_ASKED_FOR_BYTES_PER_S_MIN = 64 << 20
+#: Passes begin at most this part of the period apart, so that one that is a little slower still ends in time.
+CYCLE_SHARE = 0.9
+#: The lag that doubles the pace, as a part of the period, and how often it does so.
+DOUBLING_SHARE, DOUBLINGS_MAX = 0.1, 6
+
+
+class Cursor(NamedTuple):
+    """How far a pass is. last: segment and offset of a chunk. open_ends: {segment that could still grow: its size} when
+    the chunks were listed. Compaction may have moved later chunks there. after_id: all chunks up to this id are done,
+    because a full disk had no room for the list."""
+
+    last: tuple[int, int] = (0, 0)
+    open_ends: Mapping[int, int] = {}
+    after_id: bytes = b""
+
+    def is_due(self, chunk: StoredChunk) -> bool:
+        """Return whether the pass may not have read a chunk yet."""
+        end = self.open_ends.get(chunk.segment)
+        return (chunk.segment, chunk.offset) > self.last or (end is not None and chunk.offset >= end)
+
+
+class Scrubber:
+    """Scrubs one node's chunks."""
+
+    def __init__(self, store: Store, chunks: ReplicatedChunks, jobs: JobRegistry, period_s: float) -> None:
+        self._store, self._chunks, self._period_s = store, chunks, period_s
+        self._cycle_s = CYCLE_SHARE * period_s
+        self.job = jobs.add(
+            "scrub", self._scrub, period_s / 100, RATE_BYTES_PER_S_MIN, within_s=period_s, promised_s=period_s
+        )
+        #: plain sizes of all chunks, and of those that the pass is known to have read
+        self._total_bytes = self._done_bytes = 0
+
+    async def _scrub(self, job: Job) -> None:
+        job.backdate(job.schedule.delay_s)
+        await self.retry_quarantined(job)
+        usages, cursor = await segment_usage(self._store, job), _cursor(job)
+        # Plain sizes set the pace: decompressing and hashing take their time, however little is read.
+        self._total_bytes, self._done_bytes = sum(one.stored_bytes + one.saved_bytes for one in usages), 0
+        open_ends = {one.number: one.size_bytes for one in usages if one.is_open}
+        # Segments that begin during the listing are only partly in it, so the cursor stays before them.
+        end = max((one.number for one in usages), default=0) + 1, 0
+        with closing(DiskOrder(job, self._store)) as order:
+            async for page in order.collect(cursor.is_due, cursor.after_id):
+                cursor = cursor._replace(after_id=order.yielded_until or cursor.after_id)
+                for batch in _batches(job, page):
+                    await job.save_position(msgspec.msgpack.encode(cursor))
+                    await self._check_batch(job, batch)
+            self._done_bytes += max(self._total_bytes - order.size_bytes, 0)
+            job.progress.begin("chunks", order.size_bytes)
+            while page := await order.take(PAGE_CHUNKS):
+                for batch in _batches(job, page):
+                    await self._check_batch(job, batch)
+                    if cursor.last < (last := (batch[-1].segment, batch[-1].offset)) < end:
+                        await job.save_position(msgspec.msgpack.encode(Cursor(last, open_ends, cursor.after_id)))
+        # A pass that clients have slowed down, or that has left damage behind, must not delay the next one.
+        took_s = job.schedule.pass_s
+        job.rest(0.0 if job.has_error else min(took_s / BUSY_SHARE, self._cycle_s) - took_s)
+
+    async def _check_batch(self, job: Job, batch: Sequence[StoredChunk]) -> None:
+        size_bytes = sum(one.size_bytes for one in batch)
+        await job.step(job.pace_s(size_bytes, self._rate(job)))
+        for chunk_id in await self._store.check_chunks(batch):
+            await self._check(job, chunk_id)
+        self._done_bytes += size_bytes
+        job.status.items += len(batch)
+        job.progress.advance(size_bytes)
+
+    async def retry_quarantined(self, job: Job) -> None:
+        """Replace the chunks and fragments that are in quarantine, on behalf of a job."""
+        after = b""
+        while page := self._store.scan_quarantine(after, PAGE_CHUNKS):
+            for chunk_id in page:
+                await job.step()
+                await self._rebuild(job, chunk_id)
+                job.note_repair()
+            after = page[-1]
+
+    def _rate(self, job: Job) -> int:
+        planned = max(RATE_BYTES_PER_S_MIN, self._total_bytes / (BUSY_SHARE * self._cycle_s))
+        rate = math.ceil(planned * self._speedup(job, planned))
+        return min(max(rate, RATE_ASKED_FOR_BYTES_PER_S_MIN if job.is_requested else 0), UNLIMITED)
+
+    def _speedup(self, job: Job, planned_bytes_per_s: float) -> float:
+        lag_s = job.schedule.delay_s + job.schedule.pass_s - self._done_bytes / planned_bytes_per_s
+        doublings = min(max(lag_s, 0.0) / (DOUBLING_SHARE * self._period_s), DOUBLINGS_MAX)
+        # Rounded, so that a pass that is on time shows a steady limit.
+        return round(math.pow(2, doublings), 1)
+
+    async def _check(self, job: Job, chunk_id: bytes) -> None:
+        """Read a chunk wherever it is now."""
+        try:
+            await self._store.read_chunk(chunk_id)
+        except ChunkCorrupt:
+            await self._rebuild(job, chunk_id)
+            job.note_repair()
+        except ChunkMissing:
+            return  # Removed since the page was read.
+        except DynafsError as error:
+            job.note(error)
+
+    async def _rebuild(self, job: Job, chunk_id: bytes) -> None:
+        """Replace a corrupt chunk by a good copy: that of another owner, or its own if the error was transient."""
+        reference = next(iter(await self._store.references_to([chunk_id], 1)), None)
+        if reference is None:
+            return
+        use = chunk_id, reference.upload_id, reference.key
+        # The chunks of deleted objects stay in quarantine until they are collected.
+        reporting = nullcontext() if reference.is_released else self._chunks.reporting_loss(*use)
+        try:
+            with reporting:
+                body = await self._chunks.read_without_repair(chunk_id)
+            await self._store.put_chunk(
+                chunk_id, reference.upload_id, reference.key, body, is_verified=True, keeps_release=True
+            )
+        except DynafsError as error:
+            if not is_accepted(self._store, reference.upload_id):
+                job.note(error)
+            return
+        job.status.mended += 1
+        metrics.chunks_repaired.inc()
+        log.info("chunk.repaired", chunk=chunk_id.hex(), node="here")
+
+
+def _cursor(job: Job) -> Cursor:
+    try:
+        return msgspec.msgpack.decode(job.position, type=Cursor)
+    except msgspec.DecodeError:  # empty, or damaged
+        return Cursor()
+
+
+def _batches(job: Job, chunks: Sequence[StoredChunk]) -> Iterator[Sequence[StoredChunk]]:
+    """Yield neighbours to read in one go, about a second's worth at most."""
+    first = size_bytes = 0
+    for after, chunk in enumerate(chunks, 1):
+        size_bytes += chunk.size_bytes
+        if after == len(chunks) or size_bytes >= min(BATCH_BYTES_MAX, job.status.bytes_per_s_max or 0):
+            yield chunks[first:after]
+            first, size_bytes = after, 0

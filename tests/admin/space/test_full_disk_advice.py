@@ -1,0 +1,130 @@
+"""`status` and `du` say what fills a disk. One node with default settings, on a small tmpfs."""
+
+import os
+import re
+import subprocess
+
+import pytest
+
+from dynafs.client import DynafsClient
+from dynafs.errors import ServerRefused
+from dynafs.wire.segments import chunk_id_of
+from tests.admin.space.stock import MIB, leave_upload
+from tests.cli.in_process import dynafs
+from tests.support.local_cluster import LocalCluster
+from tests.support.waiting import until
+
+
+@pytest.fixture
+async def node(tmp_path):
+    try:
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64m", "tmpfs", tmp_path], check=True, capture_output=True)
+    except (OSError, subprocess.CalledProcessError):
+        pytest.skip("needs the right to mount a tmpfs")
+    cluster = LocalCluster(tmp_path, 1, 1, 1, 1, storage={"soft_mark": 0.9, "hard_mark": 0.95, "reserve_mark": 0.98})
+    try:
+        await cluster.start()
+        yield cluster
+    finally:
+        await cluster.stop()
+        subprocess.run(["umount", "--lazy", tmp_path], check=True)
+
+
+@pytest.fixture
+async def client(node):
+    async with DynafsClient(node.url(), is_ring_aware=False) as opened:
+        await opened.make_bucket("data")
+        yield opened
+
+
+async def fill(write):
+    for number in range(64):
+        try:
+            await write(str(number))
+        except ServerRefused:
+            return
+    pytest.fail("the disk never filled")
+
+
+async def said(node, *words):
+    return " ".join(" ".join((await dynafs(*words, url=node.url()))[1:]).split())
+
+
+async def until_status(node, pattern):
+    async def matches():
+        return re.search(pattern, await said(node, "status"))
+
+    await until(matches)
+
+
+async def test_abandoned_uploads_are_named_with_their_bucket(node, client):
+    await said(node, "quota", "data", "--size", "20MiB")
+    await fill(lambda _: leave_upload(client, "data", MIB))
+    status = await said(node, "status")
+    assert re.search(r"Space: .*incomplete uploads take \d\d.0 MiB in data", status)
+    assert re.search(r"Next: incomplete uploads take [\d.]+ MiB .*`dynafs uploads data --abort`", status)
+    assert re.search(r"0 B .* not counted: \d\d.0 MiB of incomplete uploads", await said(node, "du"))
+
+
+async def test_old_versions_are_named_with_their_bucket(node, client):
+    await client.set_versioning("data", "enabled")
+    await fill(lambda _: client.put("data", "file", os.urandom(MIB)))
+    assert re.search(
+        r"Next: old versions take [\d.]+ MiB .*`dynafs versioning data .*--dry-run`", await said(node, "status")
+    )
+    assert "MiB of old versions" in await said(node, "du", "data")
+
+
+async def test_deleted_data_on_a_full_disk_is_on_its_way(node, client):
+    await fill(lambda path: client.put("data", path, os.urandom(MIB)))
+    # Or the space might be back before the status is read.
+    await client.act_on_job("compaction", "pause")
+    await said(node, "rm", "-r", "data", "--yes")
+    await until_status(node, r"Next: \d\d.\d MiB of deleted data is on its way .*space reclaim")
+
+
+async def test_overwritten_data_waits_for_a_stated_time(node, client):
+    for _ in range(3):
+        await client.put("data", "file", os.urandom(MIB))
+    await until_status(node, r"Space: 2.0 MiB of deleted data: freed in about \d+ min")
+    assert "2.0 MiB of deleted data that waits" in await said(node, "du")
+
+
+@pytest.mark.parametrize(
+    ("other_mib", "step"),
+    [(20, "other programs take 20.0 MiB"), (0, "current objects take"), (2, "current objects take")],
+)
+async def test_other_programs_or_else_current_objects_are_named(node, client, other_mib, step):
+    """XFS counts a few percent of a dedicated disk as used."""
+    (node.path / "other").write_bytes(bytes(other_mib * MIB))
+    # Makes the node measure its disk. Otherwise it would write until no byte is left, and use its ballast.
+    await client.status()
+    await fill(lambda path: client.put("data", path, os.urandom(MIB)))
+    await until_status(node, f"Next: {step}")
+
+
+@pytest.mark.parametrize("is_versioned", [False, True])
+async def test_what_a_crash_has_left_of_an_upload_is_not_blamed_on_objects(node, client, is_versioned):
+    for body in (os.urandom(MIB) for _ in range(30)):
+        await node.nodes["n1"].store.put_chunk(chunk_id_of(body), bytes(16), b"data\0cut off", body)
+    if is_versioned:
+        await client.set_versioning("data", "enabled")
+    await fill(lambda path: client.put("data", "file" if is_versioned else path, os.urandom(MIB)))
+    await until_status(node, r"Next: no object accounts for 3\d.\d MiB .* crash .* within about 3\d h")
+    assert "no object accounts for 3" in await said(node, "space")
+
+
+@pytest.mark.parametrize(
+    ("files", "advice"),
+    [(1, r"move \S+/n1/audit.log.1 \(8.0 MiB\) on n1"), (8, "lower audit.files_max and restart n1")],
+)
+async def test_one_large_audit_log_is_named(node, files, advice):
+    for number in range(1, files + 1):
+        (node.path / f"n1/audit.log.{number}").write_bytes(bytes(8 * MIB // files))
+    assert re.search(advice, await said(node, "space"))
+
+
+async def test_the_options_that_the_list_of_uploads_advises_abort_a_recent_one(node, client):
+    await leave_upload(client, "data", 1000)
+    options = re.findall(r"--\w+", (await said(node, "uploads")).partition(";")[2])
+    assert "aborted 1 incomplete upload" in await said(node, "uploads", *options, "--yes")
