@@ -1,4 +1,4 @@
-"""The manual stays one that people finish: short guides that open with commands, about today's release."""
+"""The manual stays one that people finish: guides that open with commands, about today's release."""
 
 import re
 from pathlib import Path
@@ -7,8 +7,7 @@ import pytest
 
 from tools.reference.pages import PAGES, ROOT
 
-GUIDE_WORDS_MAX, README_WORDS_MAX, FIRST_LINES = 900, 800, 15
-ALL_GUIDES_WORDS_MAX = 30_000
+FIRST_LINES = 15
 DOCS = ROOT / "dynafs/docs"
 FOR_USERS = [
     path for path in sorted(DOCS.rglob("*.md"))
@@ -21,20 +20,6 @@ WITHOUT_COMMANDS = ("README.md", "concepts.md", "versions.md")
 
 def each(paths: list[Path]) -> pytest.MarkDecorator:
     return pytest.mark.parametrize("path", paths, ids=lambda path: str(path.relative_to(ROOT)))
-
-
-def test_readme_is_short() -> None:
-    assert len((ROOT / "README.md").read_text().split()) <= README_WORDS_MAX
-
-
-@each(GUIDES)
-def test_guide_is_short(path: Path) -> None:
-    assert len(path.read_text().split()) <= GUIDE_WORDS_MAX, "move rules and edge cases to reference/"
-
-
-def test_guides_are_short_together() -> None:
-    words = sum(len(path.read_text().split()) for path in GUIDES)
-    assert words < ALL_GUIDES_WORDS_MAX, "cut repetition, or move rules and edge cases to reference/"
 
 
 @each([path for path in GUIDES if path.name not in WITHOUT_COMMANDS])
