@@ -19,9 +19,8 @@ _CHUNK_SIZES = [1 << bits for bits in range(CHUNK_SIZE_BYTES_MIN.bit_length() - 
 class NewBucket(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The consistency settings and chunk size of a new bucket. What is left out is the cluster's default.
 
-    r, w: owners that a read asks and that must confirm a write, at most the cluster's n. consistency: "available" lets
-    fallbacks count. conflict: what becomes of concurrent versions; "keep-both" needs "available".
-    """
+    r, w: replica nodes that a read asks and that must confirm a write, at most the cluster's n. consistency:
+    "available" lets fallbacks count. conflict: what becomes of concurrent versions; "keep-both" needs "available"."""
 
     r: Copies | UnsetType = UNSET
     w: Copies | UnsetType = UNSET
@@ -39,7 +38,7 @@ NewBucketBody = Annotated[NewBucket, Meta(extra_json_schema={"if": _KEEP_BOTH, "
 class QuorumChange(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """New quorums of a bucket. What is left out or null stays as it is.
 
-    r, w: owners that a read asks and that must confirm a write, at most the cluster's n.
+    r, w: replica nodes that a read asks and that must confirm a write, at most the cluster's n.
     """
 
     r: Copies | None = None

@@ -35,7 +35,7 @@ class Notifications(Result, frozen=True, forbid_unknown_fields=True):
 
 class NewTarget(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A webhook. secret: sent as a bearer token; null keeps the stored one, and empty removes it.
-    gets_status: whether it is told when the verdict of the cluster changes; if omitted, that stays as it is."""
+    gets_status: whether it is told when the health status of the cluster changes; if omitted, that stays as it is."""
 
     url: str
     secret: str | None = None
@@ -45,7 +45,7 @@ class NewTarget(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class TargetSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A webhook. url: only an export with secrets has its path, and none its query; as exported, it keeps the stored
     one. secret: never exported. has_secret: true insists on one, and false removes it.
-    gets_status: whether it is told when the verdict of the cluster changes."""
+    gets_status: whether it is told when the health status of the cluster changes."""
 
     url: str | UnsetType = UNSET
     secret: str | UnsetType = UNSET
@@ -56,7 +56,7 @@ class TargetSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
 class TargetStatus(Result, frozen=True):
     """A webhook. url: without path and query. arn: its name in S3. is_unreadable: sealed with another cluster secret.
     buckets: whose rules use it. backlog: events that wait for delivery, the oldest since oldest_unix_ms.
-    gets_status: it is told when the verdict of the cluster changes; those changes count as events, too."""
+    gets_status: it is told when the health status of the cluster changes; those changes count as events, too."""
 
     name: str
     url: str
@@ -84,7 +84,8 @@ class TargetTest(Result, frozen=True):
 
 
 class MissedStatus(Result, frozen=True):
-    """A change of the verdict that a later one replaced before the target accepted it. text: its worst problem."""
+    """A change of the health status that a later one replaced before the target accepted it. text: its worst
+    problem."""
 
     unix_ms: UnixMs
     verdict: str
@@ -93,7 +94,7 @@ class MissedStatus(Result, frozen=True):
 
 class StatusMessage(Result, frozen=True):
     """What a target of the status is sent. text: all of it, for a chat. event: "status.changed" or "status.test".
-    id: the same in every attempt. previous: the verdict of the change before, empty for the first."""
+    id: the same in every attempt. previous: the health status of the change before, empty for the first."""
 
     text: str
     event: str

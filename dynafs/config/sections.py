@@ -76,7 +76,7 @@ class NodeSettings(Section, frozen=True):
     """TCP and UDP port for gossip, on the host of `listen`. 0: any free port; set one if there is a firewall between
     nodes. Default with --data, or for a single node without cluster.members: the peer port plus 100."""
     one_round_writes: bool = True
-    """Replace objects in one round of requests to their owners where that is safe, instead of two."""
+    """Replace objects in one round of requests to their replica nodes where that is safe, instead of two."""
     machine: str = ""
     """Nodes with the same machine are shown, drained and restarted together. `dynafs serve` sets it, and `disk`, when
     it runs several nodes."""
@@ -98,7 +98,8 @@ class ClusterSettings(Section, frozen=True):
     secret_previous_file: str = ""
     """File that has the secret before, instead of `secret_previous`."""
     n: Copies = 3
-    """Replicas of all data when the cluster is founded. Keep it as it is; `dynafs ring stage copies` adds replicas."""
+    """Replicas of all data when the cluster is bootstrapped. Keep it as it is; `dynafs ring stage copies` adds
+    replicas."""
     partitions: Annotated[int, Meta(ge=1, le=PARTITION_COUNT_MAX)] = 1024
     """Slices of the hash space: a power of two up to 65536. Fixed for the lifetime of the cluster."""
     members: tuple[MemberSettings, ...] = ()
@@ -107,10 +108,10 @@ class ClusterSettings(Section, frozen=True):
     seeds: tuple[str, ...] = ()
     """HOST:PORT of some nodes, from which a joining node gets the members and n, r, w and partitions of the cluster."""
     r: Copies = 2
-    """Owners that a read needs, unless the bucket has its own value. r + w must be greater than n. Default: a
+    """Replica nodes that a read needs, unless the bucket has its own value. r + w must be greater than n. Default: a
     majority of n."""
     w: Copies = 2
-    """Owners that must store a write before it is acknowledged, unless the bucket has its own value. Default: a
+    """Replica nodes that must store a write before it is acknowledged, unless the bucket has its own value. Default: a
     majority of n."""
     chunk_size_bytes: Annotated[int, Meta(ge=CHUNK_SIZE_BYTES_MIN, le=CHUNK_SIZE_BYTES_MAX)] = 4 * MIB
     """Size of a chunk in new buckets: a power of two from 64 KiB to 16 MiB."""
@@ -122,8 +123,8 @@ class ClusterSettings(Section, frozen=True):
     """Members that must be up before nodes with empty disks serve as a new cluster. With "all", replaced disks are
     never mistaken for a new cluster while the members that have the data are down."""
     founding_wait_s: Annotated[float, Meta(ge=0, le=DAY_S)] = 10.0
-    """Time that a sole founder on an empty disk listens for members of a cluster that it founded before. It does not
-    wait on loopback, unless node.advertise is set. 0 turns the check off."""
+    """Time that a sole initial member on an empty disk listens for members of a cluster that it bootstrapped before. It
+    does not wait on loopback, unless node.advertise is set. 0 turns the check off."""
 
 
 class PeerSettings(Section, frozen=True):
@@ -146,7 +147,7 @@ class HttpSettings(Section, frozen=True):
     them need the same host here. Empty: none."""
     advertise: str = ""
     """HOST:PORT for clients if it differs from `listen`, for example behind address translation. Clients use it to send
-    requests directly to the owners of an object."""
+    requests directly to the replica nodes of an object."""
     tls_certificate: str = ""
     """PEM file with the certificate for HTTPS, followed by those of intermediate authorities. Read again when it
     changes. Empty: HTTP without TLS."""
@@ -298,7 +299,7 @@ class LimitSettings(Section, frozen=True):
     upload_seat_bytes: Budget = 80 * MIB
     """Memory for chunks that clients are sending. An upload needs 1 MiB, and waits for that."""
     upload_send_bytes: Budget = 40 * MIB
-    """Memory for chunks on the way from clients to owners."""
+    """Memory for chunks on the way from clients to replica nodes."""
     download_bytes: Budget = 40 * MIB
     """Memory for chunks on the way to clients."""
     receive_bytes: Budget = 40 * MIB
@@ -326,7 +327,7 @@ class TimeoutSettings(Section, frozen=True):
 
     request_s: Seconds = 4.0
     """Deadline of one quorum operation on a record, and the longest time that the transfer of a chunk may make no
-    progress. Nodes may differ: waits that protect data, such as that before a refill, go by the largest value."""
+    progress. Nodes may differ: waits that protect data, such as that before a resync, go by the largest value."""
     connect_s: Seconds = 2.0
     """Maximum time to open and authenticate the first connection to a peer."""
     ping_interval_s: Seconds = 1.0
@@ -338,8 +339,9 @@ class TimeoutSettings(Section, frozen=True):
     reconnect_max_s: Seconds = 1.0
     """Longest pause before a reconnect."""
     hedge_min_ms: Annotated[float, Meta(ge=0.1, le=DAY_S * 1000)] = 20.0
-    """Minimum time before a slow read is also sent to a second owner. Otherwise it is the 95th percentile of recent
-    reads. A chunk gets at least 250 ms, which a busy hard disk needs, or a sixteenth of request_s if that is less."""
+    """Minimum time before a slow read is also sent to a second replica node. Otherwise it is the 95th percentile of
+    recent reads. A chunk gets at least 250 ms, which a busy hard disk needs, or a sixteenth of request_s if that is
+    less."""
     drain_s: Seconds = 5.0
     """Time that a stopping node has to deliver its hints to nodes that are up."""
     shutdown_s: Seconds = 10.0
@@ -352,17 +354,19 @@ class HealingSettings(Section, frozen=True):
     handoff_interval_s: Period = 60.0
     """How often a node tries to deliver its hints. It also does so as soon as a peer comes up."""
     hint_age_s: Period = 3 * 3600.0
-    """Age at which a hint is dropped, once the other owners hold its data. Anti-entropy then updates the owner."""
+    """Age at which a hint is dropped, once the other replica nodes hold its data. Anti-entropy then updates the replica
+    node."""
     hints_size_bytes_max: Annotated[int, Meta(ge=1, le=1 << 50)] = 1024 * MIB
-    """Maximum size of all data stored with hints. Beyond it, anti-entropy updates the owners instead."""
+    """Maximum size of all data stored with hints. Beyond it, anti-entropy updates the replica nodes instead."""
     anti_entropy_interval_s: Period = 600.0
-    """How often a node compares its data with every other owner, by trees of checksums."""
+    """How often a node compares its data with every other replica node, by Merkle trees."""
     anti_entropy_after_return_s: Period = 5.0
     """Delay of that comparison after a peer has come up."""
     tree_rebuild_interval_s: Period = 7 * 86_400.0
-    """How often the checksum trees are recomputed from the stored data, and a walk reads even unchanged records."""
+    """How often the Merkle trees are recomputed from the stored data, and a walk reads even unchanged records."""
     walk_interval_s: Period = 6 * 3600.0
-    """How often a node goes through all its records, to confirm chunks at their owners and remove old tombstones."""
+    """How often a node goes through all its records, to confirm chunks at their replica nodes and remove old
+    tombstones."""
     scrub_period_s: Period = 30 * 86_400.0
     """Time in which a node reads and verifies all its chunks. A small store is finished sooner."""
     collection_interval_s: Period = 600.0
@@ -373,7 +377,7 @@ class HealingSettings(Section, frozen=True):
     """Time between the two checks that must both find a chunk unused before it is removed. Chunks that an upload may
     still commit are kept as long as it can, even if that is longer."""
     tombstone_grace_s: Period = 7 * 86_400.0
-    """Minimum age of a tombstone before it is removed, which also requires that every owner has stored it."""
+    """Minimum age of a tombstone before it is removed, which also requires that every replica node has stored it."""
     compaction_interval_s: Period = 3600.0
     """How often live data is copied out of mostly unused segments. Compression does not wait for it."""
     out_after_s: Period = 600.0

@@ -56,7 +56,7 @@ class WriteQuorumLost(QuorumError):
 
 
 class ReadQuorumLost(QuorumError):
-    """Fewer than R owners replied, so the newest version cannot be determined."""
+    """Fewer than R replica nodes replied, so the newest version cannot be determined."""
 
     code = "read_quorum_lost"
 
@@ -65,8 +65,8 @@ class ReadQuorumLost(QuorumError):
 
 
 class Promised(DynafsError):
-    """This owner has promised a conditional write to store nothing older. promised: the hybrid time that a new stamp
-    must exceed."""
+    """This replica node has promised a conditional write to store nothing older. promised: the hybrid time that a new
+    stamp must exceed."""
 
     code = "promised"
     retryable = True
@@ -79,7 +79,7 @@ class Promised(DynafsError):
 
 
 class NewerStored(DynafsError):
-    """This owner has a newer version of the object, and never had the one that was sent."""
+    """This replica node has a newer version of the object, and never had the one that was sent."""
 
     code = "newer_stored"
     retryable = True
@@ -89,14 +89,14 @@ class NewerStored(DynafsError):
 
 
 class Replaced(NewerStored):
-    """This owner has a newer version of the object, and may have had the one that was sent before it."""
+    """This replica node has a newer version of the object, and may have had the one that was sent before it."""
 
     code = "replaced"
 
 
 class OutcomeUnknown(DynafsError):
-    """Owners received the conditional write, and other writes since then hide whether it took effect. Or an upload
-    was aborted after an interrupted completion, which may have stored the object."""
+    """Replica nodes received the conditional write, and other writes since then hide whether it took effect. Or an
+    upload was aborted after an interrupted completion, which may have stored the object."""
 
     code = "outcome_unknown"
 
@@ -133,8 +133,8 @@ class TooManySiblings(DynafsError):
 
 
 class TooManyActors(DynafsError):
-    """The record lists the maximum number of actors, and this write would add one more. An owner, or a node that has
-    written the object before, can still write it."""
+    """The record lists the maximum number of actors, and this write would add one more. A replica node, or a node that
+    has written the object before, can still write it."""
 
     code = "too_many_actors"
     retryable = True
@@ -147,7 +147,7 @@ class TooManyActors(DynafsError):
 
 
 class ChunkUnavailable(DynafsError):
-    """No reachable owner has an intact replica of the chunk."""
+    """No reachable replica node has an intact replica of the chunk."""
 
     code = "chunk_unavailable"
     retryable = True

@@ -178,7 +178,7 @@ class BodyTooSlow(BodyIncomplete):
 
 
 class NotFound(DynafsError):
-    """R owners agree that the resource does not exist."""
+    """R replica nodes agree that the resource does not exist."""
 
     code = "not_found"
 

@@ -21,7 +21,7 @@ class StoreFull(StoreError):
 
 
 class HintsFull(StoreError):
-    """The fallback has reached its limit for hints. Anti-entropy will update the owner instead."""
+    """The fallback has reached its limit for hints. Anti-entropy will update the replica node instead."""
 
     code = "hints_full"
 

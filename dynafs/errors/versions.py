@@ -55,7 +55,8 @@ class VersionIsMarker(DynafsError):
 
 
 class ClocksDisagree(DynafsError):
-    """No majority of an object's owners agrees on the time, which versions and locks depend on; nothing was changed."""
+    """No majority of an object's replica nodes agrees on the time, which versions and locks depend on; nothing was
+    changed."""
 
     code = "clocks_disagree"
     retryable = True

@@ -80,7 +80,7 @@ class Hints(Result, frozen=True):
 
 class MissingCopies(Result, frozen=True):
     """Something with too few good replicas. path: BUCKET/PATH of the object. what: "record", "manifest" or a chunk.
-    copies: good ones. nodes: {owner without one: state of its replica, or the code of an error}.
+    copies: good ones. nodes: {replica node without one: state of its replica, or the code of an error}.
     fragments: the good ones of an erasure-coded chunk, else null."""
 
     path: str

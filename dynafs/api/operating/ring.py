@@ -297,8 +297,8 @@ class RingHistory(Result, frozen=True):
 
 
 class OwnerNode(Result, frozen=True):
-    """A member for clients that send requests to owners. http: HOST:PORT, empty when this client cannot reach it.
-    instance: what /readyz answers at that address and nowhere else."""
+    """A member for clients that send requests to replica nodes. http: HOST:PORT, empty when this client cannot reach
+    it. instance: what /readyz answers at that address and nowhere else."""
 
     node: str
     zone: str
@@ -313,7 +313,7 @@ OwnerRow = Annotated[list[Annotated[int, Meta(ge=0, lt=4096)]], Meta(min_length=
 
 
 class RingOwners(Result, frozen=True):
-    """The owners of all partitions. owners: a row for each partition."""
+    """The replica nodes of all partitions. owners: a row for each partition."""
 
     seen_by: str
     version: Count

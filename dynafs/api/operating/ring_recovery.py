@@ -22,12 +22,11 @@ class RecoveryCommit(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class RecoveryPlan(ResultWithKeys, frozen=True):
     """What a recovery would do and may lose.
 
-    lost: members that are expelled. keys: {new node: fingerprint of its key}. partitions_lost: have no complete owner
-    left. partitions_at_risk: have one, but too few to be sure of the latest writes. is_under_way: a recovery with these
-    nodes has already started, so committing changes nothing. partitions_undecodable: have too few fragments left, so
-    their erasure-coded chunks are lost. ends_code: always false, since a recovery keeps the erasure code.
-    buckets_at_risk: those that may lose confirmed writes; empty if the survivors are too few to list the buckets.
-    """
+    lost: members that are expelled. keys: {new node: fingerprint of its key}. partitions_lost: have no complete replica
+    node left. partitions_at_risk: have one, but too few to be sure of the latest writes. is_under_way: a recovery with
+    these nodes has already started, so committing changes nothing. partitions_undecodable: have too few fragments left,
+    so their erasure-coded chunks are lost. ends_code: always false, since a recovery keeps the erasure code.
+    buckets_at_risk: those that may lose confirmed writes; empty if the survivors are too few to list the buckets."""
 
     seen_by: str
     hash: str

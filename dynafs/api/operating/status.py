@@ -64,7 +64,7 @@ class ClusterStatus(Result, frozen=True):
     """Whether the data is safe, and what to do next.
 
     verdict: "healthy", the level of the worst problem, or "unknown" from a node that the others have shut out.
-    summary: the verdict as a sentence. problems: the worst first. next_step: empty if there is nothing to do.
+    summary: the health status as a sentence. problems: the worst first. next_step: empty if there is nothing to do.
     survives: what can be lost in addition to what is missing now; null while data cannot be read.
     space: sentences about deleted data that waits, and about incomplete uploads.
     releases: {node that answers: its release of dynafs}.

@@ -16,8 +16,8 @@ _QUOTED = r'"[^"\\\x00-\x1f]*"'
 _CURSOR = "^([A-Za-z0-9_-]{4})*([A-Za-z0-9_-]{2}(==|[A-Za-z0-9_-]=))?$"
 
 #: The limit is the cluster's n.
-R = Annotated[int, Meta(ge=1, le=1000, extra={"limit": "n"}, description="owners that a read asks")]
-W = Annotated[int, Meta(ge=1, le=1000, extra={"limit": "n"}, description="owners that must confirm a write")]
+R = Annotated[int, Meta(ge=1, le=1000, extra={"limit": "n"}, description="replica nodes that a read asks")]
+W = Annotated[int, Meta(ge=1, le=1000, extra={"limit": "n"}, description="replica nodes that must confirm a write")]
 Consistency = Annotated[Literal["strong", "available"], Meta(description="what the quorum promises")]
 #: The limit is the setting limits.listing_rows_max.
 Rows = Annotated[int, Meta(ge=1, le=1 << 30, extra={"limit": "listing_rows_max"}, description="rows of the page")]
