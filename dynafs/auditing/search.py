@@ -21,6 +21,7 @@ from dynafs.catalog.access_keys import AccessKeys
 from dynafs.errors import DynafsError, NotFound, RemoteProtocolError
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.poll import poll
+from dynafs.membership.reports import all_nodes
 from dynafs.ring.history import Past
 from dynafs.wire.messages.audit import AuditFilter, LogPosition, SearchAudit
 
@@ -47,7 +48,7 @@ class AuditSearch:
     async def begin(self, wanted: AuditFilter, limit: int) -> AuditPage:
         """Return the first page. wanted: has at most one key."""
         caveats = Caveats(wanted)
-        caveats.add_former_members(self._rings(), self._nodes)
+        caveats.add_former_members(self._rings(), all_nodes(self._cluster))
         caveats.add_outsiders(self._outsiders())
         doubts = [
             f"no match has the operation {one!r}; check its spelling, or use {', '.join(KINDS)}"
@@ -61,17 +62,13 @@ class AuditSearch:
             elif not ids:
                 doubts.append(f"no current key has the id or name {text!r}; for a revoked key, try its id")
             wanted = msgspec.structs.replace(wanted, keys=sorted({text, *(ids or ())}))
-        positions = {node: dict.fromkeys(logs_for(wanted)) for node in self._nodes}
+        positions = {node: dict.fromkeys(logs_for(wanted)) for node in all_nodes(self._cluster)}
         return await self._page(Cursor(wanted, positions, doubts), limit, caveats)
 
     async def resume(self, text: str, limit: int) -> AuditPage:
         """Return the page after a cursor. Raises RequestInvalid."""
         cursor = Cursor.parse(text)
         return await self._page(cursor, limit, Caveats(cursor.wanted))
-
-    @property
-    def _nodes(self) -> list[str]:
-        return sorted({self._cluster.me, *self._cluster.view.nodes})
 
     async def _ids_of(self, text: str) -> list[str] | None:
         """Return the keys with this id or name, None if that is unknown. Lines of earlier releases have no names."""

@@ -15,6 +15,7 @@ from dynafs.errors import Overloaded, RemoteProtocolError, RingChanged
 from dynafs.jobs.job import REQUESTED_SHARE_MIN, STEP_PAUSE_S_MAX
 from dynafs.jobs.throttle import Throttle
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.reports import report_answer
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Facts
 from dynafs.wire.messages.operations import CountCopies, Report
@@ -101,4 +102,4 @@ class RangeCounter:
             resumed_s = now_s()
 
         async with self._served:
-            return Answer(Report(), msgspec.msgpack.encode(await self.count(request, give_way)))
+            return report_answer(await self.count(request, give_way))

@@ -3,13 +3,11 @@
 import math
 from operator import attrgetter
 
-import msgspec
-
-from dynafs.admin.inspection.asking import ask_nodes
 from dynafs.api.operating.inspection import EVENTS_MAX, LOG_LEVELS, LogEvent, LogReach, Logs
 from dynafs.config import Settings
 from dynafs.config.redaction import Redactor
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.reports import ask_reports, nodes_named, report_answer
 from dynafs.observe.recent_log import RECENT_LOG, KeptEvent
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer
@@ -30,7 +28,7 @@ class LogSurvey:
 
     async def ask(self, name: str, request: ReadLog) -> Logs:
         """Return the events of a node or machine, of all if the name is empty. Raises NotFound."""
-        asked = await ask_nodes(self._cluster, name, request, Logs)
+        asked = await ask_reports(self._cluster, nodes_named(self._cluster, name), request, Logs)
         replies = asked.replies.values()
         events = sorted((event for one in replies for event in one.events), key=attrgetter("unix_ms"))
         omitted = max(len(events) - request.limit, 0)
@@ -45,8 +43,7 @@ class LogSurvey:
         omitted = max(len(found) - min(request.limit, EVENTS_MAX), 0)
         dropped_ms = {level: RECENT_LOG.dropped_ms[level] for level in levels if level in RECENT_LOG.dropped_ms}
         reach = {self._cluster.me: LogReach(self._started_ms, self._level, dropped_ms)}
-        logs = Logs(list(map(self._shown, found[omitted:])), omitted, reach, silent={})
-        return Answer(Report(), msgspec.msgpack.encode(logs))
+        return report_answer(Logs(list(map(self._shown, found[omitted:])), omitted, reach, silent={}))
 
     def _shown(self, one: KeptEvent) -> LogEvent:
         me = self._cluster.me

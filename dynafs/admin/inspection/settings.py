@@ -2,9 +2,6 @@
 
 from collections.abc import Mapping
 
-import msgspec
-
-from dynafs.admin.inspection.asking import ask_nodes
 from dynafs.api.operating.inspection import Setting, SettingsInForce
 from dynafs.catalog.buckets import Buckets
 from dynafs.config import Settings
@@ -12,10 +9,9 @@ from dynafs.config.origins import Origin, program_origins
 from dynafs.config.redaction import Redactor, is_secret, values_of
 from dynafs.membership import SelfStatus
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.reports import ask_reports, nodes_named, report_answer
 from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer
 from dynafs.wire.messages.inspection import ReadSettings
-from dynafs.wire.messages.operations import Report
 
 
 class SettingsSurvey:
@@ -26,11 +22,11 @@ class SettingsSurvey:
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that ask for this node's settings."""
-        dispatcher.register(ReadSettings, lambda *_: Answer(Report(), msgspec.msgpack.encode(self._own())))
+        dispatcher.register(ReadSettings, lambda *_: report_answer(self._own()))
 
     async def ask(self, name: str) -> SettingsInForce:
         """Return the settings of a node or machine, of all if the name is empty. Raises NotFound."""
-        asked = await ask_nodes(self._cluster, name, ReadSettings(), list[Setting])
+        asked = await ask_reports(self._cluster, nodes_named(self._cluster, name), ReadSettings(), list[Setting])
         return SettingsInForce(asked.replies, asked.codes)
 
     def _own(self) -> list[Setting]:

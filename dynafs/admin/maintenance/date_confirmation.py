@@ -3,14 +3,14 @@
 The order names the date, so that a command from an old message or a script cannot confirm another one.
 """
 
-import asyncio
 from datetime import UTC, datetime
 
 from dynafs.api.operating.clocks import DateConfirmation
 from dynafs.api.times import fixed_time
-from dynafs.errors import DynafsError, PeerOutdated, RequestInvalid, failure_code
+from dynafs.errors import PeerOutdated, RequestInvalid
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.last_run import LastRun
+from dynafs.membership.reports import all_nodes
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock
 from dynafs.wire.messages.message import Stored
@@ -47,26 +47,11 @@ class DateConfirmer:
         """End the setbacks of all nodes that answer. Raises RequestInvalid, and changes nothing, if one of those clocks
         shows another date."""
         date, cluster = fixed_time(text, "date").date().isoformat(), self._cluster
-        behind: dict[str, int] = {}
-        failed: dict[str, str] = {}
-
-        async def read(node: str) -> None:
-            try:
-                if (reply := (await cluster.call(node, ReadClock())).message).reached_ms:
-                    behind[node] = reply.wall_ms
-            except PeerOutdated:  # its release keeps no setback
-                return
-            except DynafsError as error:
-                failed[node] = failure_code(error)
-
-        async def order(node: str) -> None:
-            try:
-                await cluster.call(node, ConfirmDate(date))
-            except DynafsError as error:
-                failed[node] = failure_code(error)
-
-        await asyncio.gather(*map(read, sorted({cluster.me, *cluster.view.nodes})))
-        for node, wall_ms in sorted(behind.items()):
+        clocks = await cluster.ask_all(all_nodes(cluster), ReadClock())
+        behind = {node: one.message.wall_ms for node, one in clocks.replies.items() if one.message.reached_ms}
+        for node, wall_ms in behind.items():
             _check_date(node, wall_ms, date)
-        await asyncio.gather(*map(order, sorted(behind)))
-        return DateConfirmation(sorted(behind.keys() - failed.keys()), dict(sorted(failed.items())))
+        ordered = await cluster.ask_all(behind, ConfirmDate(date))
+        # A release that is too old for the question keeps no setback.
+        failed = {node: code for node, code in clocks.codes.items() if code != PeerOutdated.code} | ordered.codes
+        return DateConfirmation(list(ordered.replies), dict(sorted(failed.items())))

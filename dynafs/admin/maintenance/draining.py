@@ -10,7 +10,6 @@ from contextlib import suppress
 from functools import partial
 
 from dynafs.admin.replicas.copies import CopyInspector
-from dynafs.admin.survey.node_reports import check_known
 from dynafs.admin.survey.node_status import NodeReport, StatusSurvey
 from dynafs.admin.survey.remedies import named_buckets, recover_without
 from dynafs.background.rebalance.policy_survey import PolicySurvey, QuorumsInUse
@@ -18,6 +17,7 @@ from dynafs.errors import DynafsError, NotFound, NotSafe, RequestInvalid
 from dynafs.jobs.job import JobRegistry
 from dynafs.membership import SelfStatus
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.reports import check_known
 from dynafs.observe.events import get_logger
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer

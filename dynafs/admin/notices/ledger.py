@@ -13,6 +13,7 @@ from dynafs.errors import DynafsError
 from dynafs.events.pages import Backlog
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.facts import put_fact_soon
+from dynafs.membership.reports import ask_report, report_answer
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Store
 from dynafs.wire.messages.operations import Report, ShareLedger, decode_report
@@ -98,7 +99,7 @@ class Ledger:
 
     async def _share(self, node: str) -> str | None:
         try:
-            reply = decode_report((await self._cluster.call(node, ShareLedger(self._digest()))).body, _Reply)
+            reply = await ask_report(self._cluster, node, ShareLedger(self._digest()), _Reply)
             if reply.state is not None:
                 self._merge(reply.state)
                 if reply.state != self._state:
@@ -113,7 +114,7 @@ class Ledger:
         reply = _Reply(
             self.sender if self.can_send else None, None if request.digest == self._digest() else self._state
         )
-        return Answer(Report(), msgspec.msgpack.encode(reply))
+        return report_answer(reply)
 
     def _digest(self) -> bytes:
         return hashlib.sha256(msgspec.msgpack.encode(self._state)).digest()

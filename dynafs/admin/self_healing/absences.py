@@ -14,13 +14,13 @@ from contextlib import suppress
 from dataclasses import replace
 
 from dynafs.admin.self_healing.rebuilds import Rebuilds
-from dynafs.admin.survey.node_reports import check_known
 from dynafs.admin.survey.timetable import Outages, Timetable
 from dynafs.config import HealingSettings
 from dynafs.errors import DynafsError, NotSafe, PeerUnreachable
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership import DiskHistory, RingConsensus
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.reports import check_known
 from dynafs.observe.events import get_logger
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock

@@ -14,6 +14,7 @@ from dynafs.errors import DynafsError
 from dynafs.files.counters import PARTS_PREFIX, PROMOTED_PREFIX
 from dynafs.files.name import ROWS_PREFIX, SYSTEM_BUCKETS
 from dynafs.jobs.tasks import SharedTasks
+from dynafs.membership.reports import report_answer
 from dynafs.observe import metrics
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
@@ -97,7 +98,7 @@ class SpaceMeter:
         dispatcher.register(ReadSpace, lambda _, _request, _body: self._serve())
 
     async def _serve(self) -> Answer[Report]:
-        return Answer(Report(), msgspec.msgpack.encode(await self._measuring.run("", self._measure)))
+        return report_answer(await self._measuring.run("", self._measure))
 
     async def update_metrics(self) -> None:
         """Set the gauges. They keep their values while the disk fails."""

@@ -5,8 +5,6 @@ import math
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 
-import msgspec
-
 from dynafs.admin.space.advice import STRAY_SHARE, cure_of, hidden_in_words, remedies
 from dynafs.admin.space.meter import NodeSpace, Waiting
 from dynafs.admin.space.parts import TITLES, bucket_spaces, deleted_data, file_systems, part_sizes, stray_share
@@ -17,10 +15,10 @@ from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.upload_usage import UploadUsage
 from dynafs.catalog.usage import UsageReader
 from dynafs.config import HealingSettings
-from dynafs.errors import DynafsError, PeerOutdated, RemoteProtocolError
+from dynafs.errors import DynafsError, PeerOutdated
 from dynafs.files.lifecycle import FileFilter, Lifecycle
 from dynafs.membership.cluster import Cluster
-from dynafs.membership.poll import poll
+from dynafs.membership.reports import ask_reports
 from dynafs.ports import Clock
 from dynafs.wire.messages.operations import ReadSpace
 
@@ -66,7 +64,8 @@ class SpaceSurvey:
 
     async def _take(self, silent: Mapping[str, str]) -> tuple[Space, dict[str, NodeSpace]]:
         view = self._cluster.view
-        asked = await poll({node: self._ask(node) for node in sorted(view.nodes) if node not in silent})
+        answering = sorted(node for node in view.nodes if node not in silent)
+        asked = await ask_reports(self._cluster, answering, ReadSpace(), NodeSpace)
         nodes, missing = asked.replies, {**silent, **asked.codes}
         counters, share = await self._usage.sums("", missing)
         uploads, now_ms = await self._uploads.by_bucket(counters), self._clock.wall_ms()
@@ -116,13 +115,6 @@ class SpaceSurvey:
             "uploads in progress, or what a crash during an upload or a ring change has left. Garbage collection frees "
             f"leftovers within about {math.ceil(freed_s / 3600)} h, and a reclaim no sooner; for room now, add a disk"
         )
-
-    async def _ask(self, node: str) -> NodeSpace:
-        answer = await self._cluster.call(node, ReadSpace())
-        try:
-            return msgspec.msgpack.decode(answer.body, type=NodeSpace)
-        except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise RemoteProtocolError(f"the space of {node} cannot be decoded: {error}") from None
 
     def _notes(
         self, nodes: Mapping[str, NodeSpace], missing: Mapping[str, str], share: float, stray_bytes: int

@@ -24,12 +24,13 @@ from dynafs.background.scrub.future_files import FutureCount
 from dynafs.errors import DynafsError, PeerOutdated, PeerUnreachable, failure_code
 from dynafs.jobs.job import JobRegistry
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.reports import ask_report, report_answer
 from dynafs.observe.failures import Failing, Failures, sendable
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring.view import RingView
-from dynafs.wire.messages.operations import ReadHealth, Report, decode_report
+from dynafs.wire.messages.operations import ReadHealth, Report
 
 #: Time without progress after which a repair has stalled, in multiples of `timeouts.request_s`.
 STALL_TIMEOUTS = 5
@@ -270,7 +271,7 @@ class HealthSurvey:
             moving=[job for job, one in repairs.items() if one.is_moving(stall_s)],
             stalled={job: error for job, one in repairs.items() if (error := one.stall(stall_s))},
         )
-        return Answer(Report(), msgspec.msgpack.encode(health))
+        return report_answer(health)
 
     async def take(self) -> Survey:
         """Ask all nodes. One that hangs costs a single timeout."""
@@ -286,17 +287,16 @@ class HealthSurvey:
 
     async def census(self, node: str) -> Census | None:
         """Return the latest census of a node. Raises DynafsError if the node does not answer."""
-        answer = await self._cluster.call(node, ReadHealth(lists_lacking=True))
-        return decode_report(answer.body, NodeHealth).census
+        return (await ask_report(self._cluster, node, ReadHealth(lists_lacking=True), NodeHealth)).census
 
     async def is_provisioning(self, node: str) -> bool:
         """Return whether a node has yet to create its first key or buckets. Raises DynafsError."""
-        return decode_report((await self._cluster.call(node, ReadHealth())).body, NodeHealth).is_provisioning
+        return (await ask_report(self._cluster, node, ReadHealth(), NodeHealth)).is_provisioning
 
     async def _healths(self, nodes: Sequence[str], request: ReadHealth) -> dict[str, NodeHealth]:
         async def ask(node: str) -> NodeHealth:
             try:
-                return decode_report((await self._cluster.call(node, request)).body, NodeHealth)
+                return await ask_report(self._cluster, node, request, NodeHealth)
             except (PeerOutdated, PeerUnreachable):  # its status says why
                 return NodeHealth()
             except DynafsError as error:

@@ -2,9 +2,6 @@
 access keys were used, and background jobs."""
 
 from itertools import chain
-from typing import TypeVar
-
-import msgspec
 
 from dynafs.api.keys import KeyUses
 from dynafs.api.operating.activity import Activity, NodeActivity
@@ -15,23 +12,13 @@ from dynafs.errors import NotFound, RequestInvalid
 from dynafs.jobs.expiring import EXPIRING_JOBS
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.reports import ask_report, ask_reports, check_known, report_answer
 from dynafs.observe.activity import INTERVAL_S, ActivityLog
 from dynafs.observe.recent_entries import ENTRIES_MAX, RecentEntries
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock
-from dynafs.ring.names import BYTES_PER_S_MAX, checked_node
-from dynafs.wire.messages.message import Question
-from dynafs.wire.messages.operations import (
-    ControlJob,
-    ReadActivity,
-    ReadAudit,
-    ReadJobs,
-    ReadKeyUses,
-    Report,
-    decode_report,
-)
-
-T = TypeVar("T")
+from dynafs.ring.names import BYTES_PER_S_MAX
+from dynafs.wire.messages.operations import ControlJob, ReadActivity, ReadAudit, ReadJobs, ReadKeyUses, Report
 
 #: Keys whose last use a node keeps.
 USED_KEYS_MAX = 10_000
@@ -45,11 +32,13 @@ class ActivitySurvey:
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that ask for this node's activity."""
-        dispatcher.register(ReadActivity, lambda *_: _report(self.log.report()))
+        dispatcher.register(ReadActivity, lambda *_: report_answer(self.log.report()))
 
     async def ask(self) -> Activity:
         """Return the activity of all nodes, or why one did not answer."""
-        return Activity(INTERVAL_S, *await _ask_all(self._cluster, ReadActivity(), NodeActivity))
+        nodes = self._cluster.view.nodes
+        asked = await ask_reports(self._cluster, nodes, ReadActivity(), NodeActivity, tolerates_bugs=True)
+        return Activity(INTERVAL_S, asked.replies, asked.codes)
 
 
 class AuditSurvey:
@@ -60,13 +49,14 @@ class AuditSurvey:
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that ask for this node's entries."""
-        dispatcher.register(ReadAudit, lambda *_: _report(self.latest.all()))
+        dispatcher.register(ReadAudit, lambda *_: report_answer(self.latest.all()))
 
     async def ask(self) -> AuditEntries:
         """Return the latest entries of all nodes."""
-        found, silent = await _ask_all(self._cluster, ReadAudit(), list[AuditEntry])
-        entries = sorted(chain.from_iterable(found.values()), key=lambda one: one.time, reverse=True)
-        return AuditEntries(entries[:ENTRIES_MAX], silent)
+        nodes = self._cluster.view.nodes
+        asked = await ask_reports(self._cluster, nodes, ReadAudit(), list[AuditEntry], tolerates_bugs=True)
+        entries = sorted(chain.from_iterable(asked.replies.values()), key=lambda one: one.time, reverse=True)
+        return AuditEntries(entries[:ENTRIES_MAX], asked.codes)
 
 
 class KeyUsage:
@@ -79,7 +69,7 @@ class KeyUsage:
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that ask for the uses at this node."""
-        dispatcher.register(ReadKeyUses, lambda *_: _report(KeyUses(self._since_ms, self._last_ms)))
+        dispatcher.register(ReadKeyUses, lambda *_: report_answer(KeyUses(self._since_ms, self._last_ms)))
 
     def note(self, key_id: str) -> None:
         """Note that a key exists and is used now."""
@@ -90,12 +80,12 @@ class KeyUsage:
 
     async def ask(self) -> KeyUses:
         """Return the last uses at all nodes that answer."""
-        found, _ = await _ask_all(self._cluster, ReadKeyUses(), KeyUses)
+        asked = await ask_reports(self._cluster, self._cluster.view.nodes, ReadKeyUses(), KeyUses, tolerates_bugs=True)
         last_ms: dict[str, int] = {}
-        for one in found.values():
+        for one in asked.replies.values():
             for key_id, used_ms in one.last_unix_ms.items():
                 last_ms[key_id] = max(used_ms, last_ms.get(key_id, 0))
-        return KeyUses(max((one.since_unix_ms for one in found.values()), default=self._since_ms), last_ms)
+        return KeyUses(max((one.since_unix_ms for one in asked.replies.values()), default=self._since_ms), last_ms)
 
 
 class NodeJobs:
@@ -106,11 +96,11 @@ class NodeJobs:
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that ask for this node's jobs, or pass on an operator's order."""
-        dispatcher.register(ReadJobs, lambda *_: _report(self._statuses()))
+        dispatcher.register(ReadJobs, lambda *_: report_answer(self._statuses()))
         dispatcher.register(ControlJob, lambda _, request, _body: self._serve(request))
 
     async def _serve(self, order: ControlJob) -> Answer[Report]:
-        return _report(await self._carry_out(order))
+        return report_answer(await self._carry_out(order))
 
     def _statuses(self) -> Jobs:
         return Jobs(self._cluster.me, self._jobs.statuses())
@@ -120,7 +110,7 @@ class NodeJobs:
         if node in ("", self._cluster.me):
             return self._statuses()
         check_known(self._cluster, node)
-        return decode_report((await self._cluster.call(node, ReadJobs())).body, Jobs)
+        return await ask_report(self._cluster, node, ReadJobs(), Jobs)
 
     async def control(self, node: str, order: ControlJob) -> JobStatus:
         """Carry out an order at a node, at this one if `node` is empty; return the job's status. Raises NotFound,
@@ -130,7 +120,7 @@ class NodeJobs:
         # All nodes have the same jobs: what is wrong with an order shows here.
         self._job(order)
         check_known(self._cluster, node)
-        return decode_report((await self._cluster.call(node, order)).body, JobStatus)
+        return await ask_report(self._cluster, node, order, JobStatus)
 
     async def _carry_out(self, order: ControlJob) -> JobStatus:
         job = self._job(order)
@@ -163,20 +153,3 @@ class NodeJobs:
         if order.action == "limit" and job.status.bytes_per_s_max is None:
             raise NotFound("job with a rate limit", order.name[:200])
         return job
-
-
-async def _ask_all(cluster: Cluster, request: Question[Report], kind: type[T]) -> tuple[dict[str, T], dict[str, str]]:
-    """Return the reports of all nodes, and {node: code of why it did not answer}."""
-    asked = await cluster.ask_all(cluster.view.nodes, request, tolerates_bugs=True)
-    return {node: decode_report(answer.body, kind) for node, answer in asked.replies.items()}, asked.codes
-
-
-def _report(value: object) -> Answer[Report]:
-    return Answer(Report(), msgspec.msgpack.encode(value))
-
-
-def check_known(cluster: Cluster, node: str) -> None:
-    """Raise NotFound for a node outside the ring."""
-    known = sorted(cluster.view.nodes)
-    if node not in known:
-        raise NotFound("node", f"{checked_node(node)}; the ring has {', '.join(known)}")

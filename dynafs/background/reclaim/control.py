@@ -1,14 +1,13 @@
 """An operator's reclaim: starts one on every member, and collects their reports."""
 
-import msgspec
-
 from dynafs.api.operating.reclaim import NodeReclaim, Reclaim
 from dynafs.background.reclaim.confirmation import reason_of
 from dynafs.background.reclaim.reclaimer import Reclaimer
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.reports import ask_reports, report_answer
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer
-from dynafs.wire.messages.operations import Report, decode_report
+from dynafs.wire.messages.operations import Report
 from dynafs.wire.messages.reclaim import ControlReclaim
 
 
@@ -25,10 +24,10 @@ class ReclaimControl:
     def _serve(self, request: ControlReclaim) -> Answer[Report]:
         if request.starts:
             self._reclaimer.start()
-        return Answer(Report(), msgspec.msgpack.encode(self._reclaimer.report()))
+        return report_answer(self._reclaimer.report())
 
     async def ask(self, *, starts: bool) -> Reclaim:
         """Return the latest reclaim of all members. starts: begin one first, which lets them share their scans."""
-        asked = await self._cluster.ask_all(sorted(self._cluster.view.required), ControlReclaim(starts))
-        nodes = [decode_report(answer.body, NodeReclaim) for answer in asked.replies.values()]
-        return Reclaim(nodes, {node: reason_of(error) for node, error in asked.failures.items()})
+        members = sorted(self._cluster.view.required)
+        asked = await ask_reports(self._cluster, members, ControlReclaim(starts), NodeReclaim)
+        return Reclaim(list(asked.replies.values()), {node: reason_of(error) for node, error in asked.failures.items()})

@@ -4,13 +4,13 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from dynafs.admin.ring_changes.code_plan import hardware_of
-from dynafs.admin.survey.node_reports import check_known
 from dynafs.api.operating.jobs import Hints, StoredHints
 from dynafs.errors import NotFound, NotSupported
 from dynafs.http.native.queries import CensusQuery, JobQuery, JobRateQuery, LostQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call, PlainCall
+from dynafs.membership.reports import check_known
 from dynafs.services import Services
 from dynafs.wire.messages.operations import ControlJob
 

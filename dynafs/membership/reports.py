@@ -1,0 +1,63 @@
+"""Reports: what a node tells about itself when another one asks, usually for an operator."""
+
+from collections.abc import Iterable
+from typing import TypeVar
+
+import msgspec
+
+from dynafs.errors import NotFound, RemoteProtocolError
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.poll import Poll
+from dynafs.ports import Answer
+from dynafs.ring.names import checked_node
+from dynafs.wire.messages.message import Question
+from dynafs.wire.messages.operations import Report, decode_report
+
+T = TypeVar("T")
+
+
+def report_answer(report: object) -> Answer[Report]:
+    """Return the answer that carries this node's report."""
+    return Answer(Report(), msgspec.msgpack.encode(report))
+
+
+async def ask_report(cluster: Cluster, node: str, request: Question[Report], kind: type[T]) -> T:
+    """Return the report of one node. Raises DynafsError."""
+    return decode_report((await cluster.call(node, request)).body, kind)
+
+
+async def ask_reports(
+    cluster: Cluster, nodes: Iterable[str], request: Question[Report], kind: type[T], *, tolerates_bugs: bool = False
+) -> Poll[T]:
+    """Ask these nodes at once; see `poll`. A report that cannot be decoded counts as a failure of its node."""
+    asked = await cluster.ask_all(nodes, request, tolerates_bugs=tolerates_bugs)
+    found = Poll[T]({}, asked.failures)
+    for node, answer in asked.replies.items():
+        try:
+            found.replies[node] = decode_report(answer.body, kind)
+        except RemoteProtocolError as error:
+            found.failures[node] = error
+    return found
+
+
+def all_nodes(cluster: Cluster) -> list[str]:
+    """Return the members and this node, which may still be waiting to join."""
+    return sorted({cluster.me, *cluster.view.nodes})
+
+
+def nodes_named(cluster: Cluster, name: str) -> list[str]:
+    """Return a node or those of a machine, `all_nodes` if the name is empty. Raises NotFound."""
+    if not name:
+        return all_nodes(cluster)
+    if name in cluster.view.machines:
+        return sorted(cluster.view.machines[name])
+    if name != cluster.me:
+        check_known(cluster, name)
+    return [name]
+
+
+def check_known(cluster: Cluster, node: str) -> None:
+    """Raise NotFound for a node outside the ring."""
+    known = sorted(cluster.view.nodes)
+    if node not in known:
+        raise NotFound("node", f"{checked_node(node)}; the ring has {', '.join(known)}")
