@@ -18,7 +18,7 @@ from dynafs.membership.self_status import RestartChecker
 from dynafs.node import Node
 from dynafs.observe.events import get_logger
 from dynafs.observe.service_manager import FOUNDING, SEEKING, UNSTAGED, report_end, report_rest, report_status
-from dynafs.observe.supervision import on_loop_failure, supervised
+from dynafs.observe.supervision import cancel_and_wait, on_loop_failure, supervised
 from dynafs.ring.machines import FirstCopies
 from dynafs.ring.names import NODE_RULE, excerpt, is_node_name
 from dynafs.services import Services
@@ -77,8 +77,7 @@ async def serve(
         # A node that is still looking for its cluster can be stopped, too.
         await asyncio.wait([starting, waits[0]], return_when=asyncio.FIRST_COMPLETED)
         if not starting.done():
-            starting.cancel()
-            await asyncio.gather(starting, return_exceptions=True)
+            await cancel_and_wait(starting)
             return False
         await starting
         if on_started is not None:

@@ -9,7 +9,7 @@ from dynafs.events.outbox import EventOutbox
 from dynafs.events.pages import INTENTS, Backlog, Deliver, Pages, queue_of
 from dynafs.files.name import EVENTS_BUCKET
 from dynafs.jobs.tasks import BoundedTasks
-from dynafs.observe.supervision import supervised
+from dynafs.observe.supervision import cancel_and_wait, supervised
 from dynafs.ports import Clock, Store
 from dynafs.quorum import QuorumPolicy
 
@@ -60,7 +60,5 @@ class Queues:
 
     async def close(self) -> None:
         """Stop all work. Other nodes, or this one after its next start, deliver what is stored."""
-        if self._scanning is not None:
-            self._scanning.cancel()
-            await asyncio.gather(self._scanning, return_exceptions=True)
+        await cancel_and_wait(self._scanning)
         await self._tasks.cancel()

@@ -19,7 +19,7 @@ from dynafs.jobs.throttle import Throttle
 from dynafs.observe import metrics
 from dynafs.observe.assertions import note_bug
 from dynafs.observe.failures import LASTING, NODE, REPEATED, count_failure, end_failures, public_text
-from dynafs.observe.supervision import described, log_bug, outcome_of, supervised
+from dynafs.observe.supervision import cancel_and_wait, described, log_bug, outcome_of, supervised
 from dynafs.ports import Clock
 from dynafs.ring.names import BYTES_PER_S_MAX
 from dynafs.wire.messages.ring import TransferStatus
@@ -96,9 +96,7 @@ class Job(Steps):
 
     async def close(self) -> None:
         """Cancel the job."""
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_and_wait(self._task)
 
     def run_soon(self, within_s: float = 0.0) -> None:
         """Start the next run within some seconds."""

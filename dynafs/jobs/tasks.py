@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from typing import Any, Generic, TypeVar
 
 from dynafs.errors import DynafsError
-from dynafs.observe.supervision import report_failure
+from dynafs.observe.supervision import cancel_and_wait, report_failure
 
 T = TypeVar("T")
 
@@ -78,9 +78,7 @@ class BoundedTasks:
 
     async def cancel(self) -> None:
         """Cancel all running tasks, and wait until they end."""
-        for task in self._tasks:
-            task.cancel()
-        await self.close()
+        await cancel_and_wait(*self._tasks)
 
 
 async def gather_bounded(work: Iterable[Awaitable[T]], at_once: int) -> list[T]:

@@ -20,7 +20,7 @@ import msgspec
 from dynafs.causality.clock import EARLIEST_MS
 from dynafs.membership.facts import put_fact_soon
 from dynafs.observe.events import get_logger
-from dynafs.observe.supervision import supervised
+from dynafs.observe.supervision import cancel_and_wait, supervised
 from dynafs.ports import Clock, Store
 
 log = get_logger()
@@ -82,9 +82,7 @@ class ClockJumps:
 
     async def close(self) -> None:
         """Stop watching."""
-        if self._watching is not None:
-            self._watching.cancel()
-            await asyncio.gather(self._watching, return_exceptions=True)
+        await cancel_and_wait(self._watching)
 
     def steady_ms(self) -> int:
         """Return the wall clock without the jumps that are in doubt."""

@@ -18,7 +18,7 @@ import msgspec
 from dynafs.errors import DynafsError, PeerUnreachable, RemoteProtocolError
 from dynafs.membership.gossip import Gossip
 from dynafs.observe.events import get_logger
-from dynafs.observe.supervision import supervised
+from dynafs.observe.supervision import cancel_and_wait, supervised
 from dynafs.ports import Answer
 from dynafs.ring import PARTITION_COUNT_MAX
 from dynafs.ring.names import PORT_MAX, is_address, is_node_name
@@ -169,6 +169,4 @@ class Discovery:
 
     async def close(self) -> None:
         """Stop contacting nodes."""
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await cancel_and_wait(*self._tasks)

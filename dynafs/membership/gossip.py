@@ -26,7 +26,7 @@ from dynafs.config.defaults import LOOPBACK
 from dynafs.config.interfaces import EVERY_IPV4_HOST, hosts_to_bind, is_every_host, own_default_ips, own_ips_towards
 from dynafs.errors import GossipFailed
 from dynafs.observe.events import get_logger
-from dynafs.observe.supervision import reporting, supervised
+from dynafs.observe.supervision import cancel_and_wait, reporting, supervised
 from dynafs.ring.names import excerpt, is_address, is_label, is_node_name
 
 log = get_logger()
@@ -285,11 +285,11 @@ class Gossip:
         """Announce that this node leaves, and stop."""
         self._is_guessing = False
         async with self._lock:  # a move must not end halfway, with a port open
-            await _cancel(self._move, *self._changes)
+            await cancel_and_wait(self._move, *self._changes)
             await self._stop()
 
     async def _stop(self) -> None:
-        await _cancel(self._listening)
+        await cancel_and_wait(self._listening)
         if self._gossip is not None:
             try:
                 if self.members.keys() - self.avoided:
@@ -300,13 +300,6 @@ class Gossip:
                 await self._gossip.close()
             except kinship.KinshipError as error:
                 log.debug("gossip.unanswered", host="", port=0, reason=str(error))
-
-
-async def _cancel(*tasks: "asyncio.Task[None] | None") -> None:
-    started = [task for task in tasks if task is not None]
-    for task in started:
-        task.cancel()
-    await asyncio.gather(*started, return_exceptions=True)
 
 
 def _ip_to_bind(host: str, member_host: str) -> str:

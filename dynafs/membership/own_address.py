@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from dynafs.errors import DynafsError
 from dynafs.membership.ring_consensus import RingConsensus
-from dynafs.observe.supervision import supervised
+from dynafs.observe.supervision import cancel_and_wait, supervised
 from dynafs.ring.machines import Location, relocated
 from dynafs.ring.transition import RingState, Step
 
@@ -39,5 +39,4 @@ class OwnAddress:
 
     async def close(self) -> None:
         """Stop proposing."""
-        self._task.cancel()
-        await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_and_wait(self._task)

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 
 from dynafs.membership.cluster import Cluster
-from dynafs.observe.supervision import reporting, supervised
+from dynafs.observe.supervision import cancel_and_wait, reporting, supervised
 
 #: How often the state of peers is checked.
 CHECK_INTERVAL_S = 1.0
@@ -45,6 +45,4 @@ class PeerWatch:
 
     async def close(self) -> None:
         """Stop watching."""
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_and_wait(self._task)

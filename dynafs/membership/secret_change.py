@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 
 from dynafs.observe.events import get_logger
-from dynafs.observe.supervision import supervised
+from dynafs.observe.supervision import cancel_and_wait, supervised
 
 log = get_logger()
 
@@ -44,6 +44,4 @@ class SecretChange:
 
     async def close(self) -> None:
         """Stop waiting."""
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_and_wait(self._task)

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from dynafs.api.operating.activity import NodeActivity
 from dynafs.observe.metrics import LATENCY_BOUNDS_S, HttpRequests
-from dynafs.observe.supervision import supervised
+from dynafs.observe.supervision import cancel_and_wait, supervised
 
 INTERVAL_S = 10
 INTERVALS_MAX = 360
@@ -78,9 +78,7 @@ class ActivityLog:
 
     async def close(self) -> None:
         """Stop taking samples."""
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_and_wait(self._task)
 
 
 def quantile_ms(times: Sequence[int], share: float) -> float:

@@ -72,8 +72,16 @@ async def outcome_of(work: Callable[[], Awaitable[None]]) -> BaseException | Non
 
 def supervised(task: str, work: Callable[[], Awaitable[None]]) -> "asyncio.Task[None]":
     """Start a task that does the work and restarts it after each exception, until it returns. task: short name of the
-    work. Cancel the task to stop it."""
+    work. Stop it with `cancel_and_wait`."""
     return asyncio.create_task(_supervise(task, work), name=task)
+
+
+async def cancel_and_wait(*tasks: "asyncio.Task[Any] | None") -> None:
+    """Cancel tasks and wait until they have ended, ignoring their outcome. None stands for one that never started."""
+    started = [task for task in tasks if task is not None]
+    for task in started:
+        task.cancel()
+    await asyncio.gather(*started, return_exceptions=True)
 
 
 async def _supervise(task: str, work: Callable[[], Awaitable[None]]) -> None:

@@ -12,7 +12,7 @@ from dynafs.config import TimeoutSettings, split_address
 from dynafs.config.time_limits import LinkLimits
 from dynafs.errors import DynafsError, PeerUnreachable
 from dynafs.observe.events import get_logger
-from dynafs.observe.supervision import reporting, supervised
+from dynafs.observe.supervision import cancel_and_wait, reporting, supervised
 from dynafs.peers.caller import CallerConnection
 from dynafs.peers.credentials import Credentials
 from dynafs.peers.link import PeerLink
@@ -250,8 +250,7 @@ class ControlLane:
     async def close(self) -> None:
         """Close the connection, and open none."""
         connection = self.connection
-        self._task.cancel()
-        await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_and_wait(self._task)
         if connection is not None:
             connection.close()
 
@@ -373,9 +372,7 @@ class BulkLane:
     async def close(self) -> None:
         """Close all connections, and open none."""
         await self._spreader.close()
-        for task in self._opening:
-            task.cancel()
-        await asyncio.gather(*self._opening, return_exceptions=True)
+        await cancel_and_wait(*self._opening)
         for connection in self._connections.copy():
             connection.close()
 

@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Sequence
 from typing import Protocol
 
-from dynafs.observe.supervision import supervised
+from dynafs.observe.supervision import cancel_and_wait, supervised
 from dynafs.peers.caller import CallerConnection
 from dynafs.peers.link import PeerLink
 from dynafs.peers.width import Period, Width
@@ -100,9 +100,7 @@ class Spreader:
 
     async def close(self) -> None:
         """Stop watching."""
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_and_wait(self._task)
 
     async def _run(self) -> None:
         before_s = used_s = self._loop.time()

@@ -20,7 +20,7 @@ from dynafs.events.courier import Courier
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
-from dynafs.observe.supervision import supervised
+from dynafs.observe.supervision import cancel_and_wait, supervised
 from dynafs.ports import Clock, Store
 from dynafs.wire.messages.operations import ShareLedger
 
@@ -64,9 +64,7 @@ class Herald:
     async def close(self) -> None:
         """Stop checking."""
         self._is_started = False
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_and_wait(self._task)
 
     def update_metrics(self) -> None:
         """Export the latest verdict, if this node has taken it. A scrape must not wait for nodes that hang."""

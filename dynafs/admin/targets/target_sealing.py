@@ -9,7 +9,7 @@ from contextlib import suppress
 
 from dynafs.catalog.targets import Targets
 from dynafs.errors import DynafsError
-from dynafs.observe.supervision import supervised
+from dynafs.observe.supervision import cancel_and_wait, supervised
 
 RETRY_S = 1.0
 
@@ -35,6 +35,4 @@ class TargetSealing:
 
     async def close(self) -> None:
         """Stop trying."""
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_and_wait(self._task)

@@ -32,7 +32,7 @@ from dynafs.files.manifest import split_ids
 from dynafs.jobs.budget import Allowance, Budget
 from dynafs.jobs.throttle import Throttle
 from dynafs.membership.cluster import Cluster
-from dynafs.observe.supervision import outcome_of, supervised
+from dynafs.observe.supervision import cancel_and_wait, outcome_of, supervised
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer
 from dynafs.replica.fence import Fence
@@ -119,9 +119,7 @@ class SharedPass:
 
     async def close(self) -> None:
         """Stop reading."""
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_and_wait(self._task)
 
     async def _serve(self, peer: str, request: ScanUses, body: bytes | bytearray) -> Answer[ScannedUses]:
         self._check(request.ring_version)

@@ -16,7 +16,7 @@ from dynafs.background.reclaim.reclaimer import Reclaimer
 from dynafs.config import HealingSettings
 from dynafs.errors import StoreError
 from dynafs.membership.cluster import Cluster
-from dynafs.observe.supervision import supervised
+from dynafs.observe.supervision import cancel_and_wait, supervised
 from dynafs.ports import Store
 
 #: Between two looks. A reclaim starts this long after a delete, and so serves those that follow it too.
@@ -61,9 +61,7 @@ class BacklogWatch:
 
     async def close(self) -> None:
         """Stop watching."""
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_and_wait(self._task)
 
     async def _watch(self) -> None:
         while True:

@@ -35,7 +35,7 @@ from dynafs.membership import DiskHistory, RingConsensus
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.founding import Founding
 from dynafs.observe.events import get_logger
-from dynafs.observe.supervision import supervised
+from dynafs.observe.supervision import cancel_and_wait, supervised
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ring import leaves_per_partition
 from dynafs.wire.messages.operations import DropBuckets
@@ -122,9 +122,7 @@ class Refill:
 
     async def close(self) -> None:
         """Stop. The next start continues with the peers that are missing."""
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_and_wait(self._task)
 
     async def _run(self) -> None:
         self._began_s = self._cluster.loop.time()
