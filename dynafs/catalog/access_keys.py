@@ -10,7 +10,6 @@ looks further ones up there, instead of reading a record for each.
 
 import asyncio
 import hmac
-from collections import OrderedDict
 from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple
@@ -20,6 +19,7 @@ import msgspec
 from dynafs.access import ANONYMOUS_ID, AccessKey
 from dynafs.access.sealed_secret import NONCE_SIZE_BYTES, SecretSealer
 from dynafs.access.stored_key import decode_key, encode_key
+from dynafs.catalog.expiring_cache import EXPIRED, Cached, ExpiringCache
 from dynafs.catalog.listing import ListingReader
 from dynafs.catalog.policy_support import PolicySupport
 from dynafs.causality import Stamp
@@ -38,14 +38,11 @@ from dynafs.files import FileName, Version, VersionKind
 from dynafs.files.name import KEYS_BUCKET
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
-from dynafs.jobs.tasks import SharedTasks
 from dynafs.ports import Clock
 from dynafs.quorum import ANY_COPY, QuorumPolicy
 
 #: Seconds for which a node uses a key without reading its record again.
 LIFETIME_S = 5.0
-#: Cached keys, and cached ids without a key. The least recently read entry is dropped.
-CACHED_MAX = 10_000
 PAGE_KEYS = 1000
 #: Unknown ids within `LIFETIME_S` for which the node reads a record.
 UNKNOWN_MAX = 20
@@ -59,18 +56,6 @@ class KnownKey(NamedTuple):
     key: AccessKey
     secret: str
     doubt: ReadQuorumLost | None = None
-
-
-class _CachedKey(NamedTuple):
-    known: KnownKey | None
-    until_s: float
-
-
-class _Listed(NamedTuple):
-    """All ids of keys, None if they could not be listed."""
-
-    ids: frozenset[str] | None
-    until_s: float
 
 
 class AccessKeys:
@@ -88,36 +73,37 @@ class AccessKeys:
     ) -> None:
         self._records, self._committer, self._lister = records, committer, lister
         self._clock, self._policy, self._sealer, self._support = clock, policy, sealer, support
-        self._cached: OrderedDict[str, _CachedKey] = OrderedDict()
+        self._cache = ExpiringCache[KnownKey | None](clock)
         #: ids without a key, apart from the others because strangers can invent any number of them
-        self._missing: OrderedDict[str, _CachedKey] = OrderedDict()
-        self._reads = SharedTasks[KnownKey | None]()
+        self._missing = ExpiringCache[KnownKey | None](clock)
         #: unknown ids that were read, until the time after them
         self._unknown, self._unknown_until_s = 0, 0.0
-        self._listed = _Listed(None, 0.0)
+        #: all ids of keys, None if they could not be listed
+        self._listed = Cached[frozenset[str] | None](None, EXPIRED)
         self._listing = asyncio.Lock()
         #: {stamp of a key's version: whether it is unreadable}, so that a repeated check costs only a listing
         self._checked: dict[Stamp, bool] = {}
 
     def recent(self, key_id: str) -> KnownKey | None:
         """Return a key that was read within `LIFETIME_S`, None when it has to be read."""
-        found = self._cached.get(key_id)
-        return found.known if found is not None and self._clock.monotonic_s() < found.until_s else None
+        found = self._cache.get(key_id)
+        return found.value if found is not None and self._clock.monotonic_s() < found.until_s else None
 
     async def find(self, key_id: str) -> KnownKey | None:
         """Return a key, None if there is none. Concurrent requests share one read. Raises ReadQuorumLost."""
-        found = self._cached.get(key_id) or self._missing.get(key_id)
+        found = self._cache.get(key_id) or self._missing.get(key_id)
         if found is not None and self._clock.monotonic_s() < found.until_s:
-            return found.known
-        if key_id not in self._reads and key_id not in self._cached and await self._is_invented(key_id):
+            return found.value
+        is_unknown = key_id not in self._cache.reads and self._cache.get(key_id) is None
+        if is_unknown and await self._is_invented(key_id):
             return None
-        return await self._reads.run(key_id, self._read)
+        return await self._cache.reads.run(key_id, self._read)
 
     async def confirmed(self, key_id: str, *, is_fresh: bool = False) -> KnownKey | None:
         """Like `find`, but a partitioned node does not trust its own copy. is_fresh: bypass the cache."""
         known = await (self._read(key_id) if is_fresh else self.find(key_id))
         if known is not None and known.doubt is not None and not is_fresh:
-            known = await self._reads.run(key_id, self._read)  # the quorum may be back
+            known = await self._cache.reads.run(key_id, self._read)  # the quorum may be back
         if known is not None and known.doubt is not None:
             raise known.doubt.with_traceback(None)
         return known
@@ -130,17 +116,17 @@ class AccessKeys:
             self._unknown += 1
             return False
         async with self._listing:
-            began_s = self._clock.monotonic_s()
-            if began_s >= self._listed.until_s:
+            if self._clock.monotonic_s() >= self._listed.until_s:
+                expiry = self._cache.begin_read(LIFETIME_S)
                 try:
                     ids = frozenset(await self.stamps())
                 except QuorumError:
                     ids = None
-                self._listed = _Listed(ids, began_s + LIFETIME_S)
-        return self._listed.ids is not None and key_id not in self._listed.ids
+                self._listed = Cached(ids, expiry())
+        return self._listed.value is not None and key_id not in self._listed.value
 
     async def _read(self, key_id: str) -> KnownKey | None:
-        began_s, doubt = self._clock.monotonic_s(), None
+        expiry, doubt = self._cache.begin_read(LIFETIME_S), None
         record_key = FileName.of_access_key(key_id).key
         try:
             record = await self._records.read(record_key, self._policy)
@@ -155,7 +141,9 @@ class AccessKeys:
         known = self._opened(newest.inline) if newest is not None and newest.inline is not None else None
         if known is not None and doubt is not None:
             known = known._replace(doubt=doubt)
-        self._cache(key_id, known, began_s)
+        cache, other = (self._missing, self._cache) if known is None else (self._cache, self._missing)
+        cache.keep(key_id, known, expiry())
+        other.remove(key_id)
         return known
 
     def _opened(self, data: bytes) -> KnownKey | None:
@@ -165,16 +153,9 @@ class AccessKeys:
         secret = self._sealer.open(key.id, key.sealed_secret)
         return None if secret is None else KnownKey(key, secret)
 
-    def _cache(self, key_id: str, known: KnownKey | None, began_s: float) -> None:
-        self._drop(key_id)
-        cached = self._missing if known is None else self._cached
-        cached[key_id] = _CachedKey(known, began_s + LIFETIME_S)
-        if len(cached) > CACHED_MAX:
-            cached.popitem(last=False)
-
     def _drop(self, key_id: str) -> None:
-        self._cached.pop(key_id, None)
-        self._missing.pop(key_id, None)
+        self._cache.note_change(key_id)
+        self._missing.remove(key_id)
 
     async def show(self, key_id: str) -> AccessKey:
         """Read a key at a quorum, past the cache. Raises NotFound, ReadQuorumLost."""
@@ -332,13 +313,15 @@ class AccessKeys:
     ) -> None:
         self._drop(key_id)
         record_key = FileName.of_access_key(key_id).key
-        if condition is None:
-            await self._committer.commit(record_key, draft, self._policy)
-        else:
-            commit = self._committer.commit_at_all if at_all_owners else self._committer.commit_if
-            await commit(record_key, draft, condition, self._policy)
-        self._drop(key_id)
-        self._listed = _Listed(None, 0.0)
+        try:
+            if condition is None:
+                await self._committer.commit(record_key, draft, self._policy)
+            else:
+                commit = self._committer.commit_at_all if at_all_owners else self._committer.commit_if
+                await commit(record_key, draft, condition, self._policy)
+        finally:  # a write that fails may still have taken effect
+            self._drop(key_id)
+            self._listed = Cached(None, EXPIRED)
 
     async def seal_again(self) -> int:
         """Reseal keys that were sealed with an earlier cluster secret; return how many."""

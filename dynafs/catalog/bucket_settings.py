@@ -7,11 +7,11 @@ that it has read: of two clients that change different settings at the same time
 
 import asyncio
 import hashlib
-from collections import OrderedDict
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
 from dynafs.catalog.buckets import Buckets
+from dynafs.catalog.expiring_cache import ExpiringCache
 from dynafs.catalog.rule_dates import RuleDates
 from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.coordinator.records import ReplicatedRecords
@@ -21,25 +21,21 @@ from dynafs.files.bucket_fields import CREATED, created_ms
 from dynafs.files.dated_rules import DatedRules
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.files.write_condition import WriteCondition
-from dynafs.jobs.tasks import SharedTasks
 from dynafs.ports import Clock
 from dynafs.quorum import QuorumPolicy
 
 #: Seconds for which a node uses settings without reading them again.
 LIFETIME_S = 5.0
-#: Buckets whose settings are cached; the least recently read one is dropped.
-CACHED_MAX = 10_000
 #: Of one setting. Listings of buckets carry all of them.
 SETTING_SIZE_BYTES_MAX = 8192
 #: Times that a change is tried while others change the same bucket.
 ATTEMPTS_MAX = 20
 
 
-class _Cached(NamedTuple):
+class _Known(NamedTuple):
     """is_old: the settings could not be read again."""
 
     settings: Mapping[str, str]
-    until_s: float
     is_old: bool = False
 
 
@@ -75,37 +71,37 @@ class BucketSettings:
         """policy: quorum of the records of buckets."""
         self._buckets, self._records, self._committer, self._clock = buckets, records, committer, clock
         self._policy, self.rule_dates = policy, rule_dates
-        self._cached: OrderedDict[str, _Cached] = OrderedDict()
-        self._reads = SharedTasks[Mapping[str, str]]()
+        self._cache = ExpiringCache[_Known](clock)
         #: called with a bucket whose settings this node may have changed
         self.observers: list[Callable[[str], None]] = []
 
     async def find(self, bucket: str) -> Mapping[str, str]:
         """Return a bucket's settings, up to `LIFETIME_S` old. Raises NotFound, ReadQuorumLost."""
-        cached = self._cached.get(bucket)
-        if cached is not None and not cached.is_old and self._clock.monotonic_s() < cached.until_s:
-            return cached.settings
-        return await self._reads.run(bucket, self._fetch)
+        cached = self._cache.get(bucket)
+        if cached is not None and not cached.value.is_old and self._clock.monotonic_s() < cached.until_s:
+            return cached.value.settings
+        return (await self._cache.reads.run(bucket, self._fetch)).settings
 
     async def shown(self, bucket: str) -> Mapping[str, str]:
         """Return the same for what is only shown. While they cannot be read, return the last ones or none, and try
         again after `LIFETIME_S`, so that requests do not wait for it."""
-        cached, now_s = self._cached.get(bucket), self._clock.monotonic_s()
-        if cached is not None and now_s < cached.until_s:
-            return cached.settings
+        cached = self._cache.get(bucket)
+        if cached is not None and self._clock.monotonic_s() < cached.until_s:
+            return cached.value.settings
+        expiry = self._cache.begin_read(LIFETIME_S)
         try:
             return await self.find(bucket)
         except NotFound:
             return {}
         except QuorumError:
-            settings = {} if cached is None else cached.settings
-            self._keep(bucket, _Cached(settings, now_s + LIFETIME_S, is_old=True))
+            settings = {} if cached is None else cached.value.settings
+            self._cache.keep(bucket, _Known(settings, is_old=True), expiry())
             return settings
 
     async def if_readable(self, bucket: str) -> Mapping[str, str] | None:
         """Like `shown`, but return None while the settings cannot be read."""
-        settings, cached = await self.shown(bucket), self._cached.get(bucket)
-        return None if cached is not None and cached.is_old else settings
+        settings, cached = await self.shown(bucket), self._cache.get(bucket)
+        return None if cached is not None and cached.value.is_old else settings
 
     async def read(self, bucket: str) -> Mapping[str, str]:
         """Return a bucket's settings, past the cache. Raises NotFound, ReadQuorumLost."""
@@ -190,21 +186,15 @@ class BucketSettings:
         self._buckets.drop_if_changed(bucket, version)
         return version
 
-    async def _fetch(self, bucket: str) -> Mapping[str, str]:
-        began_s = self._clock.monotonic_s()
-        self._cached.pop(bucket, None)
-        settings = await self.read(bucket)
-        self._keep(bucket, _Cached(settings, began_s + LIFETIME_S))
-        return settings
-
-    def _keep(self, bucket: str, cached: _Cached) -> None:
-        self._cached[bucket] = cached
-        if len(self._cached) > CACHED_MAX:
-            self._cached.popitem(last=False)
+    async def _fetch(self, bucket: str) -> _Known:
+        expiry = self._cache.begin_read(LIFETIME_S)
+        self._cache.remove(bucket)
+        known = _Known(await self.read(bucket))
+        self._cache.keep(bucket, known, expiry())
+        return known
 
     def _drop(self, bucket: str) -> None:
         """Read the settings again for the next request."""
-        self._cached.pop(bucket, None)
-        self._reads.drop(bucket)
+        self._cache.note_change(bucket)
         for observer in self.observers:
             observer(bucket)

@@ -10,7 +10,6 @@ Alternatives: trusting the last known policy would let a partitioned node allow 
 """
 
 import hashlib
-from collections import OrderedDict
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
@@ -22,8 +21,9 @@ from dynafs.access.policy import Policy, parse_policy
 from dynafs.access.policy.bucket_rules import NO_RULES, POLICY, BucketRules, policy_text, rules_of
 from dynafs.access.policy.document import is_reformatted
 from dynafs.catalog.all_members import drain_all_members
-from dynafs.catalog.bucket_settings import ATTEMPTS_MAX, CACHED_MAX, LIFETIME_S, BucketSettings
+from dynafs.catalog.bucket_settings import ATTEMPTS_MAX, LIFETIME_S, BucketSettings
 from dynafs.catalog.buckets import Buckets
+from dynafs.catalog.expiring_cache import EXPIRED, ExpiringCache
 from dynafs.catalog.policy_support import PolicySupport
 from dynafs.catalog.public_access import PublicAccess
 from dynafs.errors import BucketInUse, NotFound, Overloaded, PolicyInvalid, PublicAccessBlocked, ReadQuorumLost
@@ -31,7 +31,6 @@ from dynafs.files import acls
 from dynafs.files.acl_controls import LEGACY_POLICY, switches_of
 from dynafs.files.bucket_fields import GUARD
 from dynafs.files.write_condition import WriteCondition
-from dynafs.jobs.tasks import SharedTasks
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Clock
 from dynafs.wire import features
@@ -46,11 +45,10 @@ class KnownRules(NamedTuple):
     doubt: ReadQuorumLost | None = None
 
 
-class _Cached(NamedTuple):
+class _Entry(NamedTuple):
     """drops: see `Buckets.drops`; a bucket's rules must not outlive it."""
 
     known: KnownRules
-    until_s: float
     drops: int
 
 
@@ -77,9 +75,7 @@ class BucketPolicies:
     ) -> None:
         self._cluster, self.support, self._buckets, self._settings = cluster, support, buckets, settings
         self._public, self._clock = public, clock
-        self._cached: OrderedDict[str, _Cached] = OrderedDict()
-        self._reads = SharedTasks[KnownRules]()
-        self._changes = 0
+        self._cache = ExpiringCache[_Entry](clock)
         self.may_have_acls = buckets.may_have_acls
         settings.observers.append(self._drop)
 
@@ -89,14 +85,12 @@ class BucketPolicies:
 
     async def find(self, bucket: str) -> KnownRules:
         """Return a bucket's rules, up to `LIFETIME_S` old; none for a missing one. Raises ReadQuorumLost."""
-        cached = self._cached.get(bucket)
-        if cached is not None and cached.drops == self._buckets.drops and self._clock.monotonic_s() < cached.until_s:
-            return cached.known
-        return (
-            await self._reads.run(bucket, self._fetch)
-            if self.support.may_be_enabled(features.POLICIES)
-            else KnownRules()
-        )
+        cached, drops = self._cache.get(bucket), self._buckets.drops
+        if cached is not None and cached.value.drops == drops and self._clock.monotonic_s() < cached.until_s:
+            return cached.value.known
+        if not self.support.may_be_enabled(features.POLICIES):
+            return KnownRules()
+        return (await self._cache.reads.run(bucket, self._fetch)).known
 
     async def acl_rules(self, bucket: str) -> BucketRules:
         """Like `find`, for a question about the ACLs of files alone: most buckets need no read for that."""
@@ -104,33 +98,30 @@ class BucketPolicies:
 
     def last_known(self, bucket: str) -> BucketRules:
         """Return the rules that `find` last read, however old."""
-        cached = self._cached.get(bucket)
-        return NO_RULES if cached is None else cached.known.rules
+        cached = self._cache.get(bucket)
+        return NO_RULES if cached is None else cached.value.known.rules
 
-    async def _fetch(self, bucket: str) -> KnownRules:
-        began_s, drops, changes = self._clock.monotonic_s(), self._buckets.drops, self._changes
+    async def _fetch(self, bucket: str) -> _Entry:
+        expiry, drops = self._cache.begin_read(LIFETIME_S), self._buckets.drops
         try:
             state = await self._buckets.read(bucket)
         except NotFound:
-            return KnownRules()
+            return _Entry(KnownRules(), drops)
         if state.lost is None:
-            known = KnownRules(rules_of(bucket, state.version.metadata))
+            rules = rules_of(bucket, state.version.metadata)
         elif GUARD in state.version.metadata:
             raise state.lost
         else:
-            has_acls = acls.SETTING in state.version.metadata
-            known = KnownRules(BucketRules(file_acls="private-only") if has_acls else NO_RULES, state.lost)
-        is_current = changes == self._changes and not state.is_closing
-        self._cached[bucket] = _Cached(known, began_s + LIFETIME_S if is_current else 0, drops)
-        if len(self._cached) > CACHED_MAX:
-            self._cached.popitem(last=False)
-        return known
+            rules = BucketRules(file_acls="private-only") if acls.SETTING in state.version.metadata else NO_RULES
+        entry = _Entry(KnownRules(rules, state.lost), drops)
+        self._cache.keep(bucket, entry, EXPIRED if state.is_closing else expiry())
+        return entry
 
     def _drop(self, bucket: str) -> None:
-        self._changes += 1
-        if bucket in self._cached:
-            self._cached[bucket] = self._cached[bucket]._replace(until_s=0)
-        self._reads.drop(bucket)
+        cached = self._cache.get(bucket)
+        self._cache.note_change(bucket)
+        if cached is not None:
+            self._cache.keep(bucket, cached.value, EXPIRED)  # for `last_known`
 
     async def read(self, bucket: str) -> str:
         """Return the policy as it was given, past the cache; empty for none. Raises NotFound, ReadQuorumLost."""

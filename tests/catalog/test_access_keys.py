@@ -6,7 +6,7 @@ import pytest
 from aiohttp import ClientSession
 
 from dynafs.access import AccessKey
-from dynafs.catalog import access_keys
+from dynafs.catalog import access_keys, expiring_cache
 from dynafs.catalog.access_keys import LIFETIME_S
 from dynafs.errors import NotFound
 
@@ -44,7 +44,7 @@ async def test_revoked_key_expires_on_every_node(cluster, monkeypatch) -> None:
 
 async def test_unknown_ids_push_no_key_out(cluster, monkeypatch) -> None:
     """Strangers can invent any number of them."""
-    monkeypatch.setattr(access_keys, "CACHED_MAX", 3)
+    monkeypatch.setattr(expiring_cache, "CACHED_MAX", 3)
     monkeypatch.setattr(access_keys, "LIFETIME_S", 3600)
     keys = cluster.nodes["n1"].services.access_keys
     await keys.store(AccessKey(id="abc"), SECRET)
