@@ -26,6 +26,8 @@ class Caveats:
         #: {text: nodes}
         self._warnings, self._notes = defaultdict[str, set[str]](set), defaultdict[str, set[str]](set)
         self._reaches = defaultdict[str, list[AuditReach]](list)
+        #: {node: when its logs begin}, if that is later than the search does
+        self._late_starts: dict[str, int] = {}
 
     def add_unresolved_key(self, text: str) -> None:
         """Note that a name could not be turned into ids."""
@@ -67,8 +69,8 @@ class Caveats:
         if reach.since_unix_ms is not None:
             self._reaches[node].append(reach)
             asked_ms = self._wanted.until_ms if self._wanted.since_ms is None else self._wanted.since_ms
-            if asked_ms is not None and asked_ms < reach.since_unix_ms:
-                texts["the logs do not reach back as far as this search"].add(node)
+            if asked_ms is not None and asked_ms < reach.since_unix_ms and texts is self._warnings:
+                self._late_starts[node] = max(self._late_starts.get(node, 0), reach.since_unix_ms)
 
     def _unrecorded(self, reach: AuditReach) -> str:
         if not reach.is_on and reach.log == READS:
@@ -81,12 +83,21 @@ class Caveats:
 
     def warnings(self) -> list[str]:
         """Return why matches may be missing."""
-        return _lines(self._warnings)
+        if not self._late_starts:
+            return _lines(self._warnings)
+        # A node cannot tell a new cluster from a new disk or a log that was turned on late, so this stays a warning.
+        late = (
+            "the logs do not reach back as far as this search. All the logs reach back to "
+            f"{_time(max(self._late_starts.values()))}; if the cluster is that new, nothing is missing"
+        )
+        return _lines({late: set(self._late_starts), **self._warnings})
 
     def notes(self) -> list[str]:
         """Return what the logs cover."""
         reaches = defaultdict[str, set[str]](set)
         for node, logs in self._reaches.items():
+            if node in self._late_starts and all(one.log != READS for one in logs):
+                continue  # the warning has the time
             titles = defaultdict[str, list[str]](list)
             for one in logs:
                 titles[_time(one.since_unix_ms or 0)].append(_TITLES.get(one.log, one.log))

@@ -29,6 +29,7 @@ TASKS = {
         Entry("serve", "nodes.commands:serve", "Run a node, or a whole machine, in the foreground."),
         Entry("credentials", "nodes.commands:credentials", "Print the addresses and secrets of a local node."),
         Entry("status", "operating.status:status", "Show whether the data is safe, and what to do next."),
+        Entry("dev", "nodes.dev_command:dev", "Run a local cluster for development, until Ctrl-C."),
     ),
     "Objects": (
         Entry("ls", "files.listing:ls", "List buckets, or the objects in one."),
@@ -82,7 +83,7 @@ TASKS = {
         Entry("config", "inspection.config:config_app", "Show or check the settings of nodes."),
         Entry("logs", "inspection.logs:logs", "Show the recent log events of all nodes."),
         Entry("encryption", "operating.encryption:encryption_app", "Encrypt objects at rest; rotate the master key."),
-        Entry("ring", "operating.ring:ring_app", "Show and change which nodes own which data."),
+        Entry("ring", "operating.ring:ring_app", "Show and change the ring, which assigns data to nodes."),
         Entry("node", "operating.maintenance:node_app", "Take a node out of service, and back."),
         Entry("machine", "operating.machines:machine_app", "Drain or restart a machine, or replace a disk."),
         Entry("cluster", "operating.maintenance:cluster_app", "Maintain all nodes."),
@@ -91,20 +92,26 @@ TASKS = {
         Entry("space", "operating.space:space_app", "Show what takes the space of the disks, and free it."),
         Entry("census", "operating.census:census", "Count the good replicas of all data."),
         Entry("lost", "operating.lost:lost", "List the objects whose contents no node has intact."),
-        Entry("explain", "operating.explain:explain", "Show what each node holds of an object."),
+        Entry("explain", "operating.explain:explain", "Show which nodes hold an object's replicas, and their state."),
         Entry("jobs", "operating.jobs:jobs", "Show, start or limit the background jobs of a node."),
         Entry("scrub", "operating.jobs:scrub", "Verify all data on a node, and replace damaged replicas."),
-        Entry("hints", "operating.jobs:hints", "Show writes that nodes store for others that were down."),
+        Entry("hints", "operating.jobs:hints", "Show hinted handoff: writes kept for nodes that were down."),
         Entry("storage", "operating.storage:storage_app", "Repair or export the data directories of stopped nodes."),
         Entry("attach", "attach:attach", "Open a Python prompt inside a running node."),
     ),
-    "Scripts and development": (
+    "Scripts": (
         Entry("lock", "lock:lock", "Run a command while no other client holds the same lock."),
         Entry("outcome", "files.listing:outcome", "Show what became of a write that failed or was cut off."),
-        Entry("dev", "nodes.dev_command:dev", "Run a local cluster for development, until Ctrl-C."),
     ),
 }
 ENTRIES = {entry.name: entry for entries in TASKS.values() for entry in entries}
+#: The commands of `--help`. Where several answer one question, this has the one that we recommend.
+EVERYDAY = frozenset({
+    "serve", "credentials", "status", "dev", "ls", "put", "get", "cp", "mv", "rm", "sync", "du", "mb", "rb",
+    "lifecycle", "versioning", "restore", "key", "share", "join-token", "logs", "ring", "space", "explain", "scrub",
+})  # fmt: skip
+#: Set in a context's `meta` by `--help-all`.
+LISTS_ALL = "dynafs.lists_all"
 #: {command: subcommands in the order of their use}. Typer would list one that has subcommands itself last.
 _LISTED_FIRST = {"ring": ("stage", "plan", "commit", "transfers", "status", "check")}
 #: These commands and their subcommands run a node or use its disks. All others only talk to a cluster.
@@ -195,9 +202,13 @@ class TableGroup(TyperGroup):
         """Return the names, without loading a command."""
         return list(ENTRIES)
 
-    def format_commands(self, ctx: Any, formatter: Any) -> None:  # noqa: ARG002
-        """List the commands by task."""
-        width = max(map(len, ENTRIES))
+    def format_commands(self, ctx: Any, formatter: Any) -> None:
+        """List the everyday commands, or all, by task."""
+        listed = ENTRIES.keys() if ctx.meta.get(LISTS_ALL) else EVERYDAY
+        width = max(map(len, listed))
         for task, entries in TASKS.items():
-            with formatter.section(task):
-                formatter.write_dl([(entry.name.ljust(width), entry.summary) for entry in entries])
+            if rows := [(entry.name.ljust(width), entry.summary) for entry in entries if entry.name in listed]:
+                with formatter.section(task):
+                    formatter.write_dl(rows)
+        if more := len(ENTRIES) - len(listed):
+            formatter.write(f"\n`dynafs --help-all` lists {more} more commands.\n")

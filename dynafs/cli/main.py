@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from dynafs import __version__
-from dynafs.cli.command_table import TableGroup
+from dynafs.cli.command_table import LISTS_ALL, TableGroup
 from dynafs.cli.ending import run_command
 from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption, directory_path, shared_options
 from dynafs.cli.output import EXIT_USAGE, fail
@@ -31,11 +31,21 @@ def _print_version(wanted: bool) -> None:
         raise typer.Exit
 
 
+def _print_all_commands(context: typer.Context, wanted: bool) -> None:
+    if wanted:
+        context.meta[LISTS_ALL] = True
+        typer.echo(context.get_help())
+        raise typer.Exit
+
+
 @app.callback()
 def root(
     context: typer.Context,
     _version: Annotated[
         bool, typer.Option("--version", callback=_print_version, is_eager=True, help="Print the version.")
+    ] = False,
+    _help_all: Annotated[
+        bool, typer.Option("--help-all", callback=_print_all_commands, is_eager=True, help="List all commands.")
     ] = False,
     url: UrlOption = DEFAULT_URL,
     token: TokenOption = "",

@@ -172,9 +172,11 @@ class QuorumPolicy:
         for name, value, chosen, least in (("r", r, self.r, now.r), ("w", w, self.w, now.w)):
             # Numbers that were valid before n was raised stay valid, as lower bounds.
             if value is not None and not min(chosen, least) <= value <= now.n:
+                is_low_read = name == "r" and 0 < value < least
+                fewer = "; a read with consistency=available may ask fewer, but can be stale" if is_low_read else ""
                 raise PolicyRefused(
                     name,
-                    f"use {least} (the bucket's {name}) to {now.n} (the number of replicas), not {value}",
+                    f"use {least} (the bucket's {name}) to {now.n} (the number of replicas), not {value}{fewer}",
                     n=now.n,
                     r=now.r,
                     w=now.w,

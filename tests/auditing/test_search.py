@@ -61,6 +61,16 @@ async def test_every_way_to_delete_is_found_at_any_node(make_cluster):
     assert paged.matches == whole.matches == sorted(whole.matches, key=lambda one: one.entry.time, reverse=True)
 
 
+async def test_a_search_that_begins_before_a_new_cluster_says_so_once(make_cluster):
+    cluster = make_cluster()
+    await cluster.start()
+    await dynafs("mb", "docs", url=cluster.url())
+    code, _, err = await dynafs("audit", "--since", "1h", url=cluster.url())
+    text = " ".join(err.split())
+    assert (code, text.count("warning:"), text.count("reach back to")) == (0, 1, 1)
+    assert "if the cluster is that new, nothing is missing" in text
+
+
 async def test_an_incomplete_search_does_not_look_like_an_empty_one(make_cluster):
     cluster = make_cluster(count=4)
     await cluster.launch("n1", "n4")

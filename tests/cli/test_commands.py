@@ -201,7 +201,7 @@ async def test_census_explain_and_hints_commands(cluster, tmp_path: Path) -> Non
     code, out, _ = await dynafs("census", "--deep", url=url)
     assert (code, "all data has all its replicas" in out) == (0, True)
     code, out, _ = await dynafs("explain", "demo/f", url=url)
-    assert (code, "nothing: all owners have complete replicas" in out) == (0, True)
+    assert (code, "nothing: all replicas are complete" in out) == (0, True)
     code, out, _ = await dynafs("hints", url=url)
     assert (code, out.strip()) == (0, "no node stores hints for others")
     await cluster.stop("n3")
@@ -213,6 +213,8 @@ async def test_census_explain_and_hints_commands(cluster, tmp_path: Path) -> Non
     code, out, _ = await dynafs("explain", "demo/f", url=url)
     assert (code, "n3 is down: anti-entropy will update it when it is up again." in out) == (0, True)
     assert (await dynafs("explain", "demo/none", url=url))[0] == 1
+    code, out, _ = await dynafs("hints", url=url)
+    assert (code, "with 3 replicas on 3 nodes, no node is left to be a fallback" in out) == (0, True)
     assert (await dynafs("hints", "wait", "--timeout", "0", url=url))[0] == 1
 
 

@@ -95,11 +95,15 @@ async def test_cluster_that_runs_keeps_its_settings(tmp_path: Path, foreign_serv
         running.close()
 
 
-async def test_cluster_with_a_token_has_its_s3_key(tmp_path: Path, monkeypatch) -> None:
+async def test_cluster_with_a_token_has_its_s3_key_and_curl_examples(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setenv("DYNAFS_HTTP_TOKEN", "a-token-for-the-login-page")
     process = await start_dev("--nodes", 1, "--port", dev_port(1), cwd=tmp_path)
     try:
-        await asyncio.wait_for(process.stdout.readuntil(b"AWS_ACCESS_KEY_ID=dev"), START_S)
+        text = (await asyncio.wait_for(process.stdout.readuntil(b"AWS_ACCESS_KEY_ID=dev"), START_S)).decode()
+        assert "dynafs serve --config .dynafs/n1.toml\n" in text
+        examples = [line for line in text.splitlines() if line.startswith("  curl ")]
+        shell = await asyncio.create_subprocess_shell("\n".join(examples), stdout=asyncio.subprocess.PIPE)
+        assert (await shell.communicate())[0].endswith(b"\nhello")
     finally:
         process.terminate()
         await process.communicate()

@@ -89,7 +89,9 @@ async def test_an_upload_in_progress_is_kept_however_old_it_is(store, client, mo
     monkeypatch.setattr(SystemClock, "wall_ms", lambda clock: wall_ms(clock) + 2 * 3600_000)
     assert await paths(store, "--older-than", "1d") == []
     assert await paths(store, "--older-than", "1h") == ["abandoned", "slow"]
+    assert "add --abort" in await store.run("uploads", "--id", slow)
     await put_part(client, slow, 2)
+    assert "add --abort" not in await store.run("uploads", "--id", slow)
     with pytest.raises(ServerRefused) as refused:
         await client.abort_upload(slow, idle_s=3600)
     assert (refused.value.status, refused.value.remote_code) == (409, "upload_in_progress")

@@ -46,8 +46,37 @@ def test_typo_gets_a_suggestion():
     assert "Did you mean 'restore'" in CliRunner().invoke(app, ["restor"]).stderr
 
 
-def test_help_lists_every_command_under_a_task():
+def test_help_lists_the_everyday_commands_and_one_for_each_question():
     text = CliRunner().invoke(app, ["--help"]).stdout
+    listed = set(re.findall(r"^  ([a-z]\S+)  ", text, re.MULTILINE))
+    assert len(listed) == 25
+    assert {"status", "du", "space", "explain", "scrub"} <= listed
+    assert not {"census", "lost", "quota", "stat", "jobs"} & listed
+    assert f"`dynafs --help-all` lists {len(typer.main.get_command(app).commands) - 25} more" in text
+
+
+@pytest.mark.parametrize(
+    ("recommended", "others"),
+    [
+        ("status", ["ring status", "ring check", "census", "lost"]),
+        ("du", ["ls", "quota", "ring status"]),
+        ("explain", ["stat", "ring locate"]),
+        ("scrub start", ["jobs", "census"]),
+    ],
+)
+def test_overlapping_commands_name_the_recommended_one(recommended, others):
+    for other in others:
+        text = CliRunner().invoke(app, [*other.split(), "--help"]).stdout
+        assert f"`dynafs {recommended}`" in " ".join(text.split()), other
+
+
+def test_credentials_without_a_directory_say_what_to_type():
+    found = CliRunner().invoke(app, ["credentials"], env={"DYNAFS_DATA": None})
+    assert (found.exit_code, "dynafs credentials --data ~/dynafs-data" in " ".join(found.stderr.split())) == (2, True)
+
+
+def test_help_all_lists_every_command_under_a_task():
+    text = CliRunner().invoke(app, ["--help-all"]).stdout
     tasks = text[text.index("\nFirst steps:\n") :]
     assert re.findall(r"^  (\S+)", tasks, re.MULTILINE) == list(typer.main.get_command(app).commands)
     assert "\nBuckets:\n  mb " in tasks

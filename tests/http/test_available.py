@@ -112,3 +112,12 @@ async def test_what_cannot_be_promised_is_refused(cluster, session: ClientSessio
     async with session.put(f"{cluster.url()}/v1/buckets/b", json={"conflict": "keep-both"}) as response:
         assert response.status == 400
         assert "available" in (await response.json())["error"]["message"]
+
+
+async def test_first_mistakes_with_curl_name_the_way_out(cluster, session: ClientSession) -> None:
+    async with session.put(f"{cluster.url()}/demo/f.bin", data=b"x") as response:
+        assert (response.status, "/v1/files/BUCKET/PATH" in await response.text()) == (404, True)
+    url = cluster.file_url("demo/f.bin")
+    await put(session, f"{url}?w=3", b"x")
+    assert b"consistency=available" in (await get(session, f"{url}?r=1"))[1]
+    assert (await get(session, f"{url}?r=1&consistency=available"))[:2] == (200, b"x")

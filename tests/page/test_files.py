@@ -88,7 +88,7 @@ async def test_previews_show_text_markdown_and_pictures(open_page: OpenPage, exp
     await page.get_by_role("row", name="hello.py").click()
     await expect(panel.locator("pre")).to_have_text("print('hello')\n")
     await expect(panel.locator(".holders li")).to_have_count(3)
-    await expect(panel.locator(".copies")).to_contain_text("All owners have complete replicas.")
+    await expect(panel.locator(".copies")).to_contain_text("All replicas are complete.")
     await page.get_by_role("row", name="notes.md").click()
     await expect(panel.get_by_role("heading", name="The lake")).to_be_visible()
     await expect(panel.locator("article p")).to_have_text("Cold, <b>clear</b> and deep.")

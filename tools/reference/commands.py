@@ -13,7 +13,8 @@ SOURCE = "dynafs/cli/"
 #: Options that most commands have; described once.
 SHARED = ("--url", "--token", "--json", "--help")
 INTRODUCTION = """
-What each command takes. [Rules for all commands](command-line.md) has exit codes, streams, and what is escaped.
+What each command takes. `dynafs --help` lists the everyday commands, and `dynafs --help-all` all of them.
+[Rules for all commands](command-line.md) has exit codes, streams, and what is escaped.
 """
 
 

@@ -45,7 +45,7 @@ class Explainer:
             explanation.noncurrent = head.history.older
             if head.history.note is not None:
                 explanation.next_steps.append("the next write, or the walk, completes a change of an older version.")
-        what = "all owners have complete replicas" if explanation.versions else "no node has this object"
+        what = "all replicas are complete" if explanation.versions else "no node has this object"
         if explanation.coded_chunks:
             what = "all replicas and fragments are in place"
         explanation.next_steps = explanation.next_steps or [f"nothing: {what}."]
@@ -140,21 +140,21 @@ def _next_steps(explanation: Explanation, policy: QuorumPolicy, files: int) -> l
     answering = sum(view.state in ("current", "stale", "missing", "nothing") for view in owners)
     if answering < policy.readers and not policy.is_available:
         needed = f"reads need {policy.readers}"
-        steps.append(f"{answering} of {len(owners)} owners answer, but {needed}: reads fail for now.")
+        steps.append(f"{answering} of {len(owners)} replica nodes answer, but {needed}: reads fail for now.")
     for view in owners:
         holders = [one.node for one in explanation.nodes if view.node in one.keeps_for]
         if not view.is_up:
             kept = f"{', '.join(holders)} will send it their hints" if holders else "anti-entropy will update it"
             steps.append(f"{view.node} is down: {kept} when it is up again.")
         elif view.state in ("stale", "missing"):
-            steps.append(f"{view.node} is stale: the next read, or anti-entropy, will update it.")
+            steps.append(f"{view.node} has a stale record: read repair or anti-entropy will update it.")
         elif holders:
             steps.append(f"{', '.join(holders)} now send their hints to {view.node}.")
     steps += _chunk_steps(explanation)
     if files > 1:
         steps.append(f"{files} concurrent versions exist until one is written with the context of a GET.")
     if explanation.deleted and not explanation.is_delete_marker:
-        steps.append("the tombstone is removed when its grace period is over and every owner has it.")
+        steps.append("the tombstone is removed when its grace period is over and every replica node has it.")
     return steps
 
 
@@ -165,9 +165,12 @@ def _chunk_steps(explanation: Explanation) -> list[str]:
     for bad in explanation.bad_copies:
         is_gone = bad.state in ("missing", "quarantined")
         if is_gone and bad.slot is None:
-            steps.append(f"{bad.node} lacks good replicas of chunks: the next read, or anti-entropy, repairs them.")
+            steps.append(
+                f"{bad.node} lacks good replicas of chunks: anti-entropy restores them soon after a node returns, and "
+                f"by default every 10 minutes. A read repairs only those that it tries to fetch from {bad.node}."
+            )
         elif is_gone:
-            steps.append(f"{bad.node} lacks good fragments: a refill, or the walk, rebuilds them from the others.")
+            steps.append(f"{bad.node} lacks good fragments: a resync, or the walk, rebuilds them from the others.")
         elif bad.slot is not None:
             steps.append(f"{bad.node} does not answer: reads do without its fragments until it is back.")
     return list(dict.fromkeys(steps))

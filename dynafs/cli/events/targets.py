@@ -38,7 +38,7 @@ def set_target(
     no_secret: Annotated[bool, typer.Option("--no-secret", help="Remove its token.")] = False,
     status: Annotated[
         bool | None,
-        typer.Option("--status/--no-status", help="Tell it when the verdict of `dynafs status` changes, or stop that."),
+        typer.Option("--status/--no-status", help="Tell it when the health status changes, or stop that."),
     ] = None,
 ) -> None:
     """Create or change a webhook."""
@@ -56,7 +56,7 @@ def set_target(
 @target_app.command("test")
 @connected
 def send_test(connection: Connection, name: NameArgument) -> None:
-    """Have one node send a test event; to a target of the status, the current verdict."""
+    """Have one node send a test event; to a target of the status, the current health status."""
     result = connection.talk(lambda client: client.test_target(name))
     if connection.as_json:
         print_json(result)

@@ -42,7 +42,8 @@ def ls(
 ) -> None:
     """List buckets with their sizes, or the objects in a bucket.
 
-    On a terminal, each object has the local time of its last write.
+    On a terminal, each object has the local time of its last write. For sizes, prefer `dynafs du`, which also adds
+    up folders.
 
     Control characters in names are escaped, for example as \\n. Scripts get exact names with --json or --null.
     """
@@ -121,7 +122,10 @@ def _size_of(row: ListedFile | Prefix | Bucket) -> str:
 def stat(
     connection: Connection, target: FileArgument, *, version_id: VersionIdOption = None, at: AtOption = None
 ) -> None:
-    """Show an object's version, metadata, tags, and where its data is stored."""
+    """Show an object's version, metadata, tags, and where its data is stored.
+
+    For replicas, prefer `dynafs explain`; this adds the metadata, and the nodes of each chunk.
+    """
     bucket, path = split_target(target)
     at = understood(at, version_id)
 

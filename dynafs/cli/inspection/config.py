@@ -3,6 +3,7 @@
 import difflib
 import json
 from collections import defaultdict
+from pathlib import PurePosixPath
 from typing import Annotated
 
 import typer
@@ -13,6 +14,7 @@ from dynafs.cli.inspection.nodes import NodeOption, exit_if_incomplete
 from dynafs.cli.nodes.commands import config_app
 from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.cli.terminal import out
+from dynafs.config.endpoint import MANAGED_FOLDER
 from dynafs.ring.names import excerpt
 
 
@@ -22,7 +24,7 @@ def show(
     connection: Connection,
     name: Annotated[str, typer.Argument(metavar="[SECTION[.FIELD]]", help="Default: all.", show_default=False)] = "",
     node: NodeOption = "",
-    changed: Annotated[bool, typer.Option("--changed", help="Leave out what is a default on every node.")] = False,
+    changed: Annotated[bool, typer.Option("--changed", help="Only what the operator has set.")] = False,
 ) -> None:
     """Show the settings of running nodes and where each came from, without secrets.
 
@@ -32,10 +34,21 @@ def show(
     settings = [one for own in found.nodes.values() for one in own]
     if name and settings:
         settings = _named(settings, name)
-    wanted = {one.name for one in settings if not changed or one.source != "default"}
-    chosen = {owner: [one for one in own if one.name in wanted] for owner, own in found.nodes.items()}
+    wanted = [one for one in settings if not changed or _is_set_by_operator(one)]
+    chosen = {owner: [one for one in own if one in wanted] for owner, own in found.nodes.items()}
     connection.show(SettingsInForce(chosen, found.silent), _print_settings)
     exit_if_incomplete(found.silent)
+
+
+def _is_set_by_operator(one: Setting) -> bool:
+    if one.source == "derived":  # such as the ports that follow from --port-offset
+        causes = one.detail.split(", ")
+        return any(cause.startswith(("--", "DYNAFS_", "/")) and not _is_managed(cause) for cause in causes)
+    return one.source not in ("default", "ring") and not _is_managed(one.detail)
+
+
+def _is_managed(path: str) -> bool:
+    return PurePosixPath(path).parent.name == MANAGED_FOLDER
 
 
 def _named(settings: list[Setting], name: str) -> list[Setting]:

@@ -272,5 +272,5 @@ def credentials(
     from dynafs.cli.nodes.login import print_credentials  # noqa: PLC0415
 
     if (path := data_directory(context, os.environ)) is None:
-        fail("use --data DIRECTORY, as for dynafs serve", EXIT_USAGE)
+        fail("name the directory that `dynafs serve` uses, as in: dynafs credentials --data ~/dynafs-data", EXIT_USAGE)
     print_credentials(path, is_local=is_local, as_json=as_json)

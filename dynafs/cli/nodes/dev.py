@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import shlex
 import signal
 import socket
 import ssl
@@ -69,7 +70,9 @@ async def _run(paths: dict[int, Path], port: int, data: Path, done: Sequence[str
         has_token = bool(os.environ.get("DYNAFS_HTTP_TOKEN"))
         login = "log in with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY" if has_token else "no login"
         console = f"console: {scheme}://127.0.0.1:{port + min(paths) - 1}/ ({login})"
-        for line in (*done, console, *await s3_lines(data, authority, min(paths))):
+        examples = _examples(f"{scheme}://127.0.0.1:{port + min(paths) - 1}", authority, has_token=has_token)
+        restart = f"to restart a node that you have killed, such as n{max(paths)}: {_serve_command(data, max(paths))}"
+        for line in (*done, console, *examples, restart, *await s3_lines(data, authority, min(paths))):
             out.say(line)
         await stop
         return 0
@@ -77,6 +80,17 @@ async def _run(paths: dict[int, Path], port: int, data: Path, done: Sequence[str
         stopped.set()
         await _stop(list(processes.values()))
         await asyncio.gather(*watchers)
+
+
+def _examples(url: str, authority: Path | None, *, has_token: bool) -> list[str]:
+    curl = "curl" if authority is None else shlex.join(["curl", "--cacert", str(authority)])
+    curl += ' -H "Authorization: Bearer $DYNAFS_HTTP_TOKEN"' if has_token else ""
+    url += "/v1/files/demo/hello.txt"
+    return ["to store and read an object:", f"  {curl} -X PUT -d hello {url}", f"  {curl} {url}"]
+
+
+def _serve_command(data: Path, number: int) -> str:
+    return shlex.join(["dynafs", "serve", "--config", str(data / f"n{number}.toml")])
 
 
 async def _start(config: Path, log: Path) -> asyncio.subprocess.Process:
@@ -107,6 +121,8 @@ async def _watch(number: int, process: asyncio.subprocess.Process, stopped: asyn
         err.say(f"n{number} {how}; see {log}")
         if code > 0:
             err.say(f"  {last_line}")
+        else:
+            err.say(f"  to restart it: {_serve_command(data, number)}")
 
 
 async def _wait_ready(

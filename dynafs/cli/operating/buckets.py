@@ -35,7 +35,10 @@ def mb(
         str, typer.Option("--chunk-size", metavar="SIZE", help="Size of chunks: 64KiB, 128KiB, ... 16MiB.")
     ] = "",
     available: Annotated[
-        bool, typer.Option("--available", help="Accept writes while owners are away; reads may return older versions.")
+        bool,
+        typer.Option(
+            "--available", help="Accept writes while replica nodes are down; reads may return older versions."
+        ),
     ] = False,
     keep_both: Annotated[
         bool, typer.Option("--keep-both", help="Keep both of two concurrent writes; implies --available.")
@@ -106,6 +109,8 @@ def quota(
     """Show what buckets hold and may hold, or change the limits of one.
 
     A write that makes the bucket larger than a limit is rejected. Deletes and smaller versions always work.
+
+    For sizes, prefer `dynafs du`; this adds limits and growth.
     """
     if bucket is None or growth:
         if size or files or count_uploads is not None:

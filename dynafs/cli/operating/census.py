@@ -41,7 +41,10 @@ def census(
     connection: Connection,
     deep: Annotated[bool, typer.Option("--deep", help="Read and verify every chunk, too.")] = False,
 ) -> None:
-    """Count the good replicas of all data, and list what has too few. Exit code 1 if anything has."""
+    """Count the good replicas of all data, and list what has too few. Exit code 1 if anything has.
+
+    Prefer `dynafs status` for health and `dynafs scrub start` to verify; this adds an exact, fresh count.
+    """
 
     report = connection.talk(partial(census_with_bar, deep=deep))
     connection.show(report, _print_report)

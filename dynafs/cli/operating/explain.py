@@ -31,7 +31,7 @@ def explain(
         str | None, typer.Option("--version-id", metavar="ID", help="A version other than the current one.")
     ] = None,
 ) -> None:
-    """Show what each node holds of an object, and what repair does next. Exit code 1 if no node has it."""
+    """Show which nodes hold an object's replicas, and what repair does next. Exit code 1 if no node has it."""
     bucket, path = split_target(target)
     found = connection.talk(lambda client: client.explain(bucket, path, version_id))
     connection.show(found, _print_page)

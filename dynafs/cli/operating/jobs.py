@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import Iterable
+from contextlib import suppress
 from enum import StrEnum
 from typing import Annotated
 
@@ -17,6 +18,7 @@ from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, human_size
 from dynafs.cli.terminal import is_attended, out, waiting_bar
 from dynafs.client import DynafsClient
+from dynafs.errors import DynafsError
 from dynafs.errors.counts import counted
 from dynafs.jobs.expiring import EXPIRING_JOBS
 from dynafs.ring.names import BYTES_PER_S_MAX, excerpt, is_node_name
@@ -61,7 +63,7 @@ def jobs(
     """Show the background jobs of a node, or start, pause or limit one.
 
     `--pause expiry` stops lifecycle rules and the expiry of uploads on all nodes, also across restarts. `--start
-    lifecycle` ends the wait of all new rules.
+    lifecycle` ends the wait of all new rules. To verify data, prefer `dynafs scrub start`; `--start scrub` adds --node.
     """
     name, equals, rate = limit.partition("=")
     if limit and not equals:
@@ -128,7 +130,7 @@ def hints(
         ),
     ] = 3600.0,
 ) -> None:
-    """Show writes that nodes store for others that were down.
+    """Show hinted handoff: the writes that fallback nodes store for replica nodes that were down.
 
     `wait` waits until all of them are handed over; exit code 1 if some are left. `pause` and `resume` affect one node.
     """
@@ -152,8 +154,20 @@ def hints(
 
     found = connection.talk(work)
     connection.show(found, _print_hints)
+    if found.silent and not found.hints and not connection.as_json:
+        connection.talk(_explain_no_hints)
     if action is HintsAction.WAIT and (found.hints or found.silent):
         raise typer.Exit(EXIT_REFUSED)
+
+
+async def _explain_no_hints(client: DynafsClient) -> None:
+    with suppress(DynafsError):
+        ring = await client.ring_status()
+        if len(ring.nodes) <= ring.n:
+            out.say(
+                f"there are no hints: with {ring.n} replicas on {len(ring.nodes)} nodes, no node is left to be a "
+                "fallback. Anti-entropy updates a node when it returns."
+            )
 
 
 def _print_hints(found: Hints) -> None:

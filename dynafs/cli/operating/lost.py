@@ -29,6 +29,8 @@ def lost(
     """List the objects and versions whose contents no node has intact. Exit code 1 if there are any that were not
     accepted, or a node does not answer. It reads all metadata, but finds no damage that only a scrub would find.
 
+    For health, prefer `dynafs status`; this adds the name of every lost object.
+
     --accept is for versions that you can neither upload again nor delete. They keep their metadata and locks.
     """
     search = partial(_search, limit=limit, after=after)

@@ -84,7 +84,7 @@ def init_disk(
 ) -> None:
     """Confirm that an empty directory is a new disk, not a missing mount.
 
-    The machine starts empty nodes there in place of the lost ones, which refill from the other replicas. It need not
+    The machine starts empty nodes there in place of the lost ones, which resync from the other replicas. It need not
     restart. With a single replica, this gives up the objects of the lost disk.
     """
     from dynafs.storage.directory import INIT_FILE  # noqa: PLC0415  # see `main`

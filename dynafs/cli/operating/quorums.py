@@ -12,8 +12,8 @@ from dynafs.cli.targets import bucket_argument
 from dynafs.cli.terminal import out
 from dynafs.files import BucketPolicy
 
-ReadQuorum = Annotated[int | None, typer.Option("--r", metavar="COUNT", help="Owners that a read asks.")]
-WriteQuorum = Annotated[int | None, typer.Option("--w", metavar="COUNT", help="Owners that must confirm a write.")]
+ReadQuorum = Annotated[int | None, typer.Option("--r", metavar="COUNT", help="Replica nodes that a read asks.")]
+WriteQuorum = Annotated[int | None, typer.Option("--w", metavar="COUNT", help="Replica nodes that confirm a write.")]
 
 
 @connected

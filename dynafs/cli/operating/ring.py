@@ -40,7 +40,10 @@ def status(
     connection: Connection,
     with_nodes: Annotated[bool, typer.Option("--nodes", help="Also list each node of a machine.")] = False,
 ) -> None:
-    """Show all machines and nodes, their capacity, and changes of the ring that are staged or under way."""
+    """Show all machines and nodes, their capacity, and changes of the ring that are staged or under way.
+
+    For health, prefer `dynafs status`, and for sizes `dynafs du` or `dynafs space`; this adds each node's share.
+    """
     connection.report(lambda client: client.ring_status(), lambda found: _print_status(found, with_nodes=with_nodes))
 
 
@@ -221,7 +224,7 @@ def _state_in_words(state: str) -> str:
 @ring_app.command()
 @connected
 def check(connection: Connection) -> None:
-    """List problems of the ring.
+    """List problems of the ring. Prefer `dynafs status`, which also checks the data; this checks only the ring.
 
     Exit code 0: none; 1: some; 2: some objects cannot be read or written.
     """
@@ -284,9 +287,9 @@ def locate(
     connection: Connection,
     target: Annotated[str, path_argument("An object, whether or not it exists.")],
 ) -> None:
-    """Show the owners and fallbacks of an object.
+    """Show where the ring places an object: its replica nodes (role `owner`) and their fallbacks.
 
-    Also prints a curl command for each owner.
+    Prefer `dynafs explain`, which shows what they hold; this adds their addresses, and a curl command for each.
     """
     bucket, path = split_target(target)
 

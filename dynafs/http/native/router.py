@@ -170,7 +170,10 @@ async def _without_route(access: Access, place: _Place | None, method: str, path
     is_open = place is not None and any(one.route.action is Action.OPEN for one in place.operations.values())
     await access.require(Action.OPEN if is_open else Action.AUTHENTICATED)
     if place is None:
-        raise NotFound("route", path[:200])
+        error = NotFound("route", path[:200])
+        if not path.startswith("/v1/"):
+            error.message += "; objects are at /v1/files/BUCKET/PATH, and S3 has a port of its own"
+        raise error
     return _without_operation(method, place.allowed)
 
 

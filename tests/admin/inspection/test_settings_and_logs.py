@@ -28,6 +28,9 @@ async def test_a_managed_node_names_the_layer_that_wins(tmp_path):
         shell = Machine(tmp_path, "a")
         shell.url, shell.token = url, token
         text = await shell.ok("config", "show") + await shell.ok("logs")
+        changed = set(re.findall(r"^(\S+) = ", await shell.ok("config", "show", "--changed"), re.MULTILINE))
+    assert {"healing.out_after_s", "healing.hint_age_s", "healing.walk_interval_s", "node.data_dir"} <= changed
+    assert not {"cluster.n", "cluster.w", "cluster.secret", "storage.cache_size_bytes"} & changed
     expected = {
         "healing.rebuild_after_s": (3600, "default", ""),
         "healing.out_after_s": (600, "file", str(file)),
