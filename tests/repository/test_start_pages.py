@@ -107,5 +107,23 @@ def test_tutorial_grows_breaks_and_heals_a_cluster(tmp_path):
 
 
 def test_rehearsal_of_a_cluster_joins_by_tokens_and_keeps_three_replicas(tmp_path):
-    script = commands("operating/cluster.md", "Try it on one machine", "Keep three replicas")
+    start_nodes = commands("tutorial.md", "1. Start a node", "3. Grow to three nodes").partition("dynafs ring")[0]
+    script = start_nodes + commands("operating/cluster.md", "Keep three replicas")
     assert "3 of 3" in follow(script, tmp_path)
+
+
+def test_watch_it_survive_shows_a_hint_its_handoff_and_a_read_repair(tmp_path):
+    output = follow(commands("watch-it-survive.md"), tmp_path)
+    down = re.search(r"^(n\d) does not respond", output, re.MULTILINE)[1]
+    steps = (
+        "^equal$",
+        "consistency=available",
+        "read_quorum_lost",
+        rf"^n\d +{down} +1 ",
+        "^no node stores hints for others$",
+        rf"^{down} +owner +yes +current ",
+        "^equal$",
+        r"chunk\.quarantined",
+        r"chunk\.repaired",
+    )
+    assert re.search(".*".join(steps), output, re.MULTILINE | re.DOTALL), output
