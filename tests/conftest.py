@@ -18,7 +18,6 @@ from aiohttp import ClientSession
 from hypothesis import settings as hypothesis_settings
 
 from dynafs.system import keep_freed_memory, tame_garbage_collector
-from dynafs.wire.handshake import WIRE_VERSION
 from tests.support import changes, durations, shared_work, stalls, tiers
 from tests.support.commands import FORK_SERVER
 from tests.support.disks import box, posix_box
@@ -183,12 +182,6 @@ async def _shared_cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIter
     await made.start()
     yield made
     await made.stop()
-
-
-@pytest.fixture
-def admits_wire_4(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let nodes of this process connect to those of wire version 4, to reach the code that remains for them."""
-    monkeypatch.setattr("dynafs.wire.handshake.VERSIONS_APART_MAX", WIRE_VERSION - 4)
 
 
 @pytest.fixture

@@ -136,7 +136,7 @@ class ListingReader:
     async def pages(
         self, bucket: str, ranges: Sequence[PathRange], policy: QuorumPolicy, *, with_markers: bool = False
     ) -> list[Listing]:
-        """Return a `page` for each range; they share their round trips. Needs wire version 5."""
+        """Return a `page` for each range; they share their round trips."""
         policy = read_quorum(self._cluster, policy)
         drafts = [Draft(bucket, paths, paths.limit, with_markers=with_markers) for paths in ranges]
         while pending := [draft for draft in drafts if not draft.is_done]:

@@ -186,7 +186,7 @@ class ReferenceNotifier:
         try:
             if self._cluster.supports(node, ReleaseUploads, unknown="old"):
                 await self._cluster.call(node, ReleaseUploads(), msgspec.msgpack.encode(rows))
-            else:
+            else:  # the node has not connected yet
                 for upload_id, some in groupby(rows, key=lambda row: row[1]):
                     await self._cluster.call(node, ReleaseReferences(b"".join(one for one, _ in some), upload_id))
         except DynafsError:

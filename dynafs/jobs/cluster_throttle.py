@@ -10,7 +10,6 @@ import asyncio
 import math
 from functools import partial
 
-from dynafs.errors import PeerOutdated
 from dynafs.jobs.tasks import note_failure
 from dynafs.jobs.throttle import ADJUST_INTERVAL_S, QUIET_S, SHARE_MIN, Throttle
 from dynafs.membership.cluster import Cluster
@@ -27,8 +26,6 @@ DOUBLING_S = 1.0
 #: Smallest share for work that restores copies. The window then still holds only one full chunk or one page of a
 #: listing, so no request waits for more than one short step.
 REPAIR_SHARE_MIN = 1 / 6
-#: Assumed for a peer whose version cannot tell.
-UNKNOWN_LOAD = Load(0.5, has_clients=False)
 
 
 class ClusterThrottle:
@@ -72,12 +69,8 @@ class ClusterThrottle:
 
     def _on_reply(self, node: str, reply: "asyncio.Future[Answer[Load]]") -> None:
         note_failure(reply)
-        if reply.cancelled():
-            return
-        if reply.exception() is None:
+        if not reply.cancelled() and reply.exception() is None:
             self._note(node, reply.result().message)
-        elif isinstance(reply.exception(), PeerOutdated):
-            self._note(node, UNKNOWN_LOAD)
 
     def _note(self, node: str, load: Load) -> None:
         now_s = self._cluster.loop.time()

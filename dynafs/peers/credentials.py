@@ -87,8 +87,6 @@ class Credentials:
                 "erasure-coded chunks or other features of 0.3"
                 if needed == features.ERASURE_CODING.since
                 else "patterns in roles or other recent features"
-                if needed > features.ERASURE_CODING.since
-                else "versioning or a raised number of replicas"
             )
             raise RemoteProtocolError(
                 f"upgrade {done.theirs.node}: the cluster uses {used}, which need wire version {needed}"

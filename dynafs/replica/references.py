@@ -136,10 +136,6 @@ class ReferenceService:
         ReplicaIncomplete."""
         self._fence.check_all_held()
         rows = checked_rows(body, "key and upload id")
-        if not request.scans_manifests:
-            # The sender would remove a chunk with the last reference that it knows of. An error would stop that too,
-            # but also its repairs, which ask the same question.
-            return Answer(Standing(list(range(len(rows)))))
         has = self._has_row if request.in_rows else self._has_version
         standing: list[int] = []
         for start in range(0, len(rows), TURN_UPLOADS):

@@ -75,8 +75,6 @@ CODING_IN_FEW_ZONES = Feature("erasure coding in few zones", 7)
 SELF_HEALING = Feature("self-healing", 7)
 
 # These wait for older nodes, or do without them, but bar no downgrade.
-ETAG_SUFFIX = Feature("the suffix of an ETag that is no MD5", 5)
-PART_CHECKSUMS = Feature("a checksum of a copied part", 5)
 RING_RECOVERY = Feature("a recovery of the ring", 5)
 SESSIONS = Feature("a session", 6)
 LISTED_NATIVE_UPLOADS = Feature("an entry for a native upload in its bucket's list", 9)

@@ -36,16 +36,11 @@ WIRE_VERSION = 10
 #: Versions that work together, so that nodes can be updated one after another.
 VERSIONS_APART_MAX = 5
 UPGRADE_IN_STEPS = "upgrade through a release in between, or stop all nodes first (see the upgrade notes)"
-#: Nodes before version 6 refuse a hello that is more than one version from theirs. So that version 4 accepts it, an
-#: encoded hello names at most this version, and a later one in a field that those nodes ignore.
+#: Nodes of version 5 refuse a hello that is more than one version from theirs. So an encoded hello names at most this
+#: version, and a later one in a field that those nodes ignore.
 ANNOUNCED_VERSION_MAX = 5
 #: Likewise for that field: version 6 refuses more than this in it, and ignores the one with the real version.
 LATER_VERSION_MAX = 8
-#: The first version that reuses no nonce at a key change: see `Cipher`.
-UNIQUE_NONCES_SINCE = 5
-#: The first version whose refusal of a key is signed and names its ring version. An older node's ring is only known
-#: not to be the first one, which pins no keys.
-SIGNED_REFUSALS_SINCE, FIRST_RING_WITH_KEYS = 5, 2
 LANES = ("control", "bulk")
 SEALS = ("auto", "always", "never")
 #: The key of the handshake is another one than that of gossip.
@@ -75,7 +70,7 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
 
     lane: "control" for small messages, "bulk" for chunk bytes. seal: its setting. path: the addresses of caller and
     listener as this side sees them, when both are loopback addresses, else empty. key: by which this side signs the
-    handshake, empty for nodes from before there were keys. ring_version: of a caller, 0 if it does not say.
+    handshake, empty if it has no identity. ring_version: of a caller, 0 if it does not say.
     later_version, real_version: see ANNOUNCED_VERSION_MAX; 0 except while encoded. limits: of this node and a few
     others (see `peers.announced_limits`), empty if it does not say.
     """
@@ -148,7 +143,7 @@ class CallerHandshake:
                 if self._expected_node and theirs.node != self._expected_node:
                     raise RemoteProtocolError(f"expected node {self._expected_node}, reached {theirs.node}")
                 self.theirs, self.wire_version = theirs, min(self.wire_version, theirs.wire_version)
-                to_listener, to_caller = self._noise.split(rekeys_late=self.wire_version < UNIQUE_NONCES_SINCE)
+                to_listener, to_caller = self._noise.split()
                 self.session = SessionCiphers(to_listener, to_caller, is_sealed(self._hello, theirs))
                 return [Proof(to_listener.encrypt(b""), _signature(self._identity, b"caller", self._noise.digest))]
             case Welcome() if self.theirs is not None and not self.is_done:
@@ -158,21 +153,13 @@ class CallerHandshake:
             case Refusal() if message.reason.startswith(_PLAIN_LISTENER_REASON):
                 raise RemoteProtocolError(f"the node's wire version {_FULL_STOP}")
             case Refusal():
-                self.is_refused = True
-                self._note_key_refusal(message)
-                raise RemoteProtocolError(f"refused by the node: {message.reason[:REASON_LENGTH_MAX]}")
+                self.is_refused, reason = True, message.reason[:REASON_LENGTH_MAX]
+                if self.theirs is not None and message.ring_version:
+                    _check_key(self.theirs, b"listener", self._noise.digest, message.signature)
+                    self.key_refusal = Refusal(reason, message.ring_version)
+                raise RemoteProtocolError(f"refused by the node: {reason}")
             case _:
                 raise RemoteProtocolError(f"{type(message).__name__} out of order in the handshake")
-
-    def _note_key_refusal(self, refusal: Refusal) -> None:
-        if self.theirs is None:
-            return
-        reason = refusal.reason[:REASON_LENGTH_MAX]
-        if self.theirs.wire_version < SIGNED_REFUSALS_SINCE:
-            self.key_refusal = Refusal(reason, FIRST_RING_WITH_KEYS)
-        elif refusal.ring_version:
-            _check_key(self.theirs, b"listener", self._noise.digest, refusal.signature)
-            self.key_refusal = Refusal(reason, refusal.ring_version)
 
 
 class ListenerHandshake:
@@ -203,7 +190,7 @@ class ListenerHandshake:
                 mine = msgspec.structs.replace(self._hello, lane=theirs.lane)
                 reply = _write_hello(noise, mine)
                 self.theirs, self.wire_version = theirs, min(self.wire_version, theirs.wire_version)
-                to_listener, to_caller = noise.split(rekeys_late=self.wire_version < UNIQUE_NONCES_SINCE)
+                to_listener, to_caller = noise.split()
                 self._digest = noise.digest
                 self._session = SessionCiphers(to_caller, to_listener, is_sealed(mine, theirs))
                 return [reply]

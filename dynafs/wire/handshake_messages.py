@@ -40,7 +40,7 @@ class Refusal(msgspec.Struct, frozen=True, array_like=True, tag=True):
 
 
 class JoinRequest(msgspec.Struct, frozen=True, array_like=True, tag=True):
-    """Sent instead of a handshake by a node that has only a join token, see `join`. Since wire version 5."""
+    """Sent instead of a handshake by a node that has only a join token, see `join`."""
 
     token_id: bytes
     data: bytes

@@ -34,12 +34,10 @@ class Cipher:
     A message that was altered, repeated, left out or moved fails to decrypt, and all that follow it.
     """
 
-    __slots__ = ("_aead", "_count", "_key", "_messages_per_key", "_rekeys_late")
+    __slots__ = ("_aead", "_count", "_key", "_messages_per_key")
 
-    def __init__(self, key: bytes, messages_per_key: int = MESSAGES_PER_KEY_MAX, *, rekeys_late: bool = False) -> None:
-        """rekeys_late: use the previous key for the first message after a key change, as wire version 4 does. This
-        reuses a nonce at the first change, so it is only for peers that would otherwise drop the connection."""
-        self._key, self._messages_per_key, self._rekeys_late = key, messages_per_key, rekeys_late
+    def __init__(self, key: bytes, messages_per_key: int = MESSAGES_PER_KEY_MAX) -> None:
+        self._key, self._messages_per_key = key, messages_per_key
         self._aead, self._count = AESGCM(key), 0
 
     def encrypt(self, data: Data, associated: Data = b"") -> bytes:
@@ -70,12 +68,12 @@ class Cipher:
 
     def _advance(self) -> tuple[AESGCM, bytes]:
         """Return the key and the nonce of the next message."""
-        previous, count = self._aead, self._count
+        count = self._count
         if count == self._messages_per_key:
             self._key = self._aead.encrypt(_REKEY_NONCE, bytes(KEY_SIZE_BYTES), b"")[:KEY_SIZE_BYTES]
             self._aead, count = AESGCM(self._key), 0
         self._count = count + 1
-        return previous if self._rekeys_late else self._aead, _NONCE.pack(count)
+        return self._aead, _NONCE.pack(count)
 
 
 class Noise:
@@ -125,10 +123,10 @@ class Noise:
         """The digest of all that was exchanged, the same on both sides."""
         return self._digest
 
-    def split(self, *, rekeys_late: bool = False) -> tuple[Cipher, Cipher]:
-        """Return the ciphers from the caller to the listener, and back. rekeys_late: see Cipher."""
+    def split(self) -> tuple[Cipher, Cipher]:
+        """Return the ciphers from the caller to the listener, and back."""
         to_listener, to_caller = _derive(self._chaining_key, b"", 2)
-        return Cipher(to_listener, rekeys_late=rekeys_late), Cipher(to_caller, rekeys_late=rekeys_late)
+        return Cipher(to_listener), Cipher(to_caller)
 
     def _mix_public_key(self, public_key: bytes) -> None:
         self._mix_digest(public_key)

@@ -11,12 +11,11 @@ from dynafs.errors import BucketExists, BucketStateInvalid, NotSafe, WriteQuorum
 from dynafs.files import BucketPolicy, FileName, Version, VersionKind
 from dynafs.files.history.changes import Purge
 from dynafs.files.versioning import UNVERSIONED, VERSIONING, DefaultRetention, RetentionMode, Versioning, VersioningMode
-from dynafs.node import Node
 from dynafs.quorum import QuorumPolicy
 from dynafs.storage.directory import read_identity
-from tests.background.rebalance.test_more_copies import add, commit, stage_joins
+from tests.background.rebalance.test_more_copies import commit, stage_joins
 from tests.support.local_cluster import REQUEST_S
-from tests.support.lost_nodes import change_ring, request, run, wait_for
+from tests.support.lost_nodes import change_ring, request
 from tests.support.waiting import until
 
 OFF, ENABLED, SUSPENDED = VersioningMode
@@ -158,23 +157,11 @@ async def test_node_restored_from_before_the_switch_keeps_history(cluster, tmp_p
     assert await n1.versioning.read("other") == UNVERSIONED
 
 
-@pytest.mark.usefixtures("admits_wire_4")
-async def test_older_member_prevents_versioning_but_not_suspending(make_cluster):
+async def test_suspending_a_bucket_that_was_never_versioned_allows_a_downgrade(make_cluster):
     cluster = make_cluster()
-    await cluster.launch("n1", "n2")
-    cluster.nodes["n3"] = Node(cluster.settings("n3"), wire_version=4)
-    await cluster.nodes["n3"].start()
-    await cluster.wait_connected()
+    await cluster.start()
     n1 = cluster.nodes["n1"].services
     await put(cluster)
-    for change in (n1.versioning.set_mode("demo", ENABLED), n1.versioning.make_locked("locked", STRONG)):
-        with pytest.raises(NotSafe, match="upgrade n3 first"):
-            await change
-    # n3 would ignore all of the bucket's rules.
-    assert "upgrade n3 first" in await run(cluster, "lifecycle demo --noncurrent-days 3", code=2)
-    spec = {"buckets": {"new": {"lifecycle": [{"id": "old", "expire_markers": False}]}}}
-    assert b"upgrade n3 first" in (await request(cluster, "n1", "/v1/spec", "POST", json=spec))[1]
-    await run(cluster, "lifecycle demo --expire-days 3")
     await n1.versioning.set_mode("demo", SUSPENDED)
     await request(cluster, "n1", f"/v1/files/{NAME}", "DELETE")
     await n1.bucket_deleter.delete("demo")
@@ -182,18 +169,11 @@ async def test_older_member_prevents_versioning_but_not_suspending(make_cluster)
     assert set(formats(cluster).values()) == {1}
 
 
-@pytest.mark.usefixtures("admits_wire_4")
-async def test_older_peers_are_shut_out_and_joiners_cannot_be_downgraded(make_cluster):
+async def test_joiners_cannot_be_downgraded(make_cluster):
     cluster = make_cluster(count=1, n=1, r=1, w=1)
     await cluster.start()
     await put(cluster)
-    await add(cluster, "old", wire_version=4)
-    await wait_for(cluster, "ring status", "old waits at")
-    await until(lambda: cluster.nodes["old"].pool.is_up("n1"))
     await cluster.nodes["n1"].services.versioning.set_mode("demo", ENABLED)
-    await until(lambda: not cluster.nodes["old"].pool.is_up("n1"))
-    assert "upgrade old first: versioning" in await run(cluster, "ring stage join old", code=1)
-    await cluster.stop("old")
     await stage_joins(cluster, "n2")
     await commit(cluster)
     assert formats(cluster) == {"n1": 2, "n2": 2}

@@ -8,7 +8,7 @@ from aiohttp import ClientSession
 from dynafs.errors import PeerOutdated
 from dynafs.node import Node
 from dynafs.wire.handshake import WIRE_VERSION
-from dynafs.wire.messages.listings import ListRanges
+from dynafs.wire.messages.operations import ConfirmDate
 from tests.membership.test_introduction import newcomer
 from tests.support.local_cluster import LocalCluster
 from tests.support.waiting import until, until_equal
@@ -152,13 +152,12 @@ async def test_setting_of_wire_version_3_is_accepted_and_reported(make_cluster, 
         assert any("allow_wire_version_3 is on" in problem for problem in (await response.json())["problems"])
 
 
-@pytest.mark.usefixtures("admits_wire_4")
 async def test_versions_of_the_wire_work_together(make_cluster, session: ClientSession) -> None:
     """A node of the oldest version serves and is served, takes part in a change of the ring, and is spared what it
     does not know."""
     cluster = make_cluster(count=4)
     for name in cluster.names:
-        cluster.nodes[name] = Node(cluster.settings(name), 4 if name in ("n2", "n4") else WIRE_VERSION)
+        cluster.nodes[name] = Node(cluster.settings(name), 5 if name in ("n2", "n4") else WIRE_VERSION)
     await asyncio.gather(*(node.start() for node in cluster.nodes.values()))
     await cluster.wait_connected()
     for number in range(12):
@@ -175,7 +174,7 @@ async def test_versions_of_the_wire_work_together(make_cluster, session: ClientS
             listed = {row["path"] for row in (await response.json())["files"]}
         assert listed == {f"f{number}" for number in range(12) if number % 3}
     with pytest.raises(PeerOutdated, match="update it"):
-        await cluster.nodes["n1"].services.cluster.call("n2", ListRanges("demo"))
+        await cluster.nodes["n1"].services.cluster.call("n2", ConfirmDate("2030-01-01"))
     status, plan = await stage(session, cluster, kind="leave", node="n4")
     assert status == 200, plan
     async with session.post(f"{cluster.url()}/v1/ring/commit", json={"hash": plan["hash"]}) as response:

@@ -1,6 +1,5 @@
 """Through S3 an ETag is the MD5 of the contents or has a dash, and every ETag that was handed out works."""
 
-from contextlib import closing
 from hashlib import md5
 from urllib.parse import unquote, urljoin, urlsplit
 
@@ -8,11 +7,9 @@ import aiohttp
 import pytest
 
 from dynafs.client import DynafsClient
-from dynafs.node import Node
 from tests.cli.in_process import dynafs
-from tests.s3.conftest import TOKEN, S3Cluster, refusal
+from tests.s3.conftest import TOKEN, refusal
 from tests.s3.raw_requests import signed
-from tests.support.ports import free_port
 
 FILE = {"Bucket": "own", "Key": "k"}
 COPY = {"Bucket": "own", "Key": "copy", "CopySource": "own/k"}
@@ -20,8 +17,8 @@ CHUNKED = bytes(range(256)) * 1024
 FAILED = ("PreconditionFailed", 412)
 
 
-async def put_natively(server, body=b"hi", token=TOKEN):
-    async with DynafsClient(server.cluster.url(), token=token) as native:
+async def put_natively(server, body=b"hi"):
+    async with DynafsClient(server.cluster.url(), token=TOKEN) as native:
         return (await native.put("own", "k", body)).etag
 
 
@@ -82,23 +79,6 @@ async def test_a_copied_part_has_its_md5_or_a_dash(own):
         assert (await s3.list_parts(**upload))["Parts"][0]["ETag"] == etag
         await s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": etag}]})
         assert (await s3.get_object(Bucket="own", Key="joined"))["Body"] == CHUNKED[:stop]
-
-
-@pytest.mark.usefixtures("admits_wire_4")
-async def test_the_suffix_waits_for_the_last_node_to_upgrade(make_cluster):
-    cluster, address = make_cluster(count=2, n=2), f"127.0.0.1:{free_port()}"
-    await cluster.launch("n1", s3={"listen": address})
-    cluster.nodes["n2"] = Node(cluster.settings("n2"), 4)
-    await cluster.nodes["n2"].start()
-    await cluster.wait_connected()
-    with closing(S3Cluster(cluster, f"http://{address}", None)) as server:
-        s3 = await server.client(rights={"own": ("admin",)})
-        native = await put_natively(server, token="")
-        assert (await s3.head_object(**FILE, IfMatch=f'"{native}-0"'))["ETag"] == f'"{native}"'
-
-        await cluster.stop("n2")
-        await cluster.start("n2")
-        assert (await s3.head_object(**FILE, IfMatch=f'"{native}"'))["ETag"] == f'"{native}-0"'
 
 
 async def test_a_native_multipart_file_is_one_part(own):

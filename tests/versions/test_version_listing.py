@@ -133,7 +133,7 @@ async def test_unversioned_bucket_has_null_versions_and_no_past(bucket):
     await bucket.delete("b")
     requests = bucket.count_requests()
     assert shown(*await bucket.versions(limit=1)) == ([("a", "null", False), ("c", "null", False)], [])
-    assert "ListRanges" not in requests, "older nodes do not know it"
+    assert "ListRanges" not in requests
     with pytest.raises(BucketStateInvalid, match="never enabled"):
         await bucket.history.version_at(name_of("a"), await bucket.now())
 

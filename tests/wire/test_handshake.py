@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from dynafs.errors import RemoteProtocolError
 from dynafs.wire import noise
-from dynafs.wire.handshake import WIRE_VERSION, CallerHandshake, Hello, ListenerHandshake, is_sealed
+from dynafs.wire.handshake import WIRE_VERSION, CallerHandshake, Hello, ListenerHandshake, is_sealed, shared_key
 from dynafs.wire.handshake_messages import (
     Exchange,
     HandshakeMessage,
@@ -90,9 +90,8 @@ def test_strangers_fail(secret: bytes, changes: dict[str, object]) -> None:
     assert not answering.is_done
 
 
-@pytest.mark.parametrize("versions", list(product(range(4, WIRE_VERSION + 1), repeat=2)))
-@pytest.mark.usefixtures("admits_wire_4")
-def test_only_a_peer_of_version_4_gets_its_late_key_change(versions: tuple[int, int], monkeypatch) -> None:
+@pytest.mark.parametrize("versions", list(product(range(5, WIRE_VERSION + 1), repeat=2)))
+def test_no_version_reuses_a_nonce_at_a_key_change(versions: tuple[int, int], monkeypatch) -> None:
     monkeypatch.setattr(noise, "Cipher", partial(noise.Cipher, messages_per_key=2))
     calling, answering = caller(wire_version=versions[0]), listener(wire_version=versions[1])
     shake(calling, answering)
@@ -100,7 +99,7 @@ def test_only_a_peer_of_version_4_gets_its_late_key_change(versions: tuple[int, 
     sending, receiving = answering.session.sending, calling.session.receiving
     records = [sending.encrypt(b"same") for _ in range(5)]
     assert [receiving.decrypt(record) for record in records] == [b"same"] * 5
-    assert (records[0] == records[2]) == (4 in versions)
+    assert len(set(records)) == len(records)
 
 
 @pytest.mark.parametrize("version", range(5, WIRE_VERSION))
@@ -111,8 +110,15 @@ def test_releases_since_0_2_connect(version: int) -> None:
 
 
 def test_wire_version_4_is_refused_with_both_ways_to_upgrade() -> None:
-    with pytest.raises(RemoteProtocolError, match=r"wire version 4, .* a release in between, or stop all nodes"):
+    advice = r"wire version 4, .* a release in between, or stop all nodes"
+    with pytest.raises(RemoteProtocolError, match=advice):
         shake(caller(wire_version=4), listener())
+    # A real listener of version 4 replies, because it takes the caller for version 5.
+    calling, answering = caller(), noise.Noise(shared_key(b"s"), random_key())
+    answering.read(calling.first("").data)
+    with pytest.raises(RemoteProtocolError, match=advice):
+        calling.on_message(Exchange(answering.write(msgspec.msgpack.encode(hello("b", wire_version=4)))))
+    assert calling.session is None
 
 
 def test_listener_sends_nothing_to_a_caller_without_the_secret() -> None:

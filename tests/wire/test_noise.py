@@ -110,19 +110,3 @@ def test_first_record_cannot_be_replayed_at_a_key_change(is_in_place: bool) -> N
     decrypt = partial(receiving.decrypt_into, target=memoryview(bytearray(4))) if is_in_place else receiving.decrypt
     with pytest.raises(RemoteProtocolError):
         decrypt(records[0], b"")
-
-
-def test_late_key_changes_give_the_records_of_wire_version_4() -> None:
-    """Reference: the cipher of release 0b0fedb with this key."""
-    records = [
-        "3ed96904ae9a58077a516311aaffa2be76",
-        "2412bd961584a2ac022405604b48768fed",
-        "3cd87eefe5ff81a9c80e694a03e83f902a",
-        "49e4658882e1f431062990d50308bbda12",
-        "1de3df2c7054a716870c2bfa1ed4d8c6e3",
-        "8ae9dc004081295840b886699c4b8a3508",
-    ]
-    sending, receiving = (Cipher(SHARED_KEY, 2, rekeys_late=True) for _ in range(2))
-    for number, record in enumerate(records):
-        assert sending.encrypt(b"%d" % number).hex() == record
-        assert receiving.decrypt(bytes.fromhex(record)) == b"%d" % number

@@ -12,8 +12,8 @@ and started with the code of this checkout on the same data. Afterwards every no
 confirmed, and a deep census must find all copies. Peer connections are sealed and change their keys every few records;
 they must cross a key change from an old node to a new one, and back.
 
-Versioning must be refused while a node is too old for it. After the upgrade it is enabled in a bucket under load, and
-in one that the old code filled, whose files must survive overwrites and deletes as null versions.
+After the upgrade, versioning is enabled in a bucket under load, and in one that the old code filled, whose files must
+survive overwrites and deletes as null versions.
 
 Exit code 1: a confirmed write is lost, a response is wrong, more than --failures-max requests fail, a node does not
 start, or copies stay missing. Exit code 2: REV is unknown or cannot run beside this checkout.
@@ -25,10 +25,8 @@ import random
 import shutil
 import sys
 import tempfile
-from contextlib import suppress
 from pathlib import Path
 
-from dynafs.wire.messages.operations import DrainCommits
 from tests.support.one_shot import one_shot_session
 from tests.support.processes import ROOT, NodeEnded, ProcessCluster
 from tools.checkout import UnknownRevision, checked_out, default_revision, git
@@ -52,7 +50,7 @@ class Upgrade:
         """pause_s: time in which nodes of both versions serve together, after each restart."""
         self._cluster, self._client, self._load, self._pause_s = cluster, client, load, pause_s
 
-    async def run(self, old_wire: int) -> None:
+    async def run(self) -> None:
         """Restart every node with the code of this checkout, then version a bucket that is being written."""
         await asyncio.sleep(self._pause_s)
         for name in self._cluster.names:
@@ -65,25 +63,20 @@ class Upgrade:
                 raise SystemExit(f"FAILED: {name} does not start with new code on its old data: {error}") from None
             self._load.serving.append(name)
             await self._load.verify_archive(name)
-            await self._try_versioning(name, old_wire)
+            if name == self._cluster.names[-1]:
+                await self._enable_versioning(name)
             await asyncio.sleep(self._pause_s)
             print_step(f"{name} is upgraded; the old process ended with code {codes[name]}. {self._load.found()}")
 
-    async def _try_versioning(self, name: str, old_wire: int) -> None:
+    async def _enable_versioning(self, name: str) -> None:
         """Ask a node that was just upgraded, once it is connected to all others."""
-        last = self._cluster.names[-1]
-        if name != last and old_wire >= DrainCommits.since:
-            return
 
         async def is_connected() -> bool:
             return all((await self._client.json(name, "/v1/cluster"))["is_up"].values())
 
         await until(is_connected, DRAINED_S_MAX, f"{name} is connected")
         refusal = await enable_versioning(self._client.session, self._cluster.url(name), "client0")
-        if name == last:
-            check(f"a bucket is versioned under load {refusal}", not refusal)
-        else:
-            check(f"{name} refuses versioning until {last} is upgraded", f"{last} first" in refusal)
+        check(f"a bucket is versioned under load {refusal}", not refusal)
 
 
 async def _start(cluster: ProcessCluster, source: Path, *names: str) -> None:
@@ -107,17 +100,7 @@ async def _start_old(cluster: ProcessCluster, source: Path) -> None:
         raise Incompatible(f"the old code does not start in this environment: {error}") from None
 
 
-async def _check_no_downgrade(cluster: ProcessCluster, source: Path) -> None:
-    await cluster.stop()
-    for name in cluster.names:
-        with suppress(NodeEnded):
-            await _start(cluster, source, name)
-        check(
-            f"the old code refuses the directory of {name}", "this dynafs reads up to" in cluster.log(name).read_text()
-        )
-
-
-async def test(cluster: ProcessCluster, source: Path, old_wire: int, chosen: argparse.Namespace) -> None:
+async def test(cluster: ProcessCluster, source: Path, chosen: argparse.Namespace) -> None:
     """Start the old nodes, upgrade them, and check all files."""
     async with one_shot_session(CLIENT_TIMEOUT) as session:
         client, load = Client(cluster, session, chosen.seed), Load(cluster, session, chosen.seed, CLIENTS)
@@ -125,14 +108,12 @@ async def test(cluster: ProcessCluster, source: Path, old_wire: int, chosen: arg
             await _start_old(cluster, source)
             await load.fill(ARCHIVE_FILES)
             async with load.running():
-                await Upgrade(cluster, client, load, chosen.seconds).run(old_wire)
+                await Upgrade(cluster, client, load, chosen.seconds).run()
             print_step(f"all nodes are upgraded; {dict(load.requests)} requests. {load.found()}")
             check(f"all copies exist after {await until_whole(client, WHOLE_S_MAX, deep=True):.1f} s", fact=True)
             count = await load.verify()
             await check_history(cluster, session, load)
             await until_whole(client, WHOLE_S_MAX, deep=True)
-            if old_wire < DrainCommits.since:
-                await _check_no_downgrade(cluster, source)
         finally:
             await cluster.stop()
     for problem in load.wrong[:20]:
@@ -160,7 +141,7 @@ def main() -> int:
         check_compatible(old, new)
         print_step(f"wire version {old.wire} to {new.wire}")
         cluster = WatchedCluster(path / "cluster", storage={"durability": '"fsync"'}, peers={"seal": '"always"'})
-        asyncio.run(test(cluster, source, old.wire, chosen))
+        asyncio.run(test(cluster, source, chosen))
         _check_key_changes(cluster, old, new)
     except (Incompatible, UnknownRevision) as error:
         print(f"stress upgrade: {error}", file=sys.stderr)

@@ -23,7 +23,6 @@ from dynafs.catalog.acls import IGNORED_ACL
 from dynafs.catalog.bucket_settings import stored_setting
 from dynafs.catalog.buckets import MAKER
 from dynafs.catalog.keyring import SETTING as ENCRYPTION
-from dynafs.catalog.version_clauses import check_rules_readable
 from dynafs.errors import RequestInvalid
 from dynafs.files import BucketPolicy, quota, website
 from dynafs.files.acl_controls import SWITCHES
@@ -95,7 +94,6 @@ async def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
             settings = {**settings, **_plan_setting(plan, name, field, getattr(spec, field), policy, settings)}
     with plan.checking(*at, "lifecycle"):
         rules = Lifecycle(spec.lifecycle or ())
-        check_rules_readable(plan.catalog.cluster, rules)
         if rules.has_tag_or_size:
             plan.catalog.upgrade.check(features.LIFECYCLE_FILTERS)
     with plan.checking(*at, "public"):

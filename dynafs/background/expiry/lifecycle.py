@@ -32,7 +32,6 @@ from dynafs.background.expiry.waits import RuleWaits
 from dynafs.catalog.bucket_settings import stored_setting
 from dynafs.catalog.listing import ListingReader
 from dynafs.catalog.upgrade_gate import UpgradeGate
-from dynafs.catalog.version_clauses import check_rules_readable
 from dynafs.errors import DynafsError, NotFound
 from dynafs.files.dated_rules import DatedRules
 from dynafs.files.lifecycle import SETTING, Lifecycle
@@ -66,7 +65,7 @@ class LifecycleKeeper:
         clocks: PeerClocks,
         pauses: Pauses,
     ) -> None:
-        self._cluster, self._pauses, self._services, self._upgrade = cluster, pauses, services, upgrade
+        self._pauses, self._services, self._upgrade = pauses, services, upgrade
         self._buckets, self._settings, self._clocks = services.buckets, services.settings, clocks
         self.job = jobs.add("lifecycle", self._apply, INTERVAL_S, within_s=WITHIN_S, frees_space=True)
         self._own, self._pace = OwnFiles(cluster, store, self.job), Pace(self.job, throttle, cluster.me, pauses)
@@ -88,7 +87,6 @@ class LifecycleKeeper:
         keeps_filtered: see `Lifecycle.keeping_filtered`.
         """
         rules.check_for(await self._buckets.find(bucket))
-        check_rules_readable(self._cluster, rules)
         stored = stored_setting(SETTING, rules.stored)
         if rules.has_tag_or_size:
             await self._upgrade.require(features.LIFECYCLE_FILTERS)

@@ -41,12 +41,6 @@ async def preflight(client: DynafsClient, members: list[MemberStatus] | None = N
     problems = [f"{one.node}: {problem}" for one in checks for problem in one.problems]
     if problems := problems or _version_conflicts(checks):
         raise RestartRefused(problems)
-    if unchecked := [one.node for one in checks if not one.is_checked]:
-        err.warn(
-            f"installation, settings and data of {', '.join(unchecked)} were not checked: dynafs {SECOND_RELEASE} "
-            f"cannot do that. All nodes are up, and {__version__} can work with them. For the full check, run "
-            "`dynafs serve --config FILE --check` on each machine"
-        )
     return checks
 
 

@@ -11,31 +11,23 @@ from collections.abc import Sequence
 from dynafs.files import Version
 from dynafs.files.conditions import NOT_MD5, unmarked
 from dynafs.files.version import ETAG_DIGEST
-from dynafs.services import Services
-from dynafs.wire import features
 
 _BARE_TAG = re.compile(r'[^"*,\s]+')
 
 
-def shown_etag(services: Services, version: Version) -> str:
+def shown_etag(version: Version) -> str:
     """Return the ETag of a file or a part for a response, in quotes."""
-    return marked_etag(services, version.etag, is_md5=ETAG_DIGEST in version.metadata)
+    return marked_etag(version.etag, is_md5=ETAG_DIGEST in version.metadata)
 
 
-def marked_etag(services: Services, etag: str, *, is_md5: bool) -> str:
+def marked_etag(etag: str, *, is_md5: bool) -> str:
     """Return a stored ETag for a response, in quotes."""
-    return f'"{etag}"' if is_md5 or "-" in etag else f'"{etag}{_suffix(services)}"'
+    return f'"{etag}"' if is_md5 or "-" in etag else f'"{etag}{NOT_MD5}"'
 
 
-def listed_etags(services: Services, versions: Sequence[Version]) -> list[str]:
+def listed_etags(versions: Sequence[Version]) -> list[str]:
     """Return the `shown_etag` of many files, without quotes."""
-    suffix = _suffix(services)
-    return [one.etag if ETAG_DIGEST in one.metadata or "-" in one.etag else one.etag + suffix for one in versions]
-
-
-def _suffix(services: Services) -> str:
-    # Older nodes would fail a condition with the suffix, and a load balancer may send the next request to one of them.
-    return NOT_MD5 if services.cluster.all_support(features.ETAG_SUFFIX, unknown="new") else ""
+    return [one.etag if ETAG_DIGEST in one.metadata or "-" in one.etag else one.etag + NOT_MD5 for one in versions]
 
 
 def stored_etag(given: str) -> str:

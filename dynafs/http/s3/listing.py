@@ -169,7 +169,7 @@ class ListingOperations:
         versions = [version for _, version in files]
         keys = query.shown([key for key, _ in files])
         times = iso_times([one.modified_ms for one in versions])
-        etags = listed_etags(self._services, versions)
+        etags = listed_etags(versions)
         described = [await metadata_of(call, *one) for one in files] if wants_metadata(call) else [""] * len(keys)
         end = f"</Size>{OWNER_ELEMENT if has_owner else ''}<StorageClass>STANDARD</StorageClass></Contents>"
         return [

@@ -57,7 +57,7 @@ class VersionListingOperations:
         return {"NextKeyMarker": query.encode(after.path), "NextVersionIdMarker": next_id}
 
     async def _element(self, call: S3Call, query: ListingQuery, listed: ListedVersion) -> str:
-        services, version = self._services, listed.version
+        version = listed.version
         common = (
             f"<Key>{escaped(query.encode(listed.path))}</Key><VersionId>{listed.version_id}</VersionId>"
             f"<IsLatest>{rendered(listed.is_latest)}</IsLatest>"
@@ -68,6 +68,6 @@ class VersionListingOperations:
         noncurrent_id = None if listed.is_latest else listed.version_id
         more = await metadata_of(call, listed.path, version, noncurrent_id) if wants_metadata(call) else ""
         return (
-            f"<Version>{common}<ETag>&quot;{shown_etag(services, version)[1:-1]}&quot;</ETag>"
+            f"<Version>{common}<ETag>&quot;{shown_etag(version)[1:-1]}&quot;</ETag>"
             f"<Size>{version.size_bytes}</Size><StorageClass>STANDARD</StorageClass>{more}</Version>"
         )

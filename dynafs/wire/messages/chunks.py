@@ -57,7 +57,7 @@ class ChunkReply(Message, frozen=True):
 class ReadChunk(Question[ChunkReply], frozen=True):
     """Return the chunk, or only its bytes from start to stop (exclusive) if there are any.
 
-    The reply may have the whole chunk anyway: nodes before wire version 5 ignore the range.
+    A reply without a checksum has the whole chunk.
     """
 
     is_transfer: ClassVar[bool] = True

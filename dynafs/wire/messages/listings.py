@@ -1,6 +1,6 @@
 """Messages of listings. See `messages` for the rules."""
 
-from typing import ClassVar, NamedTuple
+from typing import NamedTuple
 
 from dynafs.wire.messages.message import Count, Message, Question
 
@@ -52,13 +52,9 @@ class PathRange(NamedTuple):
 class RangePages(Message, frozen=True):
     """Body: [[[[path, encoded row]], whether no further row exists]] in the order requested."""
 
-    since: ClassVar[int] = 5
-
 
 class ListRanges(Question[RangePages], frozen=True):
     """Like ListRecords, for many ranges at once. Body: [PathRange], at most 1024. size_bytes_max: of all pages."""
-
-    since: ClassVar[int] = 5
 
     bucket: str
     ring_version: int = 0
@@ -69,16 +65,12 @@ class ListRanges(Question[RangePages], frozen=True):
 class RowsReply(Message, frozen=True):
     """Body: [encoded row] in the order requested, empty bytes for a file without a record here."""
 
-    since: ClassVar[int] = 3
-
 
 class ReadRows(Question[RowsReply], frozen=True):
     """Return the listing rows of these files of a bucket, with or without contents. Body: [path], at most 1024.
 
     ring_version: as in ReadRecord.
     """
-
-    since: ClassVar[int] = 3
 
     bucket: str
     ring_version: int = 0
@@ -97,8 +89,6 @@ class FileCounts(Message, frozen=True):
 class CountFiles(Question[FileCounts], frozen=True):
     """Count the files of these buckets, at most 256, that this node stores. Body: a byte for each of 1024 slices of the
     hash space, 0 for those to leave out. ring_version: as in ReadRecord."""
-
-    since: ClassVar[int] = 4
 
     buckets: list[str]
     ring_version: int = 0

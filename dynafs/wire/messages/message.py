@@ -12,8 +12,8 @@ UploadId = Annotated[bytes, msgspec.Meta(min_length=16, max_length=16)]
 
 class Message(msgspec.Struct, frozen=True, array_like=True, tag=True):
     """Base class of all messages. Its tag on the wire is the class name. since: the first wire version with the
-    message. is_transfer: the call may take as long as its bytes keep moving; otherwise it has a fixed deadline, which
-    everything that counts towards a quorum of records needs."""
+    message, unless every version that can connect has it. is_transfer: the call may take as long as its bytes keep
+    moving; otherwise it has a fixed deadline, which everything that counts towards a quorum of records needs."""
 
     since: ClassVar[int] = 1
     is_transfer: ClassVar[bool] = False

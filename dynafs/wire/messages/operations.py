@@ -13,21 +13,15 @@ T = TypeVar("T")
 class SetDraining(Question[Stored], frozen=True):
     """Take the node out of service or back into service."""
 
-    since: ClassVar[int] = 2
-
     is_on: bool
 
 
 class RestartNode(Question[Stored], frozen=True):
     """Restart the node within the same process. The reply is sent first."""
 
-    since: ClassVar[int] = 2
-
 
 class LimitJob(Question[Stored], frozen=True):
     """Limit the rate of a background job; 0 restores the job's own rate."""
-
-    since: ClassVar[int] = 2
 
     name: str
     bytes_per_s_max: int
@@ -58,32 +52,22 @@ class Report(Message, frozen=True):
 class ReadActivity(Question[Report], frozen=True):
     """Return the node's client requests of the last hour, as NodeActivity."""
 
-    since: ClassVar[int] = 4
-
 
 class ReadAudit(Question[Report], frozen=True):
     """Return the latest entries of the node's audit log, as a list of AuditEntry."""
-
-    since: ClassVar[int] = 4
 
 
 class ReadKeyUses(Question[Report], frozen=True):
     """Return when access keys were last used at the node, as KeyUses."""
 
-    since: ClassVar[int] = 4
-
 
 class ReadJobs(Question[Report], frozen=True):
     """Return the node's background jobs, as Jobs."""
-
-    since: ClassVar[int] = 4
 
 
 class ControlJob(Question[Report], frozen=True):
     """Start, pause, resume or limit a background job; return its status, as JobStatus. bytes_per_s_max: for "limit", 0
     restores the job's own rate."""
-
-    since: ClassVar[int] = 4
 
     name: str
     action: str
@@ -124,8 +108,6 @@ class ShareLedger(Question[Report], frozen=True):
 class CheckRestart(Question[Report], frozen=True):
     """Return whether the installed version could take over from the node, as RestartCheck."""
 
-    since: ClassVar[int] = 5
-
 
 class CountCopies(Question[Report], frozen=True):
     """Take a step of the sender's census, over the keys after one and up to `last`, None for all; return it as
@@ -148,16 +130,12 @@ class CloseBucket(Question[Stored], frozen=True):
     """Drop the cached policy of a bucket that is being deleted, and reply when no request writes files to it any more.
     Rejected with `bucket_in_use` if that takes long."""
 
-    since: ClassVar[int] = 4
-
     bucket: str
 
 
 class Drained(Message, frozen=True):
     """time: above all stamps that the node has issued, except on a lost disk or by a wrong clock; those are below
     lost_before."""
-
-    since: ClassVar[int] = 5
 
     time: Count
     lost_before: Count
@@ -167,8 +145,6 @@ class Drained(Message, frozen=True):
 class DrainCommits(Question[Drained], frozen=True):
     """Learn the ring state in the body, drop the bucket from the cache, and reply when its commits in flight have
     ended. Rejected with `bucket_in_use` if that takes long."""
-
-    since: ClassVar[int] = 5
 
     bucket: str
 

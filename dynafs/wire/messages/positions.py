@@ -1,7 +1,5 @@
 """Messages by which nodes remember how far each other's disks have got. A position is (run, commits)."""
 
-from typing import ClassVar
-
 from dynafs.wire.messages.message import Message, Question
 
 
@@ -21,8 +19,6 @@ class ReportPosition(Question[KnownPosition], frozen=True):
     is_stopping: reply with a new position of your own, after storing the caller's.
     generation: of the sender's data directory; empty until that is refilled, and before wire version 9.
     """
-
-    since: ClassVar[int] = 5
 
     position: tuple[str, int] | None
     replaces: tuple[str, int] | None = None

@@ -14,7 +14,7 @@ from dynafs.wire.messages.trees import Differing
 class RecordReply(Message, frozen=True):
     """digest: empty when there is no record. Body: the encoded record when requested, otherwise the encoded context
     when `context_in_body`, for contexts that may be too large for a head. wall_ms: the owner's clock in the reply to
-    PrepareRecord, since wire version 5. reached_ms: there too, as in ClockReply."""
+    PrepareRecord. reached_ms: there too, as in ClockReply."""
 
     digest: bytes
     context: dict[str, int] = msgspec.field(default_factory=dict)
@@ -73,8 +73,6 @@ class ConfirmRecords(Question[Differing], frozen=True):
     """Read many records for a quorum, and return which of them have another digest. Body: [(key, digest)], at most
     1024. The fields are as in ReadRecord."""
 
-    since: ClassVar[int] = 5
-
     wall_ms: int
     ring_version: int
 
@@ -84,7 +82,6 @@ class StoreWrites(Question[Stored], frozen=True):
     fails, so does the request; the others are stored nevertheless."""
 
     is_write: ClassVar[bool] = True
-    since: ClassVar[int] = 5
 
     ring_version: int
     hint_for: str = ""
@@ -94,8 +91,6 @@ class StoreWrites(Question[Stored], frozen=True):
 class PrepareRecord(Question[RecordReply], frozen=True):
     """Promise to store no version below this stamp, durably, and return the whole record. Rejected with `promised` if
     the owner holds or has promised a later stamp. ring_version: as in ReadRecord."""
-
-    since: ClassVar[int] = 4
 
     key: bytes
     stamp: Stamp
@@ -134,8 +129,6 @@ class CommitVersion(Question[CommitReply], frozen=True):
 class CommitIf(Question[CommitReply], frozen=True):
     """Commit the version in the body if the file meets the condition. The other fields are as in CommitVersion."""
 
-    since: ClassVar[int] = 4
-
     key: bytes
     condition: WriteCondition
     r: Count
@@ -149,8 +142,6 @@ class CommitIf(Question[CommitReply], frozen=True):
 
 class CommitChange(Question[CommitReply], frozen=True):
     """Apply the change in the body to a file in a versioned bucket. The fields are as in CommitVersion."""
-
-    since: ClassVar[int] = 5
 
     key: bytes
     r: Count
@@ -174,8 +165,6 @@ class ClockReply(Message, frozen=True):
 
 class ReadClock(Question[ClockReply], frozen=True):
     """Return the wall clock."""
-
-    since: ClassVar[int] = 5
 
 
 class ScannedRecords(Message, frozen=True):
@@ -220,8 +209,7 @@ class PulledRecords(Message, frozen=True):
 class PullRecords(Question[PulledRecords], frozen=True):
     """Return local records of the caller's partitions, after a reply's position. generation: of its data directory.
 
-    leaves: a bit for each leaf of the tree whose records are wanted, empty for all. Nodes before wire version 5 return
-    all.
+    leaves: a bit for each leaf of the tree whose records are wanted, empty for all.
     """
 
     is_transfer: ClassVar[bool] = True

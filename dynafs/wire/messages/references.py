@@ -41,14 +41,12 @@ class ReleaseReferences(Question[Stored], frozen=True):
 class ReleaseUploads(Question[Stored], frozen=True):
     """Like ReleaseReferences, for many uploads at once. Body: [(chunk id, upload id)], at most 1024."""
 
-    since: ClassVar[int] = 5
-
 
 class FoundReferences(Message, frozen=True):
     """Body: [(chunk id and upload id, key)], at most 16 per chunk.
 
-    released: indexes of the rows that are due for a check. has_more: whether another page may follow; nodes before wire
-    version 5 send only the first. sizes_bytes: of the requested chunks, since wire version 5.
+    released: indexes of the rows that are due for a check. has_more: whether another page may follow. sizes_bytes: of
+    the requested chunks.
     """
 
     released: tuple[int, ...] = ()
@@ -72,8 +70,8 @@ class Standing(Message, frozen=True):
 class FindUploads(Question[Standing], frozen=True):
     """Return which of these uploads have a current version on this node. Body: [(key, upload id)], at most 1024.
 
-    scans_manifests: the sender does so before it removes a chunk, as all nodes since wire version 5 do. in_rows:
-    look for noncurrent versions instead.
+    scans_manifests: the sender does so before it removes a chunk. It must be set, or earlier releases report every
+    upload as in use. in_rows: look for noncurrent versions instead.
     """
 
     scans_manifests: bool = False
@@ -99,7 +97,6 @@ class ScannedManifests(Message, frozen=True):
 class ScanManifests(Question[ScannedManifests], frozen=True):
     """Return the manifests in up to `limit` records after a key. ring_version: as in ReadRecord."""
 
-    since: ClassVar[int] = 5
     is_transfer: ClassVar[bool] = True
 
     after: bytes

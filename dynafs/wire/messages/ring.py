@@ -165,7 +165,7 @@ class OldCopies(msgspec.Struct, frozen=True, array_like=True):
 
 
 class NodeStatus(Message, frozen=True):
-    """version, epoch: of the node's ring state. stored_bytes: of segments and, since wire version 5, the index.
+    """version, epoch: of the node's ring state. stored_bytes: of segments and the index.
 
     is_whole: whether it answers for all it owns, False while it refills a lost disk or returns. started_ms: when it
     started. http: HOST:PORT where it serves clients.
@@ -230,8 +230,6 @@ class Introduction(Message, frozen=True):
 
 class AskIntroduction(Question[Introduction], frozen=True):
     """Return the node's cluster and its parameters."""
-
-    since: ClassVar[int] = 2
 
 
 class Absences(Message, frozen=True):

@@ -72,5 +72,3 @@ class Load(Message, frozen=True):
 
 class AskLoad(Question[Load], frozen=True):
     """Return the node's load. The sender runs transfers, which may slow down the node's clients."""
-
-    since: ClassVar[int] = 5

@@ -4,7 +4,6 @@ import asyncio
 import os
 from contextlib import suppress
 
-import pytest
 from aiohttp import ClientSession
 
 from dynafs.background.repair.transfer import add_references
@@ -72,11 +71,10 @@ async def delete(session: ClientSession, url: str) -> None:
         assert response.status == 204
 
 
-@pytest.mark.usefixtures("admits_wire_4")
 async def test_releases_reach_peers_of_both_wire_versions(make_cluster, session: ClientSession) -> None:
     cluster = make_cluster()
     await cluster.launch("n1", "n2")
-    cluster.nodes["n3"] = Node(cluster.settings("n3"), wire_version=4)
+    cluster.nodes["n3"] = Node(cluster.settings("n3"), wire_version=5)
     await cluster.nodes["n3"].start()
     await cluster.wait_connected()
     bodies = {cluster.file_url(f"demo/{number}"): os.urandom(70_000) for number in range(20)}

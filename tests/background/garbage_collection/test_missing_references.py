@@ -3,7 +3,6 @@
 import asyncio
 import os
 
-import msgspec
 import pytest
 
 from dynafs.contents.assembly import Assembly
@@ -14,7 +13,6 @@ from dynafs.files import FileName
 from dynafs.ring import file_hash
 from dynafs.sim.client import pieces_of
 from dynafs.storage.index.row_codecs import encode_reference
-from dynafs.wire.messages.references import FindUploads
 from dynafs.wire.records import decode_record
 from dynafs.wire.segments import chunk_id_of
 from tests.admin.census.test_census import census
@@ -136,13 +134,6 @@ async def test_record_that_is_handed_off_does_not_slip_past_the_scan(make_cluste
     monkeypatch.setattr(fallback.store, "sift_records", scan_after_handoff)
     await delete_and_collect(cluster, session, "gone")
     assert await get(session, cluster.file_url(f"demo/{path}")) == (200, BODY)
-
-
-async def test_older_collector_is_told_that_every_upload_is_in_use(cluster) -> None:
-    """A request without the field of wire version 5 comes from a node that would trust its references."""
-    rows = msgspec.msgpack.encode([(FileName("demo", "gone").key, bytes(16))])
-    answer = await cluster.nodes["n1"].services.cluster.call("n2", FindUploads(), rows)
-    assert answer.message.rows == [0]
 
 
 async def test_copy_that_outlasts_its_chunks_is_not_committed(make_cluster, session) -> None:

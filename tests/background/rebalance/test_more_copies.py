@@ -153,27 +153,8 @@ async def replace_disk_of_founder(cluster):
     await wait_for(cluster, "ring check", "is being refilled")
 
 
-@pytest.mark.usefixtures("admits_wire_4")
-async def test_newcomer_of_an_earlier_wire_version_is_refused(home) -> None:
-    await home.start()
-    await add(home, "old", wire_version=4)
-    await wait_for(home, "ring status", "old waits at")
-    await run(home, "ring stage join old")
-    assert "upgrade old first" in await run(home, "ring stage copies 2", code=1)
-    await run(home, "ring clear")
-    await stage_joins(home, "n2")
-    await run(home, "ring stage copies 2")
-    await commit(home)
-    assert "upgrade old first" in await run(home, "ring stage join old", code=1)
-
-
-@pytest.mark.usefixtures("admits_wire_4")
-async def test_member_of_an_earlier_or_unknown_wire_version_is_refused(make_cluster) -> None:
+async def test_member_of_an_unknown_wire_version_is_refused(make_cluster) -> None:
     cluster = make_cluster(n=1, r=1, w=1)
     await cluster.launch("n1", "n2")
     await wait_for(cluster, "ring stage copies 2", "start n3 first")
-    cluster.nodes["n3"] = Node(cluster.settings("n3"), wire_version=4)
-    await cluster.nodes["n3"].start()
-    await cluster.wait_connected()
-    assert "upgrade n3 first" in await run(cluster, "ring stage copies 2", code=1)
     assert "nothing is staged" in await run(cluster, "ring plan")

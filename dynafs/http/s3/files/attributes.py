@@ -34,7 +34,7 @@ class AttributeOperations:
         version = self._services.gateway.unlock(version, call.customer_key)
         checksum = {element_of(field): value for field, value in checksums_of(version).items()}
         found: dict[str, Content] = {
-            "ETag": shown_etag(self._services, version).strip('"'),
+            "ETag": shown_etag(version).strip('"'),
             "Checksum": checksum or None,
             "ObjectParts": _parts(call, version),
             "StorageClass": "STANDARD",

@@ -13,13 +13,6 @@ from dynafs.http.connections.pace import Pace
 from dynafs.http.s3.call import S3Call
 from dynafs.http.s3.checksums import new_checksum
 from dynafs.services import Services
-from dynafs.wire import features
-
-
-def may_checksum_parts(services: Services) -> bool:
-    """Return whether copied parts may have checksums: no member is known to be too old for them."""
-    # Older nodes refuse to complete an upload if a part has a checksum that the client does not list.
-    return services.cluster.all_support(features.PART_CHECKSUMS, unknown="new")
 
 
 async def copied_checksum(

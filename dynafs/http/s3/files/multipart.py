@@ -34,7 +34,7 @@ from dynafs.http.s3.early_response import report_early
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.etags import marked_etag, shown_etag, stored_etag
 from dynafs.http.s3.exact_attributes import attributes_in_body
-from dynafs.http.s3.files.copy_checksums import copied_checksum, may_checksum_parts
+from dynafs.http.s3.files.copy_checksums import copied_checksum
 from dynafs.http.s3.files.parts import described
 from dynafs.http.s3.listing import ListingQuery
 from dynafs.http.s3.permissions import CHECKED_ELSEWHERE
@@ -114,7 +114,7 @@ class MultipartOperations:
             upload_id, number, session, info, body.pieces(), call.access.permit.recheck, call.customer_key
         )
         encrypted = self._encrypted(session.envelope, call.customer_key)
-        return web.Response(headers={"ETag": shown_etag(self._services, version), **checksum, **encrypted})
+        return web.Response(headers={"ETag": shown_etag(version), **checksum, **encrypted})
 
     async def copy_part(self, call: S3Call) -> web.StreamResponse:
         """Make a part of a range of another file; between plain files, whole chunks do not move."""
@@ -125,7 +125,7 @@ class MultipartOperations:
             version = await services.gateway.newest(source.name, source.version_id)
         await check_source(call, source, version)
         chosen = _copied_range(call.headers.get("X-Amz-Copy-Source-Range"), version.size_bytes)
-        algorithm = session.checksum_algorithm if may_checksum_parts(services) else ""
+        algorithm = session.checksum_algorithm
         checksum = await copied_checksum(call, services, source, version, chosen, algorithm) if algorithm else {}
         part = await self._uploads.copy_part(
             upload_id,
@@ -145,7 +145,7 @@ class MultipartOperations:
             "CopyPartResult",
             {
                 "LastModified": iso_time(part.stamp.wall_ms),
-                "ETag": shown_etag(services, part),
+                "ETag": shown_etag(part),
                 **checksum_elements(checksum),
             },
             headers={**fields, **encrypted},
@@ -179,7 +179,7 @@ class MultipartOperations:
                 "Location": location_of(call.request, call.parsed, name.path),
                 "Bucket": name.bucket,
                 "Key": name.path,
-                "ETag": marked_etag(services, done.etag, is_md5=session.has_md5_etags),
+                "ETag": marked_etag(done.etag, is_md5=session.has_md5_etags),
                 **checksum_elements(metadata),
             },
             headers={**new_version_field(done.version_id), **encrypted},
@@ -240,7 +240,7 @@ class MultipartOperations:
                         "PartNumber": number,
                         "LastModified": iso_time(part.stamp.wall_ms),
                         "Size": part.size_bytes,
-                        "ETag": shown_etag(self._services, part),
+                        "ETag": shown_etag(part),
                         **checksum_elements(part.metadata),
                     }
                     for number, part in shown

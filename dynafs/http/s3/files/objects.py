@@ -116,7 +116,7 @@ class ObjectOperations:
         encrypted = self._of_plain_files
         if version.envelope is not None:
             version, encrypted = self._unlocked(version, put.customer_key)
-        return {"ETag": shown_etag(services, version), **checksums_of(version), **encrypted, **fields}
+        return {"ETag": shown_etag(version), **checksums_of(version), **encrypted, **fields}
 
     def _unlocked(self, version: Version, customer_key: bytes | None) -> tuple[Version, Mapping[str, str]]:
         """Check the key of a request; return the version with readable checksums, and the headers of its encryption."""
@@ -165,7 +165,7 @@ class ObjectOperations:
     def _fields(self, version: Version, sender: authentication.Signer, query: Mapping[str, str]) -> dict[str, str]:
         fields = {
             "Content-Type": version.content_type,
-            "ETag": shown_etag(self._services, version),
+            "ETag": shown_etag(version),
             "Last-Modified": http_date(min(version.modified_ms // 1000, int(time.time()))),
             "Accept-Ranges": "bytes",
             **version.fields_in(S3_HEADER_FIELDS),
@@ -226,7 +226,7 @@ class ObjectOperations:
             "CopyObjectResult",
             {
                 "LastModified": iso_time(version.modified_ms),
-                "ETag": shown_etag(services, version),
+                "ETag": shown_etag(version),
                 **checksum_elements(version.metadata),
             },
             headers={**fields, **encrypted},
