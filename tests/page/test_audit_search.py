@@ -1,4 +1,4 @@
-"""The search of the audit logs in Activity."""
+"""The search of the audit logs, and their latest entries, in Activity."""
 
 from urllib.parse import quote
 
@@ -28,6 +28,10 @@ async def test_the_search_shows_who_deleted_an_object_and_what_it_cannot_know(op
     await search("audited/dir/<img*", "delete")
     await expect(rows.get_by_role("cell")).to_contain_text(["token", "127.0.0.1", "DeleteObjects", shown(NAME)])
     await expect(section.locator("img")).to_have_count(0)
+    await page.set_viewport_size({"width": 390, "height": 900})
+    await rows.evaluate("one => one.scrollIntoView({block: 'center', inline: 'start'})")
+    for text in ("DeleteObjects", "audited/dir/"):
+        await expect(rows.locator("td", has_text=text)).to_be_in_viewport(ratio=0.99)
     await expect(section).to_contain_text("the logs reach back to")
     await search("audited/dir/", "")
     await expect(rows).to_have_count(50)
@@ -36,3 +40,26 @@ async def test_the_search_shows_who_deleted_an_object_and_what_it_cannot_know(op
     await search("audited/dir/1", "read")
     await expect(section.get_by_role("status")).to_have_text("No match, but the search is incomplete:")
     await expect(section).to_contain_text("set audit.reads = true")
+
+
+async def test_latest_changes_name_the_keys_that_can_be_listed(open_page, expect):
+    page = await open_page("/healthz", expected=("status of 403",))
+    made = await api(page, "POST", "keys", {"name": "<img src=x>", "grants": {"named": ["read", "write"]}})
+    key = made["key"]["id"]
+    await api(page, "PUT", "buckets/named", {})
+    await page.request.put("/v1/files/named/a", data="a", headers={"Authorization": f"Bearer {key}.{made['secret']}"})
+    await api(page, "POST", f"keys/{key}/deny", {"bucket": "named", "rights": ["write"]})
+    changes = page.locator(".changes-section")
+
+    async def expect_key_as(name):
+        await page.goto("/ui/activity")
+        await expect(changes).to_contain_text(f"{name} stored named/a")
+        await expect(changes).to_contain_text(f"changed the key {name}")
+
+    await expect_key_as("<img src=x>")
+    await expect(changes.locator("img")).to_have_count(0)
+    await page.route("**/v1/keys", lambda route: route.fulfill(status=403))
+    await expect_key_as(key)
+    await page.unroute("**/v1/keys")
+    await api(page, "DELETE", f"keys/{key}")
+    await expect_key_as(key)

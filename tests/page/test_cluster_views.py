@@ -157,8 +157,15 @@ async def test_buttons_for_changes_have_an_outline(open_page: OpenPage, expect: 
 async def test_background_work_of_a_node_is_paused(open_page: OpenPage, expect: Any) -> None:
     """The order goes to the node that the page shows, not to the one that serves it."""
     page = await open_page("/ui/nodes/n2")
+    show_idle = page.get_by_role("checkbox", name="idle jobs")
+    await expect(show_idle).not_to_be_checked()
+    await expect(page.get_by_role("button", name="Pause refill")).to_have_count(0)
+    await show_idle.check()
+    await expect(page.get_by_role("button", name="Pause refill")).to_be_visible()
     await page.get_by_role("button", name="Pause scrub").click()
+    await show_idle.uncheck()
     await expect(page.get_by_role("listitem").filter(has_text="scrub")).to_contain_text("Paused")
+    await show_idle.check()
     jobs = await (await page.request.get("/v1/jobs")).json()
     assert not {one["name"]: one["is_paused"] for one in jobs["jobs"]}["scrub"]
     await page.get_by_role("button", name="Resume scrub").click()
@@ -172,6 +179,7 @@ async def test_late_response_does_not_hide_an_order(open_page: OpenPage, expect:
     page = await open_page("/healthz", is_orderly=False)
     await page.route("**/v1/events*", lambda _: None)
     await page.goto("/ui/nodes/n2")
+    await page.get_by_role("checkbox", name="idle jobs").check()
     pause, resume = (page.get_by_role("button", name=f"{action} scrub") for action in ("Pause", "Resume"))
     await expect(pause).to_be_visible()
     held: asyncio.Queue[Any] = asyncio.Queue()
@@ -210,6 +218,7 @@ async def test_repair_shows_its_progress(
 ) -> None:
     """A limit of one byte per second holds it."""
     page = await open_page("/ui/nodes/n1")
+    await page.get_by_role("checkbox", name="idle jobs").check()
     await expect(page.get_by_role("button", name="Limit anti-entropy")).to_have_text("No limit")
 
     async def order(action: str, job: str = "anti-entropy") -> None:

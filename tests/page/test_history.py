@@ -192,3 +192,17 @@ async def test_locks_are_confirmed_and_shown_on_a_phone(open_page, expect, store
     await confirm(page, "compliance")
     await expect(page.get_by_text("Compliance retention until")).to_be_visible()
     await expect(page.get_by_role("button", name="Remove for good")).to_have_count(0)
+
+
+async def test_breadcrumb_stays_readable_beside_the_buttons_of_history(open_page, expect, store):
+    page = await open_page("/healthz")
+    await make_versioned(page, "backups")
+    await store(page, "backups/daily/2026/december/a", "a")
+    await page.goto("/ui/files/backups/daily/2026/december/")
+    await expect(page.get_by_role("button", name="Point in time")).to_be_visible()
+    steps = page.get_by_role("navigation", name="Folders above").get_by_role("link")
+    for width in (1280, 390):
+        await page.set_viewport_size({"width": width, "height": 720})
+        whole = await steps.evaluate_all("all => all.filter((a) => a.scrollWidth <= a.clientWidth).map((a) => a.text)")
+        assert whole == ["Objects", "backups", "daily", "2026", "december"]
+        await expect(steps.last).to_be_in_viewport(ratio=0.99)

@@ -46,5 +46,8 @@ async def test_incomplete_upload_is_in_the_bar_and_can_be_limited_and_freed(open
 
     await page.request.delete(upload, headers=CONSOLE)
     await page.goto("/ui/cluster")
+    await expect(page.get_by_role("heading", name=re.compile("Space|Capacity"))).to_have_text(["Space"])
+    await expect(page.locator(".space")).to_contain_text(re.compile("Room for about.*The data directories take"))
+    await expect(page.get_by_text("Reclaimable")).to_have_count(0)
     await page.get_by_role("button", name="Reclaim now").click()
     await expect(page.locator(".notes")).to_contain_text(re.compile(r"Freed [\d.]+ .iB"))

@@ -30,6 +30,9 @@ async def test_requests_of_other_nodes_are_shown_as_text_filtered_and_ranked(ope
     await read_and_try_to_delete()
     await expect(rows.locator("summary")).to_have_text([f"traced/{SHOWN}"] * 2)
     await expect(rows.first.locator("td")).to_contain_text(["n2", "<b>app</b>", "127.0.0.1", "DeleteObject", "403"])
+    await page.set_viewport_size({"width": 390, "height": 900})
+    for text in ("DeleteObject", "traced/", "403"):
+        await expect(rows.first.locator("td", has_text=text).first).to_be_in_viewport(ratio=0.99)
 
     await page.get_by_role("link", name="Top", exact=True).click()
     await read_and_try_to_delete()

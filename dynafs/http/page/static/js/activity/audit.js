@@ -55,7 +55,7 @@ function showResults(results, query, signal) {
   const notes = h("ul", { class: "soft" });
   const rows = h("tbody");
   const head = h("thead", {}, h("tr", {}, HEADINGS.map((text) => h("th", { scope: "col" }, text))));
-  const table = h("div", { class: "audit-table", tabindex: "0", hidden: true }, h("table", {}, head, rows));
+  const table = h("div", { class: "audit-table", tabindex: "0", hidden: true }, h("table", { class: "stacked" }, head, rows));
   const more = h("button", { onclick: load }, "Search further");
   /** @type {Set<string>} */
   const warnings = new Set();
@@ -111,8 +111,8 @@ function row({ node, operation, effects, entry }) {
     h("td", {}, h("time", { title: entry.time }, new Date(entry.time).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "medium" }))),
     h("td", { class: "names" }, entry.key || (entry.claimed_key ? `${entry.claimed_key} (unproven)` : "none"), softLines(names)),
     h("td", {}, entry.address),
-    h("td", { class: "names" }, operation),
-    h("td", { class: "names" }, effects.slice(0, EFFECTS_SHOWN).map(line), rest.length > 0 && h("details", {}, h("summary", {}, `${count(rest.length)} more`), rest.map(line)), softLines(remarks)),
+    h("td", { class: "names lead" }, operation),
+    h("td", { class: "names subject" }, effects.slice(0, EFFECTS_SHOWN).map(line), rest.length > 0 && h("details", {}, h("summary", {}, `${count(rest.length)} more`), rest.map(line)), softLines(remarks)),
     h("td", {}, node),
   );
 }

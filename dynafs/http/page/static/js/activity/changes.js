@@ -1,5 +1,6 @@
 /** The latest entries of the audit log, in words: who did what, and what was refused. */
 
+import { call } from "../api.js";
 import { h, redraw } from "../element.js";
 import { ago, count, counted, moment } from "../format.js";
 
@@ -55,10 +56,16 @@ function copyInWords(copy) {
   return from === to ? `changed the metadata of ${from}` : `${copy.is_move ? "moved" : "copied"} ${from} to ${to}`;
 }
 
-/** @param {HTMLElement} section @param {Entry[]} entries the newest first */
-export function showChanges(section, entries) {
+/** @param {AbortSignal} signal @returns {Promise<Map<string, string>>} the names of the keys by id, none if they cannot be listed */
+export async function keyNames(signal) {
+  const { keys } = await call("GET", "/v1/keys", { signal }).catch(() => ({ keys: [] }));
+  return new Map(keys.map((/** @type {{id: string, name: string}} */ { id, name }) => [id, name]));
+}
+
+/** @param {HTMLElement} section @param {Entry[]} entries the newest first @param {Map<string, string>} names of keys */
+export function showChanges(section, entries, names) {
   section.hidden = !entries.length;
-  const rows = grouped(entries).map(row);
+  const rows = grouped(entries, names).map((one) => row(one, names));
   const rest = rows.length - SHOWN;
   redraw(
     section,
@@ -70,28 +77,28 @@ export function showChanges(section, entries) {
 
 /** @typedef {{entry: Entry, who: string, what: string, outcome: string, times: number}} Row */
 
-/** Join entries that say the same, one after the other. @param {Entry[]} entries @returns {Row[]} */
-function grouped(entries) {
+/** Join entries that say the same, one after the other. @param {Entry[]} entries @param {Map<string, string>} names @returns {Row[]} */
+function grouped(entries, names) {
   /** @type {Row[]} */
   const rows = [];
   for (const entry of entries) {
     const last = rows.at(-1);
     const times = 1 + (entry.suppressed ?? 0);
-    const next = { entry, who: whoDid(entry), what: inWords(entry), outcome: outcomeOf(entry), times };
+    const next = { entry, who: whoDid(entry), what: inWords(entry, names), outcome: outcomeOf(entry), times };
     if (last && last.who === next.who && last.what === next.what && last.outcome === next.outcome && last.entry.address === entry.address) last.times += times;
     else rows.push(next);
   }
   return rows;
 }
 
-/** @param {Row} row */
-function row({ entry, who, what, outcome, times }) {
+/** Names need not be unique, so the key's id is in a tooltip. @param {Row} row @param {Map<string, string>} names */
+function row({ entry, who, what, outcome, times }, names) {
   const time_unix_ms = Date.parse(entry.time);
   return h(
     "li",
     { "data-key": entry.request },
     h("time", { class: "soft", title: moment(time_unix_ms) }, ago(time_unix_ms)),
-    h("span", { class: "path" }, h("strong", {}, who), ` ${what}`, times > 1 && ` (${count(times)} times)`, outcome && h("span", { class: "bad" }, ` ${outcome}`)),
+    h("span", { class: "path" }, h("strong", { title: who }, names.get(who) || who), ` ${what}`, times > 1 && ` (${count(times)} times)`, outcome && h("span", { class: "bad" }, ` ${outcome}`)),
     h("span", { class: "soft address" }, entry.address),
   );
 }
@@ -107,13 +114,13 @@ function outcomeOf({ status, error }) {
   return status < 400 ? "" : `– refused: ${(error ?? String(status)).replaceAll("_", " ")}`;
 }
 
-/** @param {Entry} entry @returns {string} */
-function inWords({ method, path, details, operation, bucket, file }) {
+/** @param {Entry} entry @param {Map<string, string>} names @returns {string} */
+function inWords({ method, path, details, operation, bucket, file }, names) {
   const text = `${method} ${path}`;
   // With the bucket in its host name, the path of an S3 request is that of an object, and may look like a route.
   for (const [pattern, words] of decoded(path) === `/${file}` ? [] : ACTIONS) {
     const found = text.match(pattern);
-    if (found) return words(decoded(found[1]), details);
+    if (found) return words((path.startsWith("/v1/keys/") && names.get(decoded(found[1]))) || decoded(found[1]), details);
   }
   return operation && !operation.includes(" ") ? `${operation} ${[bucket, file].filter(Boolean).join("/")}` : text;
 }

@@ -5,9 +5,9 @@ import { health } from "../cluster/health.js";
 import { fill, h, redraw, setTitle } from "../element.js";
 import { count, size } from "../format.js";
 import { icon } from "../icons.js";
-import { follow } from "../repeat.js";
+import { follow, onceFor } from "../repeat.js";
 import { auditSearch } from "./audit.js";
-import { showChanges } from "./changes.js";
+import { keyNames, showChanges } from "./changes.js";
 import { chart } from "./chart.js";
 import { activityHead } from "./tabs.js";
 
@@ -25,6 +25,7 @@ export function showActivity({ view, session, signal }) {
   const changes = h("section", { class: "changes-section", hidden: true });
   const mayOperate = session.rights.includes("operate");
   fill(view, activityHead("", mayOperate), h("div", { class: "view-body activity", tabindex: "0" }, state, charts, mayOperate && auditSearch(signal), changes));
+  const names = onceFor();
   const draw = async () => {
     const [audit, activity, verdict] = await Promise.all([
       mayOperate && call("GET", "/v1/audit", { signal }),
@@ -32,9 +33,9 @@ export function showActivity({ view, session, signal }) {
       call("GET", "/v1/status", { signal }),
     ]);
     redraw(state, health(verdict));
-    if (audit) showChanges(changes, audit.entries);
     // A chart under the pointer stays as it is until the pointer leaves.
     if (!charts.matches(":hover") || !charts.childElementCount) fill(charts, allCharts(activity));
+    if (audit) showChanges(changes, audit.entries, await names(audit.entries[0]?.request ?? "", () => keyNames(signal)));
   };
   follow(draw, { watch: "activity" }, signal);
 }

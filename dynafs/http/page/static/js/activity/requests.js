@@ -26,7 +26,7 @@ export function requestTable() {
   let fresh = [];
   let total = 0;
   return {
-    element: h("div", { class: "scroll", tabindex: 0 }, h("table", { class: "table" }, summary, h("thead", {}, h("tr", {}, heads)), body)),
+    element: h("div", { class: "scroll", tabindex: 0 }, h("table", { class: "table stacked" }, summary, h("thead", {}, h("tr", {}, heads)), body)),
     query: {},
     loss: "the requests in between are missing",
     add({ requests = [] }) {
@@ -53,10 +53,10 @@ function row(one) {
     h("td", {}, one.node),
     h("td", { class: "trace-name", title: key }, key && !one.key && "claims ", one.key_name || key || "–"),
     h("td", {}, one.address),
-    h("td", {}, one.operation, h("span", { class: "soft" }, ` ${one.api}`)),
-    h("td", { class: "trace-name trace-subject" }, subject(one), h("div", { class: "bad" }, [one.error, one.denied_by].filter(Boolean).join(": "))),
-    h("td", { class: hasFailed ? "number bad" : "number" }, one.status || "–"),
-    [size(one.received_bytes), size(one.sent_bytes), duration].map((text) => h("td", { class: "number" }, text)),
+    h("td", { class: "lead" }, one.operation, h("span", { class: "soft" }, ` ${one.api}`)),
+    h("td", { class: "trace-name subject" }, subject(one), h("div", { class: "bad" }, [one.error, one.denied_by].filter(Boolean).join(": "))),
+    h("td", { class: hasFailed ? "lead number bad" : "lead number" }, one.status || "–"),
+    [size(one.received_bytes), size(one.sent_bytes), duration].map((text, i) => h("td", { class: "number", "data-unit": ["in", "out"][i] }, text)),
   );
 }
 

@@ -89,7 +89,7 @@ async function checkUnused(name) {
 function remove({ name, buckets, backlog, gets_status: getsStatus }) {
   const isUsed = buckets.length > 0 || backlog > 0;
   const text = isUsed ? `This discards ${counted(backlog, "waiting event")}, and all later ones from ${counted(buckets.length, "bucket")}.` : "No rule uses this target.";
-  const loss = getsStatus ? " It will no longer be told when the status of the cluster changes." : "";
+  const loss = getsStatus ? " It will no longer be notified when the status of the cluster changes." : "";
   const act = () => call("DELETE", targetUrl(name), { query: { force: String(isUsed) } });
   return confirmByTyping({ title: "Remove a target", text: text + loss, name, submit: "Remove", act });
 }

@@ -8,22 +8,22 @@ import { firstTitle, machineRows } from "./machines.js";
 /** @typedef {{fits_bytes: number | null, n: number, limited_by: string[], unknown: string[], shared: string[][], coded_fits_bytes?: number | null, coded_limited_by?: string[], reweighted_fits_bytes?: number | null, freed_fits_bytes?: number | null}} Capacity */
 
 /** @param {{nodes: NodeStatus[], capacity?: Capacity}} status nodes of an older version send no capacity */
-export function capacitySection(status) {
+export function capacityParts(status) {
   const { capacity } = status;
   const nodes = machineRows(status);
-  const titles = ["Used", "Saved", "Reclaimable", "Free"].map((text) => h("th", { scope: "col", class: "number" }, text));
+  const titles = ["Used", "Saved", "Free"].map((text) => h("th", { scope: "col", class: "number" }, text));
   const head = h("tr", {}, h("th", { scope: "col" }, firstTitle(nodes)), h("th", { scope: "col", class: "fill" }, "Disk"), titles);
   const rows = nodes.map((one) =>
-    h("tr", {}, h("th", { scope: "row" }, one.node), h("td", { class: "fill" }, fillLevel(one)), spaceFacts(one).map(([, text]) => h("td", { class: "number" }, text))),
+    h("tr", {}, h("th", { scope: "row" }, one.node), h("td", { class: "fill" }, fillLevel(one)), spaceFacts(one).slice(0, titles.length).map(([, text]) => h("td", { class: "number" }, text))),
   );
   const table = h("table", { class: "table" }, h("thead", {}, head), h("tbody", {}, rows));
-  return h("section", { class: "capacity" }, h("h2", {}, "Capacity"), capacity && summary(capacity, nodes), h("div", { class: "scroll" }, table));
+  return [capacity && summary(capacity, nodes), h("div", { class: "scroll capacity" }, table)];
 }
 
 /** @param {NodeStatus} one @returns {[string, string][]} titles and values */
 export function spaceFacts(one) {
   const known = (/** @type {number | null | undefined} */ bytes) => (one.problem || typeof bytes !== "number" ? "–" : size(bytes));
-  return [["Used", known(one.bytes)], ["Saved", known(one.saved_bytes)], ["Reclaimable", known(one.dead_bytes)], ["Free", known(one.free_bytes)]];
+  return [["Used", known(one.bytes)], ["Saved", known(one.saved_bytes)], ["Free", known(one.free_bytes)], ["Pending compaction", known(one.dead_bytes)]];
 }
 
 /** @param {{node: string, disk_bytes: number | null, free_bytes: number | null}} one */
@@ -39,7 +39,7 @@ function summary({ fits_bytes: fits, n, limited_by: limiting, unknown, shared, c
   const room = fits ? `Room for ${unknown.length ? "at most" : "about"} ${size(fits)} more` : "No room for more objects";
   const acrossRows = shared.filter((nodes) => !rows.some(({ whole }) => nodes.every((node) => whole?.nodes.includes(node))));
   const remarks = acrossRows.map((nodes) => `${nodes.join(", ")} share a file system.`);
-  if (freed) remarks.push(`About ${size(freed)} will fit once the old copies of moved data are freed.`);
+  if (freed) remarks.push(`About ${size(freed)} will fit once the old replicas of moved data are freed.`);
   if (reweighted) remarks.push(`With weights by size, about ${size(reweighted)} would fit.`);
   if (unknown.length) remarks.push(`Free space is unknown for ${unknown.join(", ")} (down, or an older version).`);
   return h(

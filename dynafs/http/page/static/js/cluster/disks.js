@@ -10,7 +10,7 @@ import { progressInWords } from "./jobs.js";
 /** @typedef {{node: string, job: string, transfer: import("./jobs.js").Transfer | null}} Work */
 
 /** A state in words, and its tone. @type {Record<string, [string, string]>} */
-const STATES = { ok: ["OK", ""], filling: ["Filling up", "attention"], full: ["Full", "bad"], refilling: ["Refilling", "attention"], failed: ["Failed", "bad"], down: ["Down", "bad"] };
+const STATES = { ok: ["OK", ""], filling: ["Filling up", "attention"], full: ["Full", "bad"], refilling: ["Resyncing", "attention"], failed: ["Failed", "bad"], down: ["Down", "bad"] };
 const REFILLS = ["refill", "fragments"];
 
 /** @param {{disks: Disk[], background: Work[]}} verdict of /v1/status @returns {HTMLElement | null} null where the table of nodes says it all */
@@ -28,7 +28,7 @@ function row(disk, background) {
   const name = disk.path || `disk of ${disk.nodes.join(", ")}`;
   const refills = background.flatMap(({ node, job, transfer }) =>
     transfer && disk.nodes.includes(node) && REFILLS.includes(job)
-      ? [h("progress", { value: transfer.progress ?? 0, max: 1, "aria-label": `Refill of ${node}` }), h("p", { class: "soft" }, `${node}: ${progressInWords(transfer)}`)]
+      ? [h("progress", { value: transfer.progress ?? 0, max: 1, "aria-label": `Resync of ${node}` }), h("p", { class: "soft" }, `${node}: ${progressInWords(transfer)}`)]
       : [],
   );
   return h(

@@ -2,22 +2,22 @@
 
 import { call } from "../api.js";
 import { h } from "../element.js";
-import { count, duration, moment, size } from "../format.js";
+import { count, counted, duration, moment, size } from "../format.js";
 import { icon } from "../icons.js";
 import { ask, noteFailure } from "../notes.js";
 
 /** What each job is for. @type {Record<string, string>} */
 const PURPOSES = {
-  refill: "Fetches everything back after the disk was lost",
-  handoff: "Sends nodes the changes that they missed while they were down",
+  refill: "Resyncs everything after the disk was lost",
+  handoff: "Hinted handoff: sends nodes the changes that they missed while they were down",
   lifecycle: "Deletes old objects by the rules of their bucket",
   recount: "Finds the old versions of objects again after a data loss",
   expiry: "Removes uploads that were never finished, and results that are no longer kept",
   "anti-entropy": "Compares replicas with other nodes, and repairs what differs",
-  "tree-rebuild": "Recomputes the checksums by which nodes compare their replicas",
-  walk: "Checks that every object's owners have it",
+  "tree-rebuild": "Recomputes the Merkle trees by which nodes compare their replicas",
+  walk: "Checks that every object is on its replica nodes",
   scrub: "Reads everything on the disk, and replaces what is damaged",
-  collection: "Finds contents that no object uses any more",
+  collection: "Garbage collection: finds contents that no object uses any more",
   compaction: "Gives the space of deleted contents back, and compresses the others",
   census: "Counts the good replicas of everything",
   losses: "Checks for missing segment files, and whether objects are still lost",
@@ -51,7 +51,13 @@ export function progressInWords(one) {
 
 /** @param {string} node @param {Job[]} jobs @param {() => Promise<void>} draw @returns {HTMLElement} */
 export function jobsSection(node, jobs, draw) {
-  return h("section", {}, h("h2", {}, "Background work"), h("ul", { class: "jobs" }, jobs.map((job) => row(node, job, draw))));
+  const showIdle = h("label", { class: "row" }, h("input", { type: "checkbox" }), `Show ${counted(jobs.filter(isIdle).length, "idle job")}`);
+  return h("section", { class: "jobs" }, h("h2", {}, "Background work"), showIdle, h("ul", {}, jobs.map((job) => row(node, job, draw))));
+}
+
+/** @param {Job} job */
+function isIdle(job) {
+  return job.state !== "busy" && !job.phase && !job.is_paused && !job.last_error && !job.overdue_s;
 }
 
 /** @param {string} node @param {Job} job @param {() => Promise<void>} draw */
@@ -68,7 +74,7 @@ function row(node, job, draw) {
   };
   return h(
     "li",
-    { "data-key": job.name },
+    { "data-key": job.name, class: isIdle(job) && "idle" },
     h("div", { class: "what" }, h("strong", {}, job.name), h("span", { class: "soft" }, PURPOSES[job.name])),
     h("div", { class: job.last_error || job.overdue_s ? "state bad" : "state" }, h("div", {}, stateInWords(job)), h("div", {}, lastRunInWords(job))),
     h(

@@ -62,7 +62,7 @@ function remedies({ node, machine, path }, hasQuorum) {
       "ul",
       { class: "remedies" },
       remedy("If its disk is intact", [`It starts by itself while ${machine} runs and the disk is mounted. The machine's log says what is missing.`]),
-      remedy("If its disk is lost", [`Mount a new one in its place, and run this on ${machine}; the other nodes refill it:`], command(`dynafs machine init-disk ${path ? shellWord(path) : "DIRECTORY"}`)),
+      remedy("If its disk is lost", [`Mount a new one in its place, and run this on ${machine}; the other nodes resync it:`], command(`dynafs machine init-disk ${path ? shellWord(path) : "DIRECTORY"}`)),
       remedy("If it will not come back", leave),
     );
   }
@@ -72,7 +72,7 @@ function remedies({ node, machine, path }, hasQuorum) {
     remedy("If its disk is intact", ["Start it again on its machine. It catches up by itself."]),
     remedy(
       "If its disk or machine is lost",
-      ["Start it on an empty disk under the same name; the other nodes refill it. A node that runs with ", code("--data"), " needs ", code("--join TOKEN"), " for that. Get the token on another node:"],
+      ["Start it on an empty disk under the same name; the other nodes resync it. A node that runs with ", code("--data"), " needs ", code("--join TOKEN"), " for that. Get the token on another node:"],
       command(`dynafs join-token --replace ${node}`),
     ),
     remedy("If it will not come back", leave),

@@ -6,7 +6,6 @@ import { ago, count, counted, duration, moment, size, survivalInWords } from "..
 import { icon } from "../icons.js";
 import { noteFailure } from "../notes.js";
 import { follow, onceFor } from "../repeat.js";
-import { capacitySection } from "./capacity.js";
 import { codeSection } from "./coding.js";
 import { disksSection } from "./disks.js";
 import { censusReader, health } from "./health.js";
@@ -39,7 +38,7 @@ export function showCluster({ view, signal }) {
       // During an upgrade, an older node may get this request.
       measured(spaceKey(verdict), () => call("GET", "/v1/space", { signal }).catch(() => null)),
     ]);
-    redraw(body, health(verdict), nodesSection(status, transfers), disksSection(verdict), moving(status, transfers), status.coding && codeSection(status.coding), copying(status), upkeep(status, verdict), capacitySection(status), space && spaceSection(space, reclaimButton(signal, draw)), hintsSection(hints), censusSection(census), historySection(rings));
+    redraw(body, health(verdict), nodesSection(status, transfers), disksSection(verdict), moving(status, transfers), status.coding && codeSection(status.coding), copying(status), upkeep(status, verdict), spaceSection(status, space, reclaimButton(signal, draw)), hintsSection(hints), censusSection(census), historySection(rings));
     return verdict.background.length > 0;
   };
   follow(draw, { watch: "cluster" }, signal);
@@ -95,7 +94,7 @@ export function stateInWords(one) {
   if (one.absence) return one.is_vacated ? "Out, data rebuilt" : "Out";
   if (one.problem) return "Down";
   if (one.is_draining) return "Drained";
-  if (one.is_refilling) return "Refilling";
+  if (one.is_refilling) return "Resyncing";
   if (one.whole?.down.length) return `${one.whole.down.length} of ${one.whole.nodes.length} nodes down`;
   if (one.whole && one.state === "UN") return `Up, ${counted(one.whole.nodes.length, "node")} on ${counted(one.whole.disks, "disk")}`;
   return { N: "Up", J: "Joining", L: "Leaving", M: "Up, data is moving" }[one.state[1]] ?? one.state;
@@ -115,7 +114,7 @@ function moving(status, incoming) {
       h("span", { class: "number soft" }, `${count(one.done ?? 0)} of ${counted(one.partitions, "partition")}, ${size(stored)} stored`),
     );
   });
-  const text = rows.length ? "New owners fetch their data. Objects stay readable and writable." : "All data is in place. The nodes take the new ring into use.";
+  const text = rows.length ? "The new replica nodes fetch their data. Objects stay readable and writable." : "All data is in place. The nodes take the new ring into use.";
   return h("section", {}, h("h2", {}, "Moving to the next ring"), h("p", { class: "soft" }, text), h("ul", { class: "moving" }, rows));
 }
 

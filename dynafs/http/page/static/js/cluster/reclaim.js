@@ -44,6 +44,6 @@ function report({ nodes, silent }) {
     ...Object.entries(unconfirmed).map(([node, why]) => `${node} has not confirmed: ${why}`),
     ...nodes.filter((one) => one.error).map((one) => `${one.node}: ${one.error}`),
   ];
-  const text = [`Freed ${size(freed)}`, ...(waiting ? [`${size(waiting)} of deleted data still waits`] : []), ...problems];
+  const text = [`Freed ${size(freed)}`, ...(waiting ? [`${size(waiting)} is still pending garbage collection`] : []), ...problems];
   note(text.join("; "), { lasts_ms: RESULT_LASTS_MS, isFailure: problems.length > 0 });
 }

@@ -1,7 +1,8 @@
-/** What takes the space of the data directories: a stacked bar, its parts, the buckets and the file systems. */
+/** How much more fits, and what takes the space of the data directories: a stacked bar, its parts, the buckets and the file systems. */
 
 import { h, svg } from "../element.js";
 import { count, size } from "../format.js";
+import { capacityParts } from "./capacity.js";
 import { withCode } from "./health.js";
 
 /** @typedef {{name: string, title: string, size_bytes: number, remedy: string}} Part */
@@ -21,22 +22,26 @@ export function spaceKey({ disks, space = [] }) {
   return JSON.stringify([disks.map((one) => [one.state, size(one.bytes)]), space]);
 }
 
-/** @param {Space} space @param {HTMLElement} reclaim the button */
-export function spaceSection(space, reclaim) {
+/** @param {any} status of the ring @param {Space | null} space null if it could not be measured @param {HTMLElement} reclaim the button */
+export function spaceSection(status, space, reclaim) {
+  return h("section", { class: "space" }, h("h2", {}, "Space"), capacityParts(status), space && usage(space, reclaim));
+}
+
+/** @param {Space} space @param {HTMLElement} reclaim */
+function usage(space, reclaim) {
   const unexplained = { name: "unexplained", title: "unexplained", size_bytes: space.unexplained_bytes, remedy: "" };
   const parts = [...space.parts, unexplained].filter((one) => one.size_bytes);
   const buckets = space.buckets.slice(0, BUCKETS_MAX).map((one) => sizesRow(one.bucket, [one.current_bytes, one.versions_bytes, one.uploads_bytes]));
   const disks = space.file_systems.map((one) => sizesRow(`${one.path} (${one.nodes.join(", ")})`, [one.own_bytes, one.other_bytes, one.free_bytes]));
   const more = space.buckets.length - buckets.length;
   return h(
-    "section",
-    { class: "space" },
-    h("h2", {}, "Space"),
+    "div",
+    { class: "usage" },
     h("p", {}, "The data directories take ", h("strong", {}, size(space.total_bytes)), "."),
     space.notes.map((text) => h("p", { class: "attention" }, text)),
     bar(parts),
     table("Part", ["Size"], parts.map(partRow), "What frees it"),
-    h("p", {}, reclaim),
+    h("p", { class: "row" }, reclaim),
     buckets.length > 0 && table("Bucket", ["Current", "Old versions", "Incomplete uploads"], buckets),
     more > 0 && h("p", { class: "soft" }, withCode(`And ${count(more)} more, which \`dynafs space --json\` lists.`)),
     table("File system of", ["dynafs", "Other programs", "Free"], disks),
