@@ -190,6 +190,7 @@ async def shoot_cluster(studio: Studio) -> None:
         for i in range(HINTED_FILES):
             await session.put(f"/v1/files/scratch/{i}.txt", data=b"written while n3 is away")
     await expect(page.locator(".health")).to_contain_text("changes wait for it", timeout=JOIN_MS_MAX)
+    await page.locator(".health").scroll_into_view_if_needed()
     await studio.shoot(page, "cluster")
 
 
