@@ -17,7 +17,7 @@ TITLES = {
     "deduplication": "saved by shared chunks",
     "redundancy": "redundancy",
     "compression": "saved by compression",
-    "deleted": "deleted data that waits",
+    "deleted": "pending garbage collection",
     "dead": "dead bytes in segments",
     "dead_index": "dead bytes in the index",
     "index": "index",
