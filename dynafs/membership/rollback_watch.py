@@ -26,7 +26,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.membership.disk_history import DiskHistory
 from dynafs.membership.peer_positions import PeerPositions
 from dynafs.observe.events import get_logger
-from dynafs.observe.supervision import reporting, supervised
+from dynafs.observe.supervision import cancel_and_wait, reporting, supervised
 from dynafs.ports import Clock, Store
 from dynafs.ports.progress import Doubt, Position
 from dynafs.storage.directory import GENERATION_SIZE_BYTES
@@ -179,11 +179,6 @@ class RollbackWatch:
                 self._due[peer] = None
 
     async def _report(self, peer: str, *, is_stopping: bool) -> None:
-        if not self._cluster.supports(peer, ReportPosition, unknown="new"):
-            # It remembers nothing until it is upgraded.
-            self._disk.checked_by.add(peer)
-            self._due[peer] = None
-            return
         position = self._announced or self._progress.position
         report = ReportPosition(position, is_stopping=is_stopping, generation=self.positions.own_generation)
         reply = (await self._cluster.call(peer, report)).message
@@ -211,10 +206,7 @@ class RollbackWatch:
         with suppress(StoreError):
             # Else a node that stops right after its start would leave its index marked as damaged.
             await self._disk.keep_loss()
-        tasks = [self._task, *self._reports.values()]
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_and_wait(self._task, *self._reports.values())
         with suppress(StoreError, TimeoutError):
             async with asyncio.timeout(STOP_S_MAX):
                 await self._advance()

@@ -1,13 +1,10 @@
 """Asks any node whether it would come back from a restart."""
 
-import msgspec
-
 from dynafs.admin.maintenance.draining import CANNOT_RESTART
-from dynafs.admin.survey.node_reports import check_known
 from dynafs.api.operating.nodes import RestartCheck
-from dynafs.errors import PeerOutdated
 from dynafs.membership import SelfStatus
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.reports import check_known, report_answer
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer
 from dynafs.wire.messages.operations import CheckRestart, Report, decode_report
@@ -29,10 +26,7 @@ class RestartChecks:
     async def ask(self, node: str) -> RestartCheck:
         """Return the result of a node's check. Raises NotFound, PeerError."""
         check_known(self._cluster, node)
-        try:
-            answer = await self._cluster.call(node, CheckRestart(), timeout_s=CHECK_TIMEOUT_S + self._cluster.timeout_s)
-        except PeerOutdated:
-            return RestartCheck(node, is_checked=False)
+        answer = await self._cluster.call(node, CheckRestart(), timeout_s=CHECK_TIMEOUT_S + self._cluster.timeout_s)
         return decode_report(answer.body, RestartCheck)
 
     async def _serve(self) -> Answer[Report]:
@@ -42,4 +36,4 @@ class RestartChecks:
             view = self._cluster.view
             needed = [node for node in view.nodes if node not in view.vacated or self._cluster.is_up(node)]
             found = await self._status.check_restart(needed)
-        return Answer(Report(), msgspec.msgpack.encode(found))
+        return report_answer(found)
