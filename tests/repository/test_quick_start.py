@@ -30,4 +30,4 @@ def test_quick_start_stores_files_and_reads_them_back(pytestconfig, tmp_path):
         timeout=180,
         check=False,
     )
-    assert (done.returncode, re.findall("equal$", done.stdout, re.MULTILINE)) == (0, ["equal"]), done
+    assert (done.returncode, re.findall("equal$", done.stdout, re.MULTILINE)) == (0, ["equal", "equal"]), done
