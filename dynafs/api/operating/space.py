@@ -32,7 +32,7 @@ class BucketSpace(Result, frozen=True):
 
 
 class DeletedData(Result, frozen=True):
-    """Deleted data that waits for garbage collection, with all its replicas.
+    """Data that is pending garbage collection, with all its replicas.
 
     until_unix_ms: when its wait ends, null if that is unknown. awaited: the members without which it cannot be freed.
     is_reclaiming: it is being freed ahead of that time. has_losses: objects are lost, which can stop collection.

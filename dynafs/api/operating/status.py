@@ -66,7 +66,7 @@ class ClusterStatus(Result, frozen=True):
     verdict: "healthy", the level of the worst problem, or "unknown" from a node that the others have shut out.
     summary: the health status as a sentence. problems: the worst first. next_step: empty if there is nothing to do.
     survives: what can be lost in addition to what is missing now; null while data cannot be read.
-    space: sentences about deleted data that waits, and about incomplete uploads.
+    space: sentences about pending garbage collection, and about incomplete uploads.
     releases: {node that answers: its release of dynafs}.
     waiting_rules: sentences about lifecycle rules that delete more than before, and have yet to start.
     """

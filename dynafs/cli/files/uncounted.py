@@ -37,7 +37,7 @@ async def _note_space(client: DynafsClient, bucket: str) -> None:
     sizes_bytes = {
         "old versions": sum(one.versions_bytes for one in held),
         "incomplete uploads": sum(one.uploads_bytes for one in held),
-        "deleted data that waits": 0 if bucket else space.deleted.size_bytes,
+        "data pending garbage collection": 0 if bucket else space.deleted.size_bytes,
     }
     if more := ", ".join(f"{human_size(size)} of {what}" for what, size in sizes_bytes.items() if size):
         err.warn(f"not counted: {more}; see `dynafs space`", word="note")

@@ -87,7 +87,7 @@ async def test_overwritten_data_waits_for_a_stated_time(node, client):
     for _ in range(3):
         await client.put("data", "file", os.urandom(MIB))
     await until_status(node, r"Space: 2.0 MiB of deleted data: freed in about \d+ min")
-    assert "2.0 MiB of deleted data that waits" in await said(node, "du")
+    assert "2.0 MiB of data pending garbage collection" in await said(node, "du")
 
 
 @pytest.mark.parametrize(
