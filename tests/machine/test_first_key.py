@@ -13,12 +13,12 @@ SLOW_KEYS = """
 import asyncio, os, sys
 if "serve" in sys.orig_argv:
     from dynafs.catalog.access_keys import AccessKeys
-    commit = AccessKeys._commit
-    async def later(*words, **named):
+    store = AccessKeys.store
+    async def later(*words):
         while not os.path.exists({gate!r}):
             await asyncio.sleep(0.02)
-        await commit(*words, **named)
-    AccessKeys._commit = later
+        await store(*words)
+    AccessKeys.store = later
 """
 
 

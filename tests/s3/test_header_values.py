@@ -99,9 +99,9 @@ async def test_unicode_space_does_not_pass_for_a_space_in_the_name_of_a_file(sto
 
 
 async def test_value_in_a_query_keeps_unicode_spaces_at_its_ends(store):
-    url, value = store[0], "\u3000text/plain\xa0"
-    assert (await signed("v4-query", "PUT", f"/own/k?content-type={quote(value, safe='')}").send(url)).status == 200
-    assert await taken(url, "Content-Type") == value
+    url, value = store[0], "\u3000inline\xa0"
+    assert (await signed("v4-query", "PUT", f"/own/k?content-disposition={quote(value, safe='')}").send(url)).status == 200
+    assert await taken(url, "Content-Disposition") == value
 
 
 @pytest.mark.parametrize(
