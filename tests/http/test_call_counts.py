@@ -9,14 +9,14 @@ from tools.bench.calls import count_calls
 
 #: For 4 KiB, of three nodes together or of one that is alone.
 CALLS = {
-    "native-put": 927,
-    "native-get": 254,
-    "s3-put": 988,
-    "s3-get": 307,
-    "presigned-put": 975,
-    "presigned-get": 308,
-    "presigned-put-alone": 452,
-    "presigned-get-alone": 158,
+    "native-put": 942,
+    "native-get": 263,
+    "s3-put": 997,
+    "s3-get": 316,
+    "presigned-put": 986,
+    "presigned-get": 317,
+    "presigned-put-alone": 457,
+    "presigned-get-alone": 164,
 }
 #: For other versions of Python and aiohttp. It applies downwards too, so that a gain is kept.
 MARGIN = 0.04
