@@ -83,7 +83,7 @@ def server(
             fail(f"dynafs minio server has no option --{option}", EXIT_USAGE)
     config_dir = config_dir or before.get("config_dir")
     certs_dir = certs_dir or before.get("certs_dir")
-    if certs_dir is None and config_dir is not None and (config_dir / "certs").exists():
+    if certs_dir is None and config_dir is not None and os.path.lexists(config_dir / "certs"):
         certs_dir = config_dir / "certs"
     is_json = as_json or bool(before.get("as_json")) or is_given(root, "as_json")
     try:

@@ -9,6 +9,7 @@ from dynafs.cli.nodes.own_ports import bind_error
 from dynafs.config import joined, split_address
 from dynafs.config.defaults import GOSSIP_PORT, LOOPBACK, PEER_PORT
 from dynafs.config.interfaces import EVERY_HOST
+from dynafs.config.path_checks import is_dir
 from dynafs.config.secret_files import is_exposed
 from dynafs.config.user_files import user_path
 from dynafs.ring.names import excerpt, is_address
@@ -77,7 +78,7 @@ def translate_certificate(found: Translation, chosen: Path | None) -> None:
     """Serve HTTPS if a folder has a certificate, and otherwise plain HTTP. Raises OSError."""
     source, folder = "--certs-dir" if chosen else USUAL_CERTIFICATES, (chosen or user_path(USUAL_CERTIFICATES))
     certificate, key = folder.absolute() / CERTIFICATE, folder.absolute() / KEY
-    if chosen and not (chosen.is_dir() and os.access(chosen, os.R_OK | os.X_OK)):
+    if chosen and not (is_dir(chosen) and os.access(chosen, os.R_OK | os.X_OK)):
         found.problems.add(source, f"{chosen} is no folder that this user can read; without it, S3 would be plain HTTP")
     elif os.path.lexists(certificate) != os.path.lexists(key):
         found.problems.add(source, f"{folder} needs both {CERTIFICATE} and {KEY}; without them, S3 would be plain HTTP")
