@@ -46,6 +46,15 @@ def test_no_port_is_handed_out_twice_between_two_processes(tmp_path: Path) -> No
     assert {allocator.take() for _ in range(10)} == theirs
 
 
+def test_single_ports_leave_room_for_neighbouring_ones(tmp_path: Path) -> None:
+    """A full run takes about half of all ports, and its last tests still need blocks."""
+    first = free_port(200)
+    allocator = PortAllocator(tmp_path / "claims", range(first, first + 200))
+    singles = {allocator.take() for _ in range(120)}
+    block = allocator.take(30)
+    assert singles.isdisjoint(range(block, block + 30))
+
+
 def test_ports_far_above_are_claimed_with_the_first() -> None:
     """Neighbouring ports and offsets belong to the process that took the first port."""
     first = free_port(2, [500])

@@ -27,14 +27,16 @@ class PortAllocator:
     def __init__(self, claims: Path, ports: range = PORTS) -> None:
         self._claims = os.open(claims, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         self._ports, self._taken = ports, set[int]()
+        #: Where the next search begins. Ports taken at random would soon leave no room for neighbouring ones.
+        self._next = random.SystemRandom().randrange(len(ports))
 
     def take(self, count: int = 1, also: Sequence[int] = ()) -> int:
         """Return the first of `count` neighbouring free ports, with those at the offsets `also` above it."""
         offsets = [*range(count), *also]
         starts = self._ports[: -max(offsets) or None]
-        first = random.SystemRandom().randrange(len(starts))
-        for port in chain(starts[first:], starts[:first]):
+        for port in chain(starts[self._next :], starts[: self._next]):
             if self._claim([port + offset for offset in offsets]):
+                self._next = self._ports.index(port) + count
                 return port
         raise AssertionError(f"no {len(offsets)} free ports among {self._ports}")
 
