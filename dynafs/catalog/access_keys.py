@@ -8,7 +8,6 @@ Clients can invent any number of ids. After `UNKNOWN_MAX` unknown ids within `LI
 looks further ones up there, instead of reading a record for each.
 """
 
-import asyncio
 import hmac
 from collections.abc import Callable
 from contextlib import suppress
@@ -19,7 +18,7 @@ import msgspec
 from dynafs.access import ANONYMOUS_ID, AccessKey
 from dynafs.access.sealed_secret import NONCE_SIZE_BYTES, SecretSealer
 from dynafs.access.stored_key import decode_key, encode_key
-from dynafs.catalog.expiring_cache import EXPIRED, Cached, ExpiringCache
+from dynafs.catalog.expiring_cache import ExpiringCache
 from dynafs.catalog.listing import ListingReader
 from dynafs.catalog.policy_support import PolicySupport
 from dynafs.causality import Stamp
@@ -78,9 +77,8 @@ class AccessKeys:
         self._missing = ExpiringCache[KnownKey | None](clock)
         #: unknown ids that were read, until the time after them
         self._unknown, self._unknown_until_s = 0, 0.0
-        #: all ids of keys, None if they could not be listed
-        self._listed = Cached[frozenset[str] | None](None, EXPIRED)
-        self._listing = asyncio.Lock()
+        #: all ids of keys under the empty prefix, None if they could not be listed
+        self._listed = ExpiringCache[frozenset[str] | None](clock)
         #: {stamp of a key's version: whether it is unreadable}, so that a repeated check costs only a listing
         self._checked: dict[Stamp, bool] = {}
 
@@ -115,15 +113,16 @@ class AccessKeys:
         if self._unknown < UNKNOWN_MAX:
             self._unknown += 1
             return False
-        async with self._listing:
-            if self._clock.monotonic_s() >= self._listed.until_s:
-                expiry = self._cache.begin_read(LIFETIME_S)
-                try:
-                    ids = frozenset(await self.stamps())
-                except QuorumError:
-                    ids = None
-                self._listed = Cached(ids, expiry())
-        return self._listed.value is not None and key_id not in self._listed.value
+        listed, now_s = self._listed.get(""), self._clock.monotonic_s()
+        ids = listed.value if listed and now_s < listed.until_s else await self._listed.reads.run("", self._list_ids)
+        return ids is not None and key_id not in ids
+
+    async def _list_ids(self, prefix: str) -> frozenset[str] | None:
+        expiry, ids = self._listed.begin_read(LIFETIME_S), None
+        with suppress(QuorumError):
+            ids = frozenset(await self.stamps(prefix))
+        self._listed.keep(prefix, ids, expiry())
+        return ids
 
     async def _read(self, key_id: str) -> KnownKey | None:
         expiry, doubt = self._cache.begin_read(LIFETIME_S), None
@@ -321,7 +320,7 @@ class AccessKeys:
                 await commit(record_key, draft, condition, self._policy)
         finally:  # a write that fails may still have taken effect
             self._drop(key_id)
-            self._listed = Cached(None, EXPIRED)
+            self._listed.note_change("")
 
     async def seal_again(self) -> int:
         """Reseal keys that were sealed with an earlier cluster secret; return how many."""

@@ -84,3 +84,21 @@ async def test_changed_setting_stays_changed(cluster) -> None:
     async with delayed(settings, "read", settings.find("b")):
         await settings.change("b", "note", "2")
     assert (await settings.find("b"))["note"] == "2"
+
+
+async def test_unknown_ids_share_a_listing_while_keys_are_made(cluster, monkeypatch) -> None:
+    """Otherwise a client with a valid key waits for one listing per invented id before it."""
+    monkeypatch.setattr(access_keys, "UNKNOWN_MAX", 0)
+    keys = cluster.nodes["n1"].services.access_keys
+    await keys.store(AccessKey(id="abc"), SECRET)
+    listings, stamps = [], keys.stamps
+
+    async def overtaken(*arguments):
+        listings.append(await stamps(*arguments))
+        await keys.store(AccessKey(id=f"new-{len(listings)}"), SECRET)
+        return listings[-1]
+
+    monkeypatch.setattr(keys, "stamps", overtaken)
+    *invented, valid = await asyncio.gather(*(keys.find(f"invented-{i}") for i in range(30)), keys.find("abc"))
+    assert (any(invented), valid.secret) == (False, SECRET)
+    assert len(listings) == 1
