@@ -55,7 +55,7 @@ class OpenedKeys:
 
 
 class Keyring:
-    """Holds the unwrapped store keys, in memory only. `operations.encryption` changes them."""
+    """Holds the unwrapped store keys, in memory only. `admin.encryption` changes them."""
 
     def __init__(self, cluster: Cluster, register: RingRegister, buckets: BucketSettings, settings: Settings) -> None:
         self._cluster, self._register, self._buckets = cluster, register, buckets

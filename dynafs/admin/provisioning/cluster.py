@@ -12,7 +12,7 @@ from dynafs.ring.transition import RingState
 
 
 class ClusterSwitches(NamedTuple):
-    """What `operations` does for the commands of the same purpose."""
+    """What `admin` does for the commands of the same purpose."""
 
     encrypt_all: Callable[[], Awaitable[None]]
     set_healing: Callable[[bool], Awaitable[None]]
