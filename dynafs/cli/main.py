@@ -8,11 +8,10 @@ from typing import Annotated
 
 import typer
 
-from dynafs import __version__
 from dynafs.cli.command_table import LISTS_ALL, TableGroup
 from dynafs.cli.ending import run_command
 from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption, directory_path, shared_options
-from dynafs.cli.output import EXIT_USAGE, fail
+from dynafs.cli.output import EXIT_USAGE, fail, print_version
 
 app = typer.Typer(
     name="dynafs",
@@ -23,12 +22,6 @@ app = typer.Typer(
     context_settings={"help_option_names": ["--help", "-h"]},
     help="A replicated object store. Exit codes: 0 done, 1 not found or refused, 2 wrong usage, unreachable or unsafe.",
 )
-
-
-def _print_version(wanted: bool) -> None:
-    if wanted:
-        typer.echo(f"dynafs {__version__}")
-        raise typer.Exit
 
 
 def _print_all_commands(context: typer.Context, wanted: bool) -> None:
@@ -42,7 +35,7 @@ def _print_all_commands(context: typer.Context, wanted: bool) -> None:
 def root(
     context: typer.Context,
     _version: Annotated[
-        bool, typer.Option("--version", callback=_print_version, is_eager=True, help="Print the version.")
+        bool, typer.Option("--version", callback=print_version, is_eager=True, help="Print the version.")
     ] = False,
     _help_all: Annotated[
         bool, typer.Option("--help-all", callback=_print_all_commands, is_eager=True, help="List all commands.")

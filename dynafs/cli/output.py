@@ -7,6 +7,7 @@ from typing import NoReturn, TypeVar
 
 import typer
 
+from dynafs import __version__
 from dynafs.api.errors import CODE_OF_OTHERS
 from dynafs.api.sizes import human_size as human_size  # noqa: PLC0414  commands take it from here
 from dynafs.cli.terminal import err, print_json
@@ -45,6 +46,13 @@ def fail(message: str, code: int, details: Sequence[str] = ()) -> NoReturn:
     """Print an error to standard error, and exit."""
     complain(message, details)
     raise typer.Exit(code)
+
+
+def print_version(wanted: bool) -> None:
+    """Print the version and exit, if --version is given."""
+    if wanted:
+        typer.echo(f"dynafs {__version__}")
+        raise typer.Exit
 
 
 @contextmanager

@@ -5,6 +5,7 @@ import json
 import os
 import re
 import shutil
+import socket
 import ssl
 import subprocess
 import sys
@@ -44,6 +45,18 @@ class Server:
         async with serving(self.log, *words, event=event, **self.variables | variables) as process:
             yield
         assert process.returncode == 0
+
+    async def refusal(self, *words, **variables):
+        """Return the exit code and the output of a start that ends by itself."""
+        variables = self.variables | variables
+        process = await start_command("minio", "server", *words, stdout=PIPE, stderr=PIPE, variables=variables)
+        try:
+            text = b"".join(await asyncio.wait_for(process.communicate(), 30)).decode()
+        except TimeoutError:
+            process.terminate()
+            await process.wait()
+            pytest.fail("it has started")
+        return process.returncode, " ".join(text.split())
 
     async def statuses(self, *logins):
         return [await s3_status(self.port, login) for login in logins]
@@ -174,23 +187,58 @@ async def test_files_as_containers_get_them(server, tmp_path):
         ("{data} --certs-dir {data}", {}, "needs both public.crt and private.key"),
         ("{data} --address 9000", {}, "use HOST:PORT or :PORT"),
         ("http://minio{{1...4}}/data", {}, "dynafs join-token"),
+        ("{data}", {"MINIO_VOLUMES": "http://minio{1...4}/data"}, "dynafs join-token"),
+        ("{data}", {"MINIO_ENDPOINTS": "http://minio{1...4}/data"}, "dynafs join-token"),
         ("{data}{{1..4}}", {}, "three dots"),
         ("{data}{{1...999}}{{1...999}}", {}, "at most 99"),
         ("", {}, "name a directory"),
         ("{data}/new {data}/old", {}, "from-minio.md#copy-an-old-volume"),
+        ("{data}/new {data}/models", {}, "models/checkpoints: a node keeps its own files under this name"),
     ],
 )
 async def test_a_refused_start_says_what_to_do_and_changes_nothing(server, words, variables, advice):
-    for folder in ("index", "new/index", "old/.minio.sys"):
+    for folder in ("index", "new/index", "old/.minio.sys", "models/checkpoints/epoch-1"):
         (server.data / folder).mkdir(parents=True)
     (server.data / "public.crt").touch()
     before, words = sorted(server.data.parent.rglob("*")), words.format(data=server.data).split()
-    process = await start_command(
-        "minio", "server", *words, stdout=PIPE, stderr=PIPE, variables=server.variables | variables
-    )
-    text = b"".join(await asyncio.wait_for(process.communicate(), 60)).decode()
-    assert (process.returncode, advice in " ".join(text.split()), "hush" in text) == (2, True, False), text
+    code, text = await server.refusal(*server.addresses, *words, **variables)
+    assert (code, advice in text, "hush" in text) == (2, True, False), text
     assert sorted(server.data.parent.rglob("*")) == before
+
+
+@pytest.mark.parametrize("drives", ["a", "a{1...2}"])
+async def test_a_start_that_serve_refuses_is_a_failure(server, drives):
+    code, text = await server.refusal(server.data / drives, *server.addresses, MINIO_SERVER_URL="s3.test")
+    assert (code, "s3.public_url" in text) == (2, True), text
+
+
+@pytest.mark.parametrize("option", ["--address", "--console-address"])
+async def test_a_taken_port_names_its_option_and_keeps_the_folders(server, option):
+    (server.data / "checkpoints").mkdir(parents=True)
+    with socket.create_server(("127.0.0.1", server.port if option == "--address" else server.console)):
+        code, text = await server.refusal(server.data, *server.addresses)
+    assert (code, f"choose another with {option}" in text, "--port-offset" in text) == (2, True, False), text
+    assert os.listdir(server.data) == ["checkpoints"]
+
+
+async def test_usual_certificates_that_cannot_be_read_do_not_mean_plain_http(server, tmp_path):
+    (tmp_path / ".minio").mkdir()
+    (tmp_path / ".minio/certs").symlink_to(tmp_path / "unmounted")
+    code, text = await server.refusal(server.data, *server.addresses)
+    assert (code, "S3 would be plain HTTP" in text) == (2, True), text
+
+
+async def test_minio_volumes_overrides_the_directory_of_the_command(server, tmp_path):
+    """The image's default command names /data, which a container loses unless a volume is mounted there."""
+    async with server.running(drives=tmp_path / "default", MINIO_VOLUMES=str(server.data)):
+        assert ((server.data / "dynafs.json").exists(), (tmp_path / "default").exists()) == (True, False)
+    assert "ignored: DIR: MINIO_VOLUMES overrides it" in server.log.read_text()
+
+
+@pytest.mark.parametrize("value", ["off", "False"])
+async def test_without_the_browser_the_console_is_on_loopback(server, value):
+    async with server.running(f"--console-address=127.0.0.2:{server.console}", MINIO_BROWSER=value):
+        assert json.loads(await server.command("credentials", "--json"))["DYNAFS_URL"].startswith("http://127.0.0.1:")
 
 
 async def test_server_without_minio_only_names_it():

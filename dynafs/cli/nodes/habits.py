@@ -10,12 +10,12 @@ from dynafs.errors import DynafsError
 from dynafs.files.name import check_bucket
 from dynafs.storage.directory import is_ours
 
+#: MinIO's user and password: the present names, and the older ones.
+PAIRS = (("MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD"), ("MINIO_ACCESS_KEY", "MINIO_SECRET_KEY"))
 #: {variable of MinIO: ours}. The credentials also have a form with _FILE.
 REPLACEMENTS = {
-    "MINIO_ROOT_USER": ID_VARIABLE,
-    "MINIO_ROOT_PASSWORD": SECRET_VARIABLE,
-    "MINIO_ACCESS_KEY": ID_VARIABLE,
-    "MINIO_SECRET_KEY": SECRET_VARIABLE,
+    **{user: ID_VARIABLE for user, _ in PAIRS},
+    **{password: SECRET_VARIABLE for _, password in PAIRS},
     "MINIO_DEFAULT_BUCKETS": BUCKETS_VARIABLE,
     "MINIO_DOMAIN": "DYNAFS_S3_DOMAINS",
     "MINIO_SERVER_URL": "DYNAFS_S3_PUBLIC_URL",

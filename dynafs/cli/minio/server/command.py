@@ -9,7 +9,7 @@ import typer
 
 from dynafs import __version__
 from dynafs.cli.options import directory_path, is_given
-from dynafs.cli.output import EXIT_USAGE, fail
+from dynafs.cli.output import EXIT_USAGE, fail, print_version
 from dynafs.cli.terminal import err
 from dynafs.errors import ConfigError, DynafsError
 from dynafs.system import loading_modules
@@ -33,12 +33,6 @@ IdleOption = Annotated[bool, typer.Option("--quiet", "--anonymous", "--compat", 
 _REPLACED = ("DYNAFS_DATA", "DYNAFS_LISTEN")
 
 
-def _print_version(wanted: bool) -> None:
-    if wanted:
-        typer.echo(f"dynafs {__version__}")
-        raise typer.Exit
-
-
 @minio_app.callback()
 def minio(
     certs_dir: CertificatesOption = None,
@@ -46,7 +40,7 @@ def minio(
     as_json: JsonLogOption = False,
     idle: IdleOption = False,
     _version: Annotated[
-        bool, typer.Option("--version", "-v", callback=_print_version, is_eager=True, help="Print the version.")
+        bool, typer.Option("--version", "-v", callback=print_version, is_eager=True, help="Print the version.")
     ] = False,
 ) -> None:
     """Accept MinIO's global options before its command, too."""
@@ -106,4 +100,4 @@ def server(
     os.environ.update(found.variables)
     # A node restarts itself, and checks an upgrade, with these arguments and this environment.
     sys.argv[1:] = ["serve", *(f"--data={path}" for path in directories)]
-    root.command.main(sys.argv[1:], standalone_mode=False)
+    raise typer.Exit(root.command.main(sys.argv[1:], standalone_mode=False) or 0)

@@ -5,12 +5,11 @@ from pathlib import Path
 
 from dynafs.access import check_key_id, check_secret
 from dynafs.cli.minio.server.translation import Translation
-from dynafs.cli.nodes.provisioning import ALWAYS, ID_VARIABLE, MODE_VARIABLE, SECRET_VARIABLE
+from dynafs.cli.nodes.habits import PAIRS, REPLACEMENTS
+from dynafs.cli.nodes.provisioning import ALWAYS, MODE_VARIABLE
 from dynafs.config.secret_files import read_secret
 from dynafs.errors import RequestInvalid
 
-#: The present names, and the older ones.
-PAIRS = (("MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD"), ("MINIO_ACCESS_KEY", "MINIO_SECRET_KEY"))
 #: Where Docker mounts secrets. A _FILE variable may give just a name in it.
 SECRETS = Path("/run/secrets")
 #: MinIO's image sets these, and MinIO ignores them without their files. Exports of a container list them.
@@ -41,7 +40,7 @@ def translate_credentials(found: Translation) -> None:
     if not given:
         return
     user, password = given[0]
-    for name, variable, check in ((user, ID_VARIABLE, check_key_id), (password, SECRET_VARIABLE, check_secret)):
+    for name, check in ((user, check_key_id), (password, check_secret)):
         source, value = _value_of(found, name)
         if not value:
             found.problems.add(source, f"is missing; set both {user} and {password}, or neither")
@@ -49,8 +48,8 @@ def translate_credentials(found: Translation) -> None:
             check(value)
         except RequestInvalid as error:
             found.problems.add(source, error.message.partition(": ")[2])
-        found.set(source, variable, value, is_secret=True)
-        found.variables[f"{variable}_FILE"] = ""
+        found.set(source, REPLACEMENTS[name], value, is_secret=True)
+        found.variables[f"{REPLACEMENTS[name]}_FILE"] = ""
     for name in (name + form for pair in given[1:] for name in pair for form in ("", "_FILE")):
         if found.take(name):
             found.ignore(name, f"{user} and {password} override it")

@@ -26,9 +26,11 @@ _RANGE = re.compile(r"\{([0-9]{1,6})\.\.\.([0-9]{1,6})\}")
 
 
 def directories_of(found: Translation, arguments: Sequence[str]) -> list[Path]:
-    """Return the directories in the arguments, or else in MINIO_VOLUMES."""
-    source, volumes = found.choose("DIR", " ".join(arguments), "MINIO_VOLUMES")
-    words = arguments or volumes.split()
+    """Return the directories. Unlike other variables, MinIO's for them override the command line."""
+    source = next((name for name in ("MINIO_ARGS", "MINIO_VOLUMES", "MINIO_ENDPOINTS") if name in found.left), "DIR")
+    if source != "DIR" and arguments:
+        found.ignore("DIR", f"{source} overrides it")
+    words = found.take(source).split() or arguments
     if not (words and all(words)):
         found.problems.add("DIR", "name a directory for the data, as in: dynafs minio server /data")
         return []
@@ -68,9 +70,6 @@ def _contents_of(directories: Sequence[Path]) -> dict[Path, _Contents]:
     for data in directories:
         with suppress(StoreRefused, OSError):
             found[data] = calls.run(data, partial(_look_into, data))
-    for contents in found.values():
-        if contents.refusal is not None:
-            raise contents.refusal
     return found
 
 
@@ -94,13 +93,17 @@ def translate_buckets(found: Translation, directories: Sequence[Path]) -> list[P
         if policy not in ("", "none"):
             found.ignore(f"the policy in {excerpt(entry)}", "the bucket is private; `mc anonymous set` opens it")
     for data, contents in _contents_of(directories).items():
+        if contents.refusal is not None:
+            raise contents.refusal
         for name, is_empty in contents.folders.items():
             if is_empty and (contents.is_new or not is_ours(name)):
                 sources[name] = "empty folders"
                 in_the_way += [data / name] if is_ours(name) else []
             elif not is_ours(name):
                 found.ignore(f"the folder {data / name}", "its files are no objects; `dynafs put -r` uploads them")
+            elif contents.is_new:
+                found.problems.add(str(data / name), "a node keeps its own files under this name; move yours away")
     if sources:
-        buckets = dict.fromkeys([*found.own(BUCKETS_VARIABLE).replace(",", " ").split(), *sources])
+        buckets = filter(None, [found.own(BUCKETS_VARIABLE), *sources])
         found.set(" and ".join(dict.fromkeys(sources.values())), BUCKETS_VARIABLE, ",".join(buckets))
     return in_the_way

@@ -5,6 +5,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from dynafs.cli.minio.server.translation import Translation
+from dynafs.cli.minio.server.variables import OFF
+from dynafs.cli.nodes.habits import REPLACEMENTS
 from dynafs.cli.nodes.own_ports import bind_error
 from dynafs.config import joined, split_address
 from dynafs.config.defaults import GOSSIP_PORT, LOOPBACK, PEER_PORT
@@ -45,9 +47,12 @@ def translate_addresses(found: Translation, address: str, console: str, node_cou
     if not found.own(_HTTP):
         consoles = [MINIO_PORT + 1] * is_usual + [block + CONSOLE_IN_BLOCK for block in blocks]
         found.default(_HTTP, _first_free(host, consoles, range(node_count + (node_count > 1))))
-    if found.take("MINIO_BROWSER").lower() == "off" and is_address(found.own(_HTTP)):
+    if found.take("MINIO_BROWSER").lower() in OFF and is_address(found.own(_HTTP)):
         # The commands need this port, too.
         found.set("MINIO_BROWSER", _HTTP, joined(LOOPBACK, split_address(found.own(_HTTP))[1]))
+    for option, chosen in (("--address", found.own(_S3)), ("--console-address", found.own(_HTTP))):
+        if is_address(chosen) and (error := bind_error(chosen)):
+            found.problems.add(chosen, f"cannot listen there ({error.strerror}); choose another with {option}")
     if not found.own(_PEERS):
         offsets = [number + above for number in range(node_count) for above in (0, GOSSIP_PORT - PEER_PORT)]
         found.variables[_PEERS] = _first_free(LOOPBACK, [PEER_PORT] * is_usual + blocks, offsets)
@@ -63,13 +68,10 @@ def translate_names(found: Translation) -> None:
     """Set the host names of S3, and the pages that may use it."""
     if domains := found.take("MINIO_DOMAIN").replace(",", " ").split():
         hosts = (split_address(one)[0] if is_address(one) else one for one in domains)
-        found.set("MINIO_DOMAIN", "DYNAFS_S3_DOMAINS", ",".join(dict.fromkeys(hosts)))
-    for name, variable in (
-        ("MINIO_SERVER_URL", "DYNAFS_S3_PUBLIC_URL"),
-        ("MINIO_API_CORS_ALLOW_ORIGIN", "DYNAFS_S3_ALLOWED_ORIGINS"),
-    ):
+        found.set("MINIO_DOMAIN", REPLACEMENTS["MINIO_DOMAIN"], ",".join(dict.fromkeys(hosts)))
+    for name in ("MINIO_SERVER_URL", "MINIO_API_CORS_ALLOW_ORIGIN"):
         if value := found.take(name):
-            found.set(name, variable, value)
+            found.set(name, REPLACEMENTS[name], value)
     found.default("DYNAFS_S3_ALLOWED_ORIGINS", "*")
     found.default("DYNAFS_S3_LOCALHOST_BUCKETS", "false")
 
@@ -78,8 +80,9 @@ def translate_certificate(found: Translation, chosen: Path | None) -> None:
     """Serve HTTPS if a folder has a certificate, and otherwise plain HTTP. Raises OSError."""
     source, folder = "--certs-dir" if chosen else USUAL_CERTIFICATES, (chosen or user_path(USUAL_CERTIFICATES))
     certificate, key = folder.absolute() / CERTIFICATE, folder.absolute() / KEY
-    if chosen and not (is_dir(chosen) and os.access(chosen, os.R_OK | os.X_OK)):
-        found.problems.add(source, f"{chosen} is no folder that this user can read; without it, S3 would be plain HTTP")
+    is_readable = os.access(folder, os.R_OK | os.X_OK) and is_dir(folder)
+    if (chosen or os.path.lexists(folder)) and not is_readable:
+        found.problems.add(source, f"{folder} is no folder that this user can read; without it, S3 would be plain HTTP")
     elif os.path.lexists(certificate) != os.path.lexists(key):
         found.problems.add(source, f"{folder} needs both {CERTIFICATE} and {KEY}; without them, S3 would be plain HTTP")
     elif os.path.lexists(certificate):
@@ -89,6 +92,6 @@ def translate_certificate(found: Translation, chosen: Path | None) -> None:
             found.set(f"the mode of {KEY}", "DYNAFS_HTTP_ALLOW_READABLE_KEY", "true")
     else:
         found.default("DYNAFS_HTTP_ALLOW_PLAIN", "true")
-    for further in sorted(folder.glob(f"[!.]*/{CERTIFICATE}")) if os.access(folder, os.R_OK | os.X_OK) else ():
+    for further in sorted(folder.glob(f"[!.]*/{CERTIFICATE}")) if is_readable else ():
         if further.parent.name != "CAs":
             found.ignore(str(further), f"a node has one certificate; list all names in {certificate}")

@@ -33,7 +33,7 @@ IGNORED = {
     "UPDATE": "dynafs never looks for updates",
     ".*": "dynafs has no equivalent, or the name is misspelled",
 }
-_OFF = ("off", "false", "no", "0", "disabled")
+OFF = ("off", "false", "no", "0", "disabled")
 #: Kubernetes defines these for each service whose name begins with minio.
 _OF_SERVICES = re.compile(r".*_(SERVICE_(HOST|PORT.*)|PORT|PORT_[0-9]+_(TCP|UDP).*)")
 _ASSIGNMENT = re.compile(r"""(?:export\s+)?(\w+)\s*=\s*(?:"(.*)"|'(.*)'|(.*))""")
@@ -77,5 +77,5 @@ def _first_match(table: dict[str, str], name: str) -> str:
 
 
 def _protects(name: str, value: str) -> bool:
-    is_off = value.lower() in _OFF or value == "EC:0"
+    is_off = value.lower() in OFF or value == "EC:0"
     return is_off if name == "MINIO_API_ROOT_ACCESS" else not is_off
