@@ -228,8 +228,11 @@ class CheckpointWriter:
             shutil.rmtree(folder, ignore_errors=True)
 
     def remove_all(self) -> None:
-        """Delete all checkpoints."""
-        shutil.rmtree(self._draft.parent, ignore_errors=True)
+        """Delete all checkpoints, and their folder unless a user has put files there."""
+        with suppress(OSError):
+            for folder in (self._draft, *(one.path for one in checkpoints_in(self._data))):
+                shutil.rmtree(folder, ignore_errors=True)
+            self._draft.parent.rmdir()
 
 
 def _tables(checkpoint: Checkpoint | None) -> list[Path]:

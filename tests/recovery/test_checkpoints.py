@@ -170,6 +170,17 @@ async def test_index_that_is_older_than_its_checkpoint_does_not_start(tmp_path, 
         await read_back(cluster, FILES)
 
 
+async def test_a_node_with_several_replicas_leaves_other_files_in_its_checkpoint_folder(make_cluster) -> None:
+    cluster = make_cluster()
+    await cluster.start()
+    await cluster.stop()
+    model = cluster.path / "n1/checkpoints/epoch-1.pt"
+    model.parent.mkdir(exist_ok=True)
+    model.write_bytes(b"weights")
+    await cluster.start()
+    assert model.read_bytes() == b"weights"
+
+
 def test_checkpoint_from_before_each_loss_stays_for_a_week_after_it(tmp_path) -> None:
     with (
         DataDirectory(tmp_path, "cluster", "n1", "a") as directory,
