@@ -29,6 +29,8 @@ async def test_a_managed_node_names_the_layer_that_wins(tmp_path):
         shell.url, shell.token = url, token
         text = await shell.ok("config", "show") + await shell.ok("logs")
         changed = set(re.findall(r"^(\S+) = ", await shell.ok("config", "show", "--changed"), re.MULTILINE))
+        for_programs = json.loads(await shell.ok("config", "show", "--changed", "--json"))["nodes"]["a"]
+    assert {one["name"] for one in for_programs} == {name for name, one in found.items() if one[1] != "default"}
     assert {"healing.out_after_s", "healing.hint_age_s", "healing.walk_interval_s", "node.data_dir"} <= changed
     assert not {"cluster.n", "cluster.w", "cluster.secret", "storage.cache_size_bytes"} & changed
     expected = {
