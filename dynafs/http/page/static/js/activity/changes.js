@@ -56,6 +56,11 @@ function copyInWords(copy) {
   return from === to ? `changed the metadata of ${from}` : `${copy.is_move ? "moved" : "copied"} ${from} to ${to}`;
 }
 
+/** Listing the keys costs a read for each, so it is repeated only when this text changes. @param {Entry[]} entries */
+export function keysIn(entries) {
+  return [...new Set(entries.map(({ path, request, key }) => (path.startsWith("/v1/keys") ? request : key)))].sort().join();
+}
+
 /** @param {AbortSignal} signal @returns {Promise<Map<string, string>>} the names of the keys by id, none if they cannot be listed */
 export async function keyNames(signal) {
   const { keys } = await call("GET", "/v1/keys", { signal }).catch(() => ({ keys: [] }));

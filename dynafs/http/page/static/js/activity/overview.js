@@ -7,7 +7,7 @@ import { count, size } from "../format.js";
 import { icon } from "../icons.js";
 import { follow, onceFor } from "../repeat.js";
 import { auditSearch } from "./audit.js";
-import { keyNames, showChanges } from "./changes.js";
+import { keyNames, keysIn, showChanges } from "./changes.js";
 import { chart } from "./chart.js";
 import { activityHead } from "./tabs.js";
 
@@ -35,7 +35,7 @@ export function showActivity({ view, session, signal }) {
     redraw(state, health(verdict));
     // A chart under the pointer stays as it is until the pointer leaves.
     if (!charts.matches(":hover") || !charts.childElementCount) fill(charts, allCharts(activity));
-    if (audit) showChanges(changes, audit.entries, await names(audit.entries[0]?.request ?? "", () => keyNames(signal)));
+    if (audit) showChanges(changes, audit.entries, await names(keysIn(audit.entries), () => keyNames(signal)));
   };
   follow(draw, { watch: "activity" }, signal);
 }
