@@ -62,7 +62,7 @@ class Bucket(Result, frozen=True):
     """A bucket, its consistency settings (`policy`), its quota, what it holds, and the rules that delete its objects.
 
     size_bytes: of all its objects, with all their versions, without replicas. files and size_bytes are null while no
-    owner of some objects can be reached, and for a key that may not list the whole bucket. Writes of the last moment
+    replica of some objects can be reached, and for a key that may not list the whole bucket. Writes of the last moment
     may be missing.
 
     public: what everyone may do in it without a key; null while that cannot be read. full_lifecycle: present if

@@ -68,7 +68,7 @@ class FilePage(Result, frozen=True, omit_defaults=True):
     """A page of a bucket's objects. prefixes: names folded at the delimiter. cursor: of the next page, null at the last
     one.
 
-    Only in a listing of the past: at_unix_ms: how `at` was understood. unavailable: paths whose version of that time is
+    at_unix_ms: in a listing of the past, how `at` was understood. unavailable: paths whose version of that time is
     not kept. warnings: why the history of that time may be incomplete.
     """
 
@@ -114,7 +114,7 @@ class Fragment(Result, frozen=True):
 
 
 class ChunkCopies(Result, frozen=True):
-    """One chunk of an object. copies: {owner: "present", "missing", "quarantined", or the code of an error}.
+    """One chunk of an object. copies: {node: "present", "missing", "quarantined", or the code of an error}.
     size_bytes: null from nodes of earlier releases, and in an encrypted object, whose chunks are no pieces of its
     contents. fragments: empty unless it is erasure-coded; `copies` then has their holders, each with the state of its
     worse fragment."""
@@ -129,7 +129,7 @@ class ChunkCopies(Result, frozen=True):
 class FileMetadata(Result, frozen=True):
     """A version of an object, as in FileVersion, its locks, and where its data lies.
 
-    is_inline: the contents are in the record, there are no chunks. record: {owner: "current", "stale", "missing", or
+    is_inline: the contents are in the record, there are no chunks. record: {node: "current", "stale", "missing", or
     the code of an error}. next: number of the first chunk of the next page, null at the last one. tags: null if the
     key may not see them, and from nodes of earlier releases. acl: likewise, and if the bucket ignores ACLs.
     """

@@ -169,7 +169,7 @@ class Buckets:
         if consistency == "strong" and policy.is_available:
             raise PolicyRefused(
                 "consistency",
-                "the bucket is available: fallbacks may have versions that no owner has",
+                "the bucket is available: fallbacks may have versions that no replica node has",
                 n=self._cluster.view.n,
             )
         if consistency == "available" and not policy.is_available:

@@ -41,6 +41,6 @@ class MasterKeyGivenUp(DynafsError):
 
 
 class DecryptionFailed(DynafsError):
-    """The key is permission, but a block of the object or its wrapped key was changed, moved or lost."""
+    """The key is correct, but a block of the object or its wrapped key was changed, moved or lost."""
 
     code = "decryption_failed"

@@ -73,7 +73,7 @@ class Promised(DynafsError):
 
     def __init__(self, promised: int, *, is_assumed: bool = False) -> None:
         """is_assumed: the owner knows of no such promise, but may have lost one with its disk."""
-        message = "this owner has promised a conditional write to store nothing older"
+        message = "this replica node has promised a conditional write to store nothing older"
         super().__init__(message, promised=promised, is_assumed=is_assumed)
         self.promised, self.is_assumed = promised, is_assumed
 
@@ -85,7 +85,7 @@ class NewerStored(DynafsError):
     retryable = True
 
     def __init__(self) -> None:
-        super().__init__("this owner has a newer version of the object")
+        super().__init__("this replica node has a newer version of the object")
 
 
 class Replaced(NewerStored):
@@ -141,7 +141,7 @@ class TooManyActors(DynafsError):
 
     def __init__(self, actors_max: int) -> None:
         super().__init__(
-            f"{actors_max} actors have written the object; an owner of it must coordinate this write",
+            f"{actors_max} actors have written the object; one of its replica nodes must coordinate this write",
             actors_max=actors_max,
         )
 

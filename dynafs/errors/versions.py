@@ -63,6 +63,6 @@ class ClocksDisagree(DynafsError):
 
     def __init__(self, clocks_unix_ms: dict[str, int]) -> None:
         super().__init__(
-            f"no majority of the object's owners agrees on the time; check the clocks of {', '.join(clocks_unix_ms)}",
+            f"no majority of the replica nodes agrees on the time; check the clocks of {', '.join(clocks_unix_ms)}",
             clocks_unix_ms=clocks_unix_ms,
         )

@@ -38,17 +38,17 @@ class FileFilter(NamedTuple):
 
 
 class LifecycleRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
-    """A rule for files whose paths begin with a prefix.
+    """A rule for objects whose paths begin with a prefix.
 
-    id: unique in the bucket. expire_days: days without a write after which a file is deleted. expire_on: date from
-    which on every file is deleted, also one that is written later. abort_uploads_days: days after which an upload in
-    parts is deleted if it is not complete. Days end at midnight UTC. is_filter: S3 clients see the prefix in a Filter.
+    id: unique in the bucket. expire_days: days without a write after which an object is deleted. expire_on: date from
+    which on every object is deleted, also one that is written later. abort_uploads_days: days after which an incomplete
+    multipart upload is aborted. Days end at midnight UTC. is_filter: S3 clients see the prefix in a Filter.
 
-    For versioned buckets: noncurrent_days: days after it was replaced or deleted at which a version is removed.
-    keep_noncurrent: so many of a file's newest noncurrent versions stay, however old they are. expire_markers: remove
-    a delete marker once it is all that is left of a file.
+    noncurrent_days: in a versioned bucket, days after it was replaced or deleted at which a version is removed.
+    keep_noncurrent: so many of an object's newest noncurrent versions stay, however old they are. expire_markers:
+    remove a delete marker once it is all that is left of an object.
 
-    tags: only files that have all of these. size_bytes_over: only larger files. size_bytes_under: only smaller files.
+    tags: only objects that have all of these. size_bytes_over: only larger ones. size_bytes_under: only smaller ones.
     """
 
     id: Annotated[str, Meta(min_length=1, max_length=RULE_ID_SIZE_MAX)]

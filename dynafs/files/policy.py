@@ -11,9 +11,9 @@ CHUNK_SIZE_BYTES_MIN, CHUNK_SIZE_BYTES_MAX = 64 * KIB, 16 * MIB
 
 
 class BucketPolicy(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """r, w: owners that a read or a write needs. chunk_size_bytes: a power of two from 64 KiB to 16 MiB.
+    """r, w: replica nodes that a read or a write needs. chunk_size_bytes: a power of two from 64 KiB to 16 MiB.
 
-    consistency: "available" lets fallbacks count as owners. conflict: what happens to concurrent versions.
+    consistency: "available" lets fallbacks count as replica nodes. conflict: what happens to concurrent versions.
     """
 
     r: int

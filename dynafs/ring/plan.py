@@ -102,7 +102,7 @@ class Plan:
             )
         replaced = sum(not set(old) & set(new) for old, new in zip(self.before.owners, ring.owners, strict=True))
         if replaced:
-            found.append(f"{counted(replaced, 'partition changes its', 'partitions change their')} owners all at once")
+            found.append(f"all replicas of {counted(replaced, 'partition')} move at once")
         return (*found, *(_overloaded_zones(ring) if ring.code else ()))
 
 

@@ -80,7 +80,7 @@ async def test_member_that_was_never_met_stays_in_and_status_says_so(make_cluste
     monkeypatch.setattr(TimeLimits, "delivered_s", 0.5)
     cluster = make_cluster(count=4, timeouts=QUICK, healing=CATCHING_UP | AT_ONCE)
     await cluster.start("n1", "n2", "n3")
-    await wait_for(cluster, "status", "founded without n4 and has never met it")
+    await wait_for(cluster, "status", "bootstrapped without n4 and has never met it")
     await let_limits_pass(cluster)
     assert not cluster.nodes["n1"].services.cluster.view.away
     await run(cluster, "ring out n4")
@@ -253,4 +253,4 @@ async def test_advertised_address_does_not_hide_that_a_founder_was_never_met(mak
     for name in ("n1", "n2"):
         await cluster.launch(name, node={"advertise": f"localhost:{cluster.peer_ports[name]}"})
     await until(lambda: cluster.nodes["n1"].services.cluster.view.version > 2)
-    assert "founded without n3 and has never met it" in await run(cluster, "status", code=1)
+    assert "bootstrapped without n3 and has never met it" in await run(cluster, "status", code=1)

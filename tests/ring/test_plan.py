@@ -132,7 +132,7 @@ def test_plan_warns_of_crowded_zones_and_wholesale_moves() -> None:
     crowded = make_plan(RING, [Change("zone", "n1", zone="z2"), Change("zone", "n3", zone="z2")], 2)
     assert any("two replicas in one zone" in warning for warning in crowded.warnings)
     swaps = [Change("replace", f"n{i}", by=f"m{i}") for i in range(1, 5)]
-    assert make_plan(RING, swaps, 2).warnings == (f"{PARTITIONS} partitions change their owners all at once",)
+    assert make_plan(RING, swaps, 2).warnings == (f"all replicas of {PARTITIONS} partitions move at once",)
     with pytest.raises(RingTooSmall):
         make_plan(RING, [Change("leave", "n1"), Change("leave", "n2")], 2)
 

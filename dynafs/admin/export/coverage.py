@@ -26,8 +26,8 @@ def check_coverage(sources: Sequence[Source], copies: int) -> Iterator[Entry]:
     absent = ", ".join(sorted(members - intact))
     if state is not None and (gaps := _uncovered(state, sources)):
         reason = (
-            f"{len(gaps)} of {state.ring.partition_count} partitions have no intact owner among these directories, "
-            f"so objects may be missing without being listed; add up-to-date directories of {absent or 'the owners'}"
+            f"{len(gaps)} of {state.ring.partition_count} partitions have no intact replica in these directories, "
+            f"so objects may be missing without being listed; add up-to-date directories of {absent or 'other nodes'}"
         )
         yield Entry("incomplete", reason=reason, partitions=gaps)
     elif not intact:

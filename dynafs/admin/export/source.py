@@ -108,7 +108,7 @@ class Source:
         is_alone = not self.peers if self.ring is None else self.ring.ring.n == 1
         state = msgspec.json.decode(refill, type=RefillState)
         if not state.is_complete and (state.is_lost or not is_alone):
-            self.damage = self.damage or "its node had not finished refilling"
+            self.damage = self.damage or "its node had not finished its resync"
 
     def _rows(self, family: str, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
         return takewhile(lambda row: row[0].startswith(prefix), self._index.scan(family, max(prefix, start)))

@@ -277,4 +277,4 @@ def _why_away(report: NodeReport) -> str:
         return "is down"
     if report.status.is_draining:
         return "is being drained"
-    return "is returning" if report.is_returning else "refills its disk"
+    return "is returning" if report.is_returning else "resyncs its disk"

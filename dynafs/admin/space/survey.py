@@ -123,11 +123,11 @@ class SpaceSurvey:
             why = "runs an older release" if code == PeerOutdated.code else f"does not answer ({code})"
             yield f"{node} {why}: its directories are left out, or count as other programs on a shared file system"
         if share < 1:
-            yield f"only about {share:.0%} of the objects are counted: no owner of the others could count them"
+            yield f"only about {share:.0%} of the objects are counted: no replica node could count the others"
         if counting := [node for node, one in nodes.items() if not one.is_counted]:
             yield f"deleted data, dead bytes and compression are still being counted on {', '.join(counting)}"
         if not self._cluster.view.is_stable:
-            yield "the ring is changing: what the new owners have copied shows as unexplained"
+            yield "the ring is changing: what the new replica nodes have copied shows as unexplained"
         if stray_bytes:
             size = human_size(stray_bytes)
             yield f"{size} of parts belong to uploads that have ended or cannot be read; they expire within 7 days"

@@ -34,7 +34,7 @@ def split_problem(mine: RingState, forks: Forks) -> Problem | None:
 def _side(state: RingState, nodes: Sequence[str], beside: RingState) -> str:
     text = f"{', '.join(nodes)} {'has' if len(nodes) == 1 else 'have'} version {state.version}"
     if state.unmet:
-        text += f" of a cluster that was founded without {', '.join(state.unmet)}"
+        text += f" of a cluster that was bootstrapped without {', '.join(state.unmet)}"
     if state is beside:
         return f"{text}, with the members {', '.join(state.newest.zones)}"
     changes = differences(beside.newest, state.newest)
@@ -45,7 +45,7 @@ def unmet_problem(state: RingState, nodes: Sequence[str]) -> Problem:
     """Return that these founders have never been there, and why nothing happens by itself."""
     names = ", ".join(nodes)
     text = (
-        f"the cluster was founded without {names} and has never met {'it' if len(nodes) == 1 else 'them'}, so "
+        f"the cluster was bootstrapped without {names} and has never met {'it' if len(nodes) == 1 else 'them'}, so "
         "self-healing does not apply. If you had data here before, the running nodes have started on empty disks"
     )
     action = f"check that the running nodes have their disks mounted, and start {names}"

@@ -112,7 +112,7 @@ def setting_problems(peers: PeerSettings) -> list[Problem]:
 
 
 def _outage(view: RingView, reports: Mapping[str, NodeReport]) -> Problem:
-    cause = "too few of their owners serve, or this node refills"
+    cause = "too few of their replica nodes serve, or this node is resyncing"
     if short := unreadable_partitions(view, reports):
         cause = f"{counted(short, 'partition has', 'partitions have')} too few fragments on intact nodes"
     return Problem("unavailable", f"broken: some objects cannot be read or written: {cause}")
@@ -266,7 +266,7 @@ def _node_problems(node: str, report: NodeReport, survey: Survey) -> Iterator[Pr
         # A node that catches up needs only its peers, and one that is down is a problem of its own.
         yield Problem("degraded", report.status.disk_problem, "" if report.is_refilling else report.status.disk_problem)
     elif not report.status.is_whole or report.transfer_of("refill"):
-        yield Problem("degraded", f"{node} lost its disk and is being refilled: `dynafs ring status` shows how far")
+        yield Problem("degraded", f"{node} lost its disk and is being resynced: `dynafs ring status` shows how far")
     elif report.status.coding.is_refilling:
         text = f"{node} lost its disk and is rebuilding its fragments: `dynafs ring status` shows how far"
         yield Problem("degraded", text)

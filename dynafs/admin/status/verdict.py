@@ -241,7 +241,7 @@ def _census_problem(census: Census) -> Problem:
         )
     if lost := census.files.get(0, 0) + census.chunks.get(0, 0):
         action = (
-            "run `dynafs census`, and cure any error that it shows for a node, such as store_failed; only if all "
+            "run `dynafs census`, and fix any error that it shows for a node, such as store_failed; only if all "
             f"replicas are missing or damaged, {RESTORE_LOST}"
         )
         return Problem("unavailable", f"the latest census found no good replica of {lost} objects or chunks", action)

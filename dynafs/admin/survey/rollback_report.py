@@ -26,7 +26,7 @@ def disk_problem(cluster: Cluster, disk: DiskHistory) -> str:
         )
     if disk.is_rolled_back:
         down = ", ".join(node for node in cluster.witnesses if not cluster.is_up(node))
-        return f"the disk of {me} went back in time{reason} and is being refilled" + (down and f"; start {down}")
+        return f"the disk of {me} went back in time{reason} and is being resynced" + (down and f"; start {down}")
     if disk.loss_reason and cluster.view.n == 1:
         return (
             f"the disk of {me} went back in time{reason}, and no other node has replicas: "

@@ -9,7 +9,7 @@ class NodeCopy(Result, frozen=False):  # type: ignore[misc]
     """What one node holds of an object.
 
     role: "owner" or "fallback". state: "current", "stale", "missing", "nothing" for a fallback without a replica, or
-    the code of an error. keeps_for: {owner: hints stored for it}.
+    the code of an error. keeps_for: {replica node: hints stored for it}.
     """
 
     node: str

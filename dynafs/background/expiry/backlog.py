@@ -55,5 +55,5 @@ class Backlog:
         jobs = f"dynafs jobs --node {self._node}"
         action = f"write fewer objects that expire, or add nodes; `{jobs}` shows the progress"
         if run.failed:
-            action = f"cure the error that `{jobs}` shows, then run {run_command(self._node, self._job_name)}"
+            action = f"fix the error that `{jobs}` shows, then run {run_command(self._node, self._job_name)}"
         return Problem("warning", f"the backlog of the job {self._job_name} grows: {evidence}", action)

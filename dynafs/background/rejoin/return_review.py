@@ -205,7 +205,7 @@ class ReturnReview:
             await self._take(key, others.record)
             held = stored_record(self._store.latest_record(key))
         except Promised:
-            replaced = _Objection("the other owners have replaced it", is_harmful=True)
+            replaced = _Objection("the other replica nodes have replaced it", is_harmful=True)
             await self._withdraw(key, self._store.latest_record(key), others, replaced, own.time_max)
             return
         except StoreCorrupt:
@@ -318,7 +318,7 @@ class ReturnReview:
             # Beside a lost disk, the version may be a good one, and worth the wait.
             if others.failures or StoreFull.code not in error.failures.values():
                 raise
-            return _Objection("the other owners have no room for its chunks")
+            return _Objection("the other replica nodes have no room for its chunks")
         return _Objection("its chunks were collected", is_harmful=bool(others.record.files), is_void=True)
 
     async def _bucket(self, name: str) -> Version | None:

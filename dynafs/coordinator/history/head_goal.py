@@ -74,7 +74,7 @@ class HeadGoal(Goal):
             self.refusal = error
             return None
         except TimeoutError:
-            raise Overloaded("the owners of this object's older versions are too slow") from None
+            raise Overloaded("the replica nodes of this object's older versions are too slow") from None
         except QuorumError as error:
             # The outcome of a change is that of its head, whatever became of a row.
             outcome = "unknown" if self.offered else "not_written"

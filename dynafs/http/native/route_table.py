@@ -296,8 +296,8 @@ CHUNKS = Resource(ChunkRoutes, (
 ))  # fmt: skip
 
 OWNERS = Resource(OwnerRoutes, (
-    Route("GET", "/v1/ring/owners", Action.AUTHENTICATED, OwnerRoutes.owners, "List the owners of all partitions",
-          RingOwners),
+    Route("GET", "/v1/ring/owners", Action.AUTHENTICATED, OwnerRoutes.owners,
+          "List the replica nodes of all partitions", RingOwners),
 ))  # fmt: skip
 
 INTROSPECTION = Resource(IntrospectionRoutes, (

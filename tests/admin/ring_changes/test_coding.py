@@ -172,7 +172,7 @@ async def test_node_that_rebuilds_its_fragments_does_not_count(make_cluster) -> 
     await trust_as_advised(cluster, "n3")
     await wait_for(cluster, "ring check", "n3 lost its disk and is rebuilding its fragments")
     assert b"dynafs_fragments_refilling 1" in (await request(cluster, "n3", "/metrics"))[1]
-    refusal = "too few fragments available: as few as 2, but 4 are needed; n3 refills its disk"
+    refusal = "too few fragments available: as few as 2, but 4 are needed; n3 resyncs its disk"
     assert refusal in await run(cluster, "node drain n2", code=2)
     await until(lambda: cluster.nodes["n2"].services.has_quorum(without=["n2"]))
     assert await probe_n2() == 412

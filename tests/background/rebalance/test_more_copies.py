@@ -150,7 +150,7 @@ async def replace_disk_of_founder(cluster):
     for method in ("GET", "PUT"):
         assert (await request(cluster, "n1", "/v1/files/demo/f10", method))[0] == 503
     await trust_as_advised(cluster, "n1", at="n2")
-    await wait_for(cluster, "ring check", "is being refilled")
+    await wait_for(cluster, "ring check", "is being resynced")
 
 
 async def test_member_of_an_unknown_wire_version_is_refused(make_cluster) -> None:

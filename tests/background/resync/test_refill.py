@@ -67,7 +67,7 @@ async def test_commands_show_how_far_a_limited_refill_is(make_cluster, session: 
     await wait_for(cluster, "ring status", f"n3, {progress}")
     await wait_for(cluster, "jobs", progress, at="n3")
     await cluster.wait_connected()
-    assert "n3 lost its disk and is being refilled" in await run(cluster, "ring check", code=1)
+    assert "n3 lost its disk and is being resynced" in await run(cluster, "ring check", code=1)
     assert re.search(r"refill \w+ [^%]* none", await run(cluster, "jobs --limit refill=0", at="n3"))
     await wait_for(cluster, "ring check", "all 3 nodes are up and agree")
     await run(cluster, "census")

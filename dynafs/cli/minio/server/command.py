@@ -55,7 +55,7 @@ def server(
     ] = None,
     address: Annotated[str, typer.Option("--address", metavar="[HOST]:PORT", help="Of S3. Default: :9000.")] = "",
     console: Annotated[
-        str, typer.Option("--console-address", metavar="[HOST]:PORT", help="Of the console. Default: a free port.")
+        str, typer.Option("--console-address", metavar="[HOST]:PORT", help="Default: 9001, or a free port.")
     ] = "",
     certs_dir: CertificatesOption = None,
     config_dir: ConfigOption = None,
