@@ -1,7 +1,7 @@
 """Which tests `tools/dev test` runs, in which order and on which shard. Most of it follows from their durations.
 
 A test's value is counted by what it alone covers. Every quick test runs every day. Of a slower one, the quickest case
-does, since its other cases repeat most of it. Every folder gets a few seconds for its quickest tests, so that each
+does, since its other cases repeat most of it. Every folder gets some time for its quickest tests, so that each
 package and each API is tested. A test without a record runs until it has one.
 
 A simulator run is worth the planted bugs that it finds, since it would fail if one of them got into the code. The runs
@@ -20,8 +20,8 @@ EVERYDAY_BUDGET_S, ALL_BUDGET_S = 300.0, 3660.0
 #: What a test without a record counts as.
 UNRECORDED_S = 2.0
 QUICK_S, QUICKEST_CASE_S = 0.1, 0.14
-#: Every folder gets at least this much.
-FOLDER_S = 3.0
+#: The least that a folder gets, and one within it: splitting a package must not multiply its time.
+FOLDER_S, SUBFOLDER_S = 3.0, 0.5
 #: What a simulator run may cost for each planted bug that it finds.
 FIND_S = 0.5
 #: Each case of this module is a test of its own.
@@ -85,10 +85,10 @@ def _everyday():
         keys = [(module, name) for name in recorded()[module] if name != SHARED]
         folders[module.rpartition("/")[0]] += keys
         chosen |= _worth_running(keys)
-    for keys in folders.values():
-        taken = chosen.intersection(keys)
+    for folder, keys in folders.items():
+        taken, least_s = chosen.intersection(keys), FOLDER_S if folder.count("/") < 2 else SUBFOLDER_S
         for key in sorted(_quickest_cases(keys), key=lambda key: (total_s([key]), key)):
-            if total_s(taken) >= FOLDER_S:
+            if total_s(taken) >= least_s:
                 break
             taken.add(key)
         chosen |= taken
