@@ -47,7 +47,7 @@ def test_no_port_is_handed_out_twice_between_two_processes(tmp_path: Path) -> No
 
 
 def test_single_ports_leave_room_for_neighbouring_ones(tmp_path: Path) -> None:
-    """A full run takes about half of all ports, and its last tests still need blocks."""
+    """A full run takes more than half of all ports, and its last tests still need blocks."""
     first = free_port(200)
     allocator = PortAllocator(tmp_path / "claims", range(first, first + 200))
     singles = {allocator.take() for _ in range(120)}
