@@ -34,12 +34,10 @@ def show(
     settings = [one for own in found.nodes.values() for one in own]
     if name and settings:
         settings = _named(settings, name)
-    if connection.as_json:  # programs rely on getting every node's value of a setting
-        names = {one.name for one in settings if not changed or one.source != "default"}
-        wanted = [one for one in settings if one.name in names]
-    else:
-        wanted = [one for one in settings if not changed or _is_set_by_operator(one)]
-    chosen = {owner: [one for one in own if one in wanted] for owner, own in found.nodes.items()}
+    wanted = {one.name for one in settings if not changed or one.source != "default"}
+    chosen = {owner: [one for one in own if one.name in wanted] for owner, own in found.nodes.items()}
+    if changed and not connection.as_json:  # programs rely on getting every node's value of a setting
+        chosen = {owner: list(filter(_is_set_by_operator, own)) for owner, own in chosen.items()}
     connection.show(SettingsInForce(chosen, found.silent), _print_settings)
     exit_if_incomplete(found.silent)
 
