@@ -124,8 +124,9 @@ async def test_a_refused_copy_names_the_condition_of_its_source(s3, bucket, file
         ("Modified-Since", modified),
     ):
         wanted = {f"CopySourceIf{condition.replace('-', '')}": value}
-        with pytest.raises(ClientError, match=f"X-Amz-Copy-Source-If-{condition}: "):
+        with pytest.raises(ClientError, match="PreconditionFailed") as caught:
             await s3.copy_object(Bucket=bucket, Key="copy", CopySource=file, **wanted)
+        assert f"X-Amz-Copy-Source-If-{condition}: " in caught.value.response["Error"]["Details"]
 
 
 async def test_checksums_are_verified_stored_and_copied(s3, bucket, file) -> None:

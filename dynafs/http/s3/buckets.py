@@ -112,7 +112,8 @@ class BucketOperations:
         if call.sender.region == DEFAULT_REGION:
             # As on Amazon, where only this region accepts it.
             return web.Response(headers={"Location": f"/{bucket}"})
-        raise S3Error("BucketAlreadyOwnedByYou", "Your previous request to create the named bucket succeeded.")
+        message = "Your previous request to create the named bucket succeeded and you already own it."
+        raise S3Error("BucketAlreadyOwnedByYou", message)
 
     async def _check_owner(self, call: S3Call) -> None:
         """Raise S3Error unless the caller may do everything in the bucket."""

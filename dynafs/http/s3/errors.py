@@ -147,6 +147,18 @@ _REFUSALS: Mapping[type[errors.DynafsError], tuple[int, str]] = {
     XmlRefused: (400, "MalformedXML"),
 }
 
+#: Amazon's exact messages, by which programs recognize these errors. Ours goes into the element `Details`.
+_AMAZON_MESSAGES = {
+    "BucketNotEmpty": "The bucket you tried to delete is not empty",
+    "InvalidRange": "The requested range is not satisfiable",
+    "NoSuchBucket": "The specified bucket does not exist",
+    "NoSuchKey": "The specified key does not exist.",
+    "NoSuchUpload": "The specified upload does not exist. The upload ID may be invalid, or the upload may have been "
+    "aborted or completed.",
+    "NoSuchVersion": "The specified version does not exist.",
+    "ObjectLockConfigurationNotFoundError": "Object Lock configuration does not exist for this bucket",
+    "PreconditionFailed": "At least one of the pre-conditions you specified did not hold",
+}
 #: What a client may get whose endpoint is taken for a bucket, and the bucket in its path for a part of the key.
 _OF_MISTAKEN_HOSTS = ("NoSuchBucket", "InvalidBucketName", "MethodNotAllowed", "AccessDenied")
 
@@ -198,7 +210,8 @@ def error_parts(
 ) -> tuple[int, dict[str, str], bytes]:
     """Return the status, the header fields and the body of the response for an error. path: of the request.
     host_bucket: its bucket, if the host has named it."""
-    status, code, message = refusal_of(error)
+    status, code, details = refusal_of(error)
+    message = _AMAZON_MESSAGES.get(code, details)
     # Clients compare the messages that are Amazon's, such as that of an expired link.
     if host_bucket and code in _OF_MISTAKEN_HOSTS and not isinstance(error, S3Error):
         message += (
@@ -207,6 +220,8 @@ def error_parts(
         )
     fields = {"Content-Type": "application/xml"}
     body = {"Code": code, "Message": message, "Resource": path, "RequestId": request_id}
+    if code in _AMAZON_MESSAGES:
+        body["Details"] = details
     if isinstance(error, errors.RangeNotSatisfiable):
         fields["Content-Range"] = f"bytes */{error.size_bytes}"
         body["ActualObjectSize"] = str(error.size_bytes)  # smart_open takes a file without it for an empty one
