@@ -45,7 +45,7 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--thorough", action="store_true", help="Run the simulator and the model with more seeds.")
-    parser.addoption("--everyday", action="store_true", help="Leave out slow tests, unless a path is given.")
+    parser.addoption("--everyday", action="store_true", help="Without a path, run only tests marked everyday.")
     parser.addoption("--changed", action="store_true", help="Keep the slow tests of packages that differ from main.")
     parser.addoption("--shard", type=shard_of, metavar="I/N", help="Run the I-th of N parts that take equally long.")
     parser.addoption("--record", action="store_true", help="Write the durations of the tests that run.")
@@ -104,6 +104,19 @@ def pytest_sessionstart(session: pytest.Session) -> None:
         hypothesis.core.global_force_seed = run_seed(session.config)
 
 
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Spare each worker of an everyday run the import of the modules from which it would run nothing."""
+    if not is_everyday_run(config) or not collection_path.match("test_*.py"):
+        return None
+    if is_changed(collection_path, config) or "mark.everyday" in collection_path.read_text():
+        return None
+    return True
+
+
+def is_changed(module: Path, config: pytest.Config) -> bool:
+    return str(module.relative_to(config.rootpath)).startswith(config.stash[CHANGED])
+
+
 def pytest_itemcollected(item: pytest.Item) -> None:
     if group := tiers.group_of(durations.key_of(item)):
         item.add_marker(pytest.mark.xdist_group(group))
@@ -117,7 +130,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     assert len(by_key) == len(items), "two tests have one name"
     keys = list(by_key)
     if is_everyday_run(config):
-        keys = [key for key in keys if tiers.is_everyday(key) or key[0].startswith(config.stash[CHANGED])]
+        keys = [
+            key for key, item in by_key.items() if item.get_closest_marker("everyday") or is_changed(item.path, config)
+        ]
     if shard := config.getoption("shard"):
         number, shard_count = shard
         keys = tiers.shards(keys, shard_count)[number - 1]
@@ -132,8 +147,9 @@ def pytest_collection_finish() -> None:
 
 
 def pytest_terminal_summary(terminalreporter, exitstatus: int, config: pytest.Config) -> None:
-    if config.args_source is not pytest.Config.ArgsSource.ARGS:
-        for line in tiers.exceeded_budgets():
+    if config.getoption("record") and config.args_source is not pytest.Config.ArgsSource.ARGS:
+        everyday = [tuple(one.test_key) for one in terminalreporter.getreports("passed") if "everyday" in one.keywords]
+        for line in tiers.exceeded_budgets(everyday):
             terminalreporter.write_line(line, yellow=True)
     if exitstatus == pytest.ExitCode.TESTS_FAILED:
         terminalreporter.write_line(f"to repeat this run, add --randomly-seed={run_seed(config)}")

@@ -13,6 +13,8 @@ import tests.conftest
 from tests.support.ports import PortAllocator, free_port
 from tests.support.proxy import Proxy
 
+pytestmark = pytest.mark.everyday
+
 ROOT = Path(__file__).parents[1]
 OTHER_PROCESS = """
 import sys

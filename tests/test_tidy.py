@@ -13,6 +13,8 @@ from dynafs.config import MemberSettings, Section, Settings
 from dynafs.observe.events import CATALOGUE
 from tools.lock import LOCK_FILES, header
 
+pytestmark = pytest.mark.everyday
+
 ROOT = Path(__file__).parents[1]
 PRODUCT = sorted((ROOT / "dynafs").rglob("*.py"))
 FUNCTION_LINES_MAX = 60

@@ -85,8 +85,6 @@ SLOW_CHECKS = (
 CORES = len(os.sched_getaffinity(0))
 WORKERS, EVERYDAY_WORKERS = min(2 * CORES + 1, 16), min(CORES + 1, 16)
 TESTS = ("python", "-m", "pytest", "--dist", "loadgroup", "--no-loadscope-reorder")
-#: Compiles the package and the tests once, instead of in every worker and node.
-COMPILE = (("-m", "compileall", "-q", "dynafs"), ("-m", "pytest", "--collect-only"))
 FIXES = (("ruff", "check", "--fix", "."), ("ruff", "format", "."))
 #: Checks the types that comments in the console's modules give (JSDoc).
 TYPESCRIPT = ("npx", "--yes", "--package", "typescript@7.0.2", "tsc")
@@ -101,11 +99,13 @@ def run_all(commands: tuple[tuple[str, ...], ...]) -> int:
     return 0
 
 
-def compile_code() -> None:
-    """Write bytecode, unless an earlier run has. Errors are left for the tests to report."""
-    if not any(ROOT.glob("tests/wire/__pycache__/*pytest*")):
-        for arguments in COMPILE:
-            subprocess.run([sys.executable, *arguments], cwd=ROOT, capture_output=True, check=False)
+def compile_code(*, with_all_tests: bool) -> None:
+    """Write bytecode once, instead of in every worker and node. Errors are left for the tests to report."""
+    if any(ROOT.glob("tests/wire/__pycache__/*pytest*")):
+        return
+    tier = () if with_all_tests else ("--everyday",)
+    for arguments in (("compileall", "-q", "dynafs"), ("pytest", "--collect-only", *tier)):
+        subprocess.run([sys.executable, "-m", *arguments], cwd=ROOT, capture_output=True, check=False)
 
 
 def run_tests(*arguments: str) -> int:
@@ -146,7 +146,7 @@ def main(name: str, *arguments: str) -> int:
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     with ThreadPoolExecutor() as pool:
         checks = pool.submit(run_slow_checks)
-        compile_code()
+        compile_code(with_all_tests="--all" in arguments)
         tests_code = run_tests(*arguments)
     checks_code, output = checks.result()
     print(output, end="")

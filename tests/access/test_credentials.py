@@ -11,6 +11,8 @@ from dynafs.access import Credential, SignedUrlClaims, read_credential, sign_url
 from dynafs.access.sealed_secret import SecretSealer
 from dynafs.errors import RequestInvalid
 
+pytestmark = pytest.mark.everyday
+
 NOW_S = 1_800_000_000
 
 

@@ -6,6 +6,8 @@ from dynafs.access import AccessKey, Right
 from dynafs.access.stored_key import decode_key, encode_key
 from dynafs.errors import RequestInvalid
 
+pytestmark = pytest.mark.everyday
+
 KEY = AccessKey(id="abc")
 
 

@@ -8,6 +8,8 @@ from dynafs.access import AccessKey, Right, check_key_id, check_secret
 from dynafs.access.rights import ALLOWED_BY
 from dynafs.errors import RequestInvalid
 
+pytestmark = pytest.mark.everyday
+
 BUCKET_NEEDS = (Right.READ, Right.WRITE, Right.ADMIN)
 
 

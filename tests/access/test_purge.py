@@ -4,6 +4,8 @@ import json
 import subprocess
 import sys
 
+import pytest
+
 from dynafs.access import AccessKey, Action
 from dynafs.access.rights import given_by, names_of
 from dynafs.access.stored_key import decode_key, encode_key
@@ -11,6 +13,8 @@ from tests.s3.conftest import S3Client
 from tests.support.lost_nodes import request, run
 from tests.support.ports import free_port
 from tests.support.releases import release
+
+pytestmark = pytest.mark.everyday
 
 DESTRUCTIVE = {
     Action.DELETE_VERSION, Action.PUT_VERSIONING, Action.PUT_LIFECYCLE, Action.PUT_OBJECT_LOCK, Action.LIFT_LEGAL_HOLD,

@@ -7,6 +7,8 @@ from dynafs.access.session import DURATION_S_MAX
 from dynafs.access.web_identity import REVOKED_MAX, is_revoked, with_revoked
 from dynafs.errors import RequestInvalid
 
+pytestmark = pytest.mark.everyday
+
 
 def test_a_full_list_forgets_no_user_who_may_still_have_a_session():
     provider = AccessKey(id="oidc:default")

@@ -17,6 +17,8 @@ from dynafs.errors import Overloaded
 from dynafs.observe.supervision import name_of
 from tests.support.waiting import WAIT_S_MAX
 
+pytestmark = pytest.mark.everyday
+
 seeded = pytest.mark.parametrize("seed", range(5))
 
 

@@ -5,6 +5,8 @@ import pytest
 from dynafs.api.durations import parse_days, parse_duration
 from dynafs.errors import RequestInvalid
 
+pytestmark = pytest.mark.everyday
+
 
 @pytest.mark.parametrize(("seconds", "spellings"), {
     0.25: ["250ms", "250 MS", ".25s"],

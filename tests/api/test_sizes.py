@@ -5,6 +5,8 @@ import pytest
 from dynafs.api.sizes import parse_bytes_per_s, parse_size_bytes
 from dynafs.errors import RequestInvalid
 
+pytestmark = pytest.mark.everyday
+
 
 @pytest.mark.parametrize(("size_bytes", "spellings"), {
     0: ["0", "0B", "0.0 GiB"],

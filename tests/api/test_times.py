@@ -8,6 +8,8 @@ import pytest
 from dynafs.api.times import future_ms, iso_time, past_ms
 from dynafs.errors import RequestInvalid
 
+pytestmark = pytest.mark.everyday
+
 NOW_MS = int(datetime(2026, 12, 24, 23, 30, tzinfo=UTC).timestamp()) * 1000
 
 

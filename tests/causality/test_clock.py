@@ -9,6 +9,8 @@ from dynafs.causality.clock import check_skew
 from dynafs.causality.stamp import hybrid_time
 from dynafs.errors import ClockSkewed
 
+pytestmark = pytest.mark.everyday
+
 
 @given(st.lists(st.tuples(st.integers(0, 10_000), st.integers(0, hybrid_time(10_000)), st.booleans())))
 def test_stamps_only_grow_whatever_the_wall_clock_does(steps: list[tuple[int, int, bool]]) -> None:

@@ -2,7 +2,11 @@
 
 import random
 
+import pytest
+
 from dynafs.causality.early_dates import RANGES_MAX, EarlyDates, counted_ms, union
+
+pytestmark = pytest.mark.everyday
 
 
 def test_union_is_bounded_and_counts_no_date_earlier_than_any_range():

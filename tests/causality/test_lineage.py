@@ -1,7 +1,11 @@
 """Lineages: what the version that stands shows about earlier attempts."""
 
+import pytest
+
 from dynafs.causality import Stamp
 from dynafs.causality.lineage import Effect, Lineage, lineage_above
+
+pytestmark = pytest.mark.everyday
 
 
 def at(time: int) -> Stamp:

@@ -2,10 +2,13 @@
 
 from dataclasses import dataclass
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from dynafs.causality import Stamp, VersionSet
+
+pytestmark = pytest.mark.everyday
 
 
 @dataclass(frozen=True)

@@ -7,6 +7,8 @@ from dynafs.cli.nodes.launch import Launch
 from dynafs.config import cgroups
 from dynafs.observe.service_manager import SUPERVISED_VARIABLE
 
+pytestmark = pytest.mark.everyday
+
 MIB, GIB = 1 << 20, 1 << 30
 
 

@@ -27,6 +27,8 @@ from dynafs.errors import ConfigError, StoreRefused
 from dynafs.runtime import named
 from dynafs.storage.directory import DataDirectory
 
+pytestmark = pytest.mark.everyday
+
 ROOT = Path(__file__).parents[2]
 Tables = Mapping[str, object]
 SECRETS = {"DYNAFS_CLUSTER_SECRET": "0123456789abcdef", "DYNAFS_HTTP_TOKEN": "token"}

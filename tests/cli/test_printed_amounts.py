@@ -23,6 +23,8 @@ from dynafs.http.s3 import call
 from dynafs.storage.checkpoints import Checkpoint
 from tests.cli.test_terminal import logging_like_a_node
 
+pytestmark = pytest.mark.everyday
+
 NOW_MS = 4_000_000_000_000
 
 

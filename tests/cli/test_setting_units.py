@@ -10,6 +10,8 @@ from dynafs.config.overrides import from_assignments, from_environment, merged
 from dynafs.config.problems import Problems
 from dynafs.errors import ConfigError
 
+pytestmark = pytest.mark.everyday
+
 ONE_NODE = {"node": {"name": "a", "data_dir": "/data"}, "cluster": {"n": 1, "secret": "s" * 16}}
 
 

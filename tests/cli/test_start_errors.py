@@ -11,6 +11,8 @@ from dynafs.http import take_descriptors
 from tests.support.commands import start_command
 from tests.support.managed_node import port_variables
 
+pytestmark = pytest.mark.everyday
+
 
 @pytest.mark.parametrize(
     ("variable", "offset", "kind", "setting"),

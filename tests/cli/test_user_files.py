@@ -17,6 +17,8 @@ from dynafs.storage.directory import DataDirectory
 from tests.cli.in_process import dynafs
 from tests.cli.test_folders import files_in, make_folder
 
+pytestmark = pytest.mark.everyday
+
 SECRET = "0123456789abcdef"
 SETTINGS = """
 [node]

@@ -1,10 +1,14 @@
 """The token of a client's own writes goes with reads of the same files, and with nothing else."""
 
+import pytest
+
 from dynafs.api.headers import SESSION
 from dynafs.causality import Stamp
 from dynafs.client.requests.own_writes import OwnWrites
 from dynafs.files import FileName
 from dynafs.wire.session_token import OwnWrite, SessionToken
+
+pytestmark = pytest.mark.everyday
 
 
 def test_token_goes_with_reads_of_written_files_only() -> None:

@@ -18,6 +18,8 @@ from dynafs.errors import (
 from tests.client.serving import answering, json_answer
 from tests.support.ports import free_port
 
+pytestmark = pytest.mark.everyday
+
 WRONG_JSON = [
     b"", b"[]", b"null", b"{}", b"\xff\xfe", b'{"jobs": 1}', b'{"jobs": [1]}', b'{"jobs": [{}], "seen_by": "n1"}',
     b'{"jobs": NaN}', b'{"x": 1e999}', b"[" * 100_000, b'{"x": ' * 5_000, b"<html>", b'{"files": {}, "prefixes": []}',

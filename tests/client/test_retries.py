@@ -12,6 +12,8 @@ from dynafs.files.version import etag_of
 from dynafs.wire.segments import chunk_id_of
 from tests.client.serving import answering
 
+pytestmark = pytest.mark.everyday
+
 BUSY, MISSING = ServerRefused(503, "overloaded", "busy", {}), ServerRefused(404, "not_found", "none", {})
 GONE = ServerUnreachable("gone")
 

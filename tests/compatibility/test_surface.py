@@ -2,9 +2,13 @@
 
 from pathlib import Path
 
+import pytest
+
 from dynafs.client.operating import OperatorCalls
 from tools.reference.surface import surface
 from tools.reference.surface_listing import listed, lost, surface_listing
+
+pytestmark = pytest.mark.everyday
 
 
 def test_everything_listed_still_exists() -> None:

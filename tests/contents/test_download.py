@@ -18,6 +18,8 @@ from dynafs.files.ranges import ByteRange, merge_ranges
 from dynafs.ports.rows import CachedRange, ColdRange
 from dynafs.sim.environment.loop import run_virtually
 
+pytestmark = pytest.mark.everyday
+
 CHUNK = 8
 NAME = FileName("demo", "f")
 

@@ -12,6 +12,8 @@ from dynafs.contents.read_ahead import ReadAhead
 from dynafs.errors import BodyIncomplete, StoreFailed, StoreFull
 from dynafs.sim.environment.loop import run_virtually
 
+pytestmark = pytest.mark.everyday
+
 MIB = 1 << 20
 DATA = random.Random(0).randbytes(30 * MIB)
 

@@ -17,7 +17,7 @@ from tests.contract.policies import bucket_policy, document, refused, statement
 from tests.contract.write_requests import WITH_CONTENTS, Attempt, native, s3, s3_post
 from tests.s3.conftest import S3Client
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.everyday, pytest.mark.asyncio(loop_scope="module")]
 
 CREATES = "s3:ObjectCreationOperation"
 

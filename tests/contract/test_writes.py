@@ -12,7 +12,7 @@ from dynafs.files.manifest import FILE_CHUNKS_MAX
 from tests.contract.deployment import CHUNK_SIZE_BYTES
 from tests.contract.write_requests import ALL, NATIVE, WITH_CONTENTS, Attempt, Refused, native, s3_tagging
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.everyday, pytest.mark.asyncio(loop_scope="module")]
 KEEP_BOTH = pytest.mark.parametrize("kind", ["keep-both"])
 
 

@@ -11,6 +11,8 @@ from tests.support.local_cluster import REQUEST_S
 from tests.support.proxy import Proxy
 from tests.support.waiting import until_equal
 
+pytestmark = pytest.mark.everyday
+
 MIB = 1 << 20
 
 

@@ -11,6 +11,8 @@ from dynafs.wire.messages.records import StoreRecord
 from tests.support.file_requests import get, put
 from tests.support.local_cluster import REQUEST_S
 
+pytestmark = pytest.mark.everyday
+
 MIB = 1 << 20
 #: Far longer than any request that does not wait for its deadline.
 DEADLINE_S = 60.0

@@ -10,6 +10,8 @@ from hypothesis import strategies as st
 from dynafs.errors import PreconditionFailed
 from dynafs.files.conditions import Conditions, Validators, allows_range, names_etag, needs_contents, parse_date
 
+pytestmark = pytest.mark.everyday
+
 ETAG = "0123456789abcdef"
 TAG = f'"{ETAG}"'
 #: Sun, 06 Nov 1994 08:49:37 GMT

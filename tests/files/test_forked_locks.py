@@ -7,6 +7,8 @@ from dynafs.files.history.forked_locks import with_lock_of
 from dynafs.files.history.locks import NO_LOCK, Lock, Retention, RetentionMode
 from dynafs.files.version import UNSTAMPED, Version, VersionKind
 
+pytestmark = pytest.mark.everyday
+
 NOW_MS = 1000
 ENDED, SHORT, LONG = (Lock(Retention(RetentionMode.COMPLIANCE, until_ms)) for until_ms in (500, 2000, 3000))
 GOVERNED = Lock(Retention(RetentionMode.GOVERNANCE, 4000))

@@ -8,6 +8,8 @@ from msgspec.structs import replace
 from dynafs.errors import RequestInvalid
 from dynafs.files.lifecycle import DAY_MS, SETTING, Due, Lifecycle, LifecycleRule
 
+pytestmark = pytest.mark.everyday
+
 NOON = 20_000 * DAY_MS + DAY_MS // 2
 
 

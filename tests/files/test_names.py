@@ -8,6 +8,8 @@ from dynafs.errors import NameInvalid
 from dynafs.files import FileName
 from dynafs.files.name import check_key, common_prefix
 
+pytestmark = pytest.mark.everyday
+
 BUCKETS = st.from_regex(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}", fullmatch=True)
 PATHS = st.text(st.characters(exclude_categories=["Cs"], exclude_characters="\0"), min_size=1, max_size=200)
 

@@ -12,6 +12,8 @@ from dynafs.files.manifest import PAGE_CHUNKS, plan_pages, split_ids
 from dynafs.files.ranges import RANGE_COUNT_MAX, parse_ranges
 from dynafs.wire.fragments import FragmentOrigin, quarters
 
+pytestmark = pytest.mark.everyday
+
 
 @pytest.mark.parametrize(
     ("header", "expected"),

@@ -12,6 +12,8 @@ from dynafs.causality import Stamp
 from dynafs.files import Record, Version, VersionKind
 from dynafs.files.version import EMPTY
 
+pytestmark = pytest.mark.everyday
+
 
 def version(time: int, actor: str, etag: str = "", *, keeps_both: bool = True) -> Version:
     return Version(Stamp(time, actor), VersionKind.FILE, etag=etag or f"{time}{actor}", keeps_both=keeps_both)

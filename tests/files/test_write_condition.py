@@ -7,6 +7,8 @@ from dynafs.errors import RequestInvalid
 from dynafs.files import Version, VersionKind
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
 
+pytestmark = pytest.mark.everyday
+
 FILE = Version(Stamp(2, "n1"), VersionKind.FILE, etag="aa")
 DELETED = Version(Stamp(3, "n1"), VersionKind.TOMBSTONE)
 

@@ -13,6 +13,8 @@ from dynafs.gateway import BodyInfo, Write
 from dynafs.gateway.files import FileGateway
 from tests.support.fsspec_coroutines import mv_file
 
+pytestmark = pytest.mark.everyday
+
 
 def mark(fs, folder: str, body: bytes = b"") -> None:
     """Store a folder marker, as S3 clients do."""

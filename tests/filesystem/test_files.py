@@ -13,6 +13,8 @@ from dynafs.filesystem import DynafsFileSystem, session
 from dynafs.filesystem.part_writer import PartWriter
 from tests.support.ports import free_port
 
+pytestmark = pytest.mark.everyday
+
 MIB = 1 << 20
 
 

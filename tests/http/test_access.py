@@ -10,6 +10,8 @@ from dynafs.errors import DynafsError, OriginRefused, RequestInvalid
 from dynafs.http.access.origins import Gatekeeper, authority_of, origin_form
 from dynafs.node import Node
 
+pytestmark = pytest.mark.everyday
+
 LOCAL = HttpSettings(listen="127.0.0.1:8080", allowed_hosts=("Store.Example",))
 PUBLIC = HttpSettings(listen="0.0.0.0:8080", insecure=True, allowed_hosts=("store.example",))
 TOKEN = HttpSettings(listen="0.0.0.0:8080", token="s3cret")

@@ -3,6 +3,7 @@
 import asyncio
 import os
 
+import pytest
 from aiohttp import ClientSession
 
 from tests.support.waiting import WAIT_S_MAX
@@ -34,6 +35,7 @@ async def is_whole(session: ClientSession, url: str) -> bool:
         return response.status == 200 and (await response.json())["is_whole"]
 
 
+@pytest.mark.everyday
 async def test_siblings_stand_until_a_writer_has_seen_them(cluster, session: ClientSession) -> None:
     """300 lists them, ?version= picks one, a PUT with the context replaces what was seen and nothing else."""
     await make_bucket(session, cluster.url(), "both", consistency="available", conflict="keep-both")

@@ -14,6 +14,8 @@ from dynafs.config.loading import parse_settings
 from dynafs.http.endpoints import endpoints_seen_from
 from tests.support.ports import free_port
 
+pytestmark = pytest.mark.everyday
+
 TOKEN = "a-token-of-good-length"
 ADVERTISING = {"advertise": "a.example:7400"}
 

@@ -17,6 +17,8 @@ from tests.http.raw_http import ask
 from tests.support.local_cluster import LocalCluster, shares_cluster
 from tests.support.waiting import until_equal
 
+pytestmark = pytest.mark.everyday
+
 MIB = 1 << 20
 SIZES = [0, 1, 64 << 10, (64 << 10) + 1, MIB - 1, MIB, MIB + 1, 4 * MIB, 4 * MIB + 1, 5 * MIB]
 NAMES = [

@@ -13,6 +13,8 @@ from dynafs.http.disposition import boundary_of, filename_of
 from dynafs.http.form import FIELDS_MAX, OUTSIDE_SIZE_BYTES_MAX, SLICE_SIZE_BYTES, Form
 from tests.support.local_cluster import shares_cluster
 
+pytestmark = pytest.mark.everyday
+
 HEADERS = {"Content-Type": "multipart/form-data; boundary=b"}
 
 

@@ -13,6 +13,8 @@ from dynafs.errors import ConfigError
 from dynafs.http.outbound import proxy_for
 from tests.oidc.site import browser_at
 
+pytestmark = pytest.mark.everyday
+
 SECRET = "me:p@ss:word"
 
 

@@ -17,6 +17,8 @@ from dynafs.http.routing.path_tree import PathTree
 from dynafs.http.routing.route import JsonBody
 from dynafs.http.upload_headers import CONTENT_TYPE_SIZE_BYTES_MAX, METADATA_SIZE_BYTES_MAX
 
+pytestmark = pytest.mark.everyday
+
 TEXT = files("dynafs").joinpath("docs/reference/http.md").read_text(encoding="utf-8")
 DOCUMENT = msgspec.json.decode(document(ROUTES, {"n": 3, "listing_rows_max": 1000}))
 ROOT = Path(__file__).parents[2]

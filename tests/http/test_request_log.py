@@ -8,6 +8,8 @@ from dynafs.http.recording.redaction import redacted
 from dynafs.observe.bucket_traffic import BUCKETS_MAX, BucketTraffic
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.everyday
+
 
 async def test_secrets_in_a_query_are_masked(make_cluster, session, events):
     cluster = make_cluster(count=1, n=1, r=1, w=1)

@@ -11,6 +11,8 @@ from dynafs.http.routing.parameters import QueryParser
 from dynafs.http.routing.path_tree import PathTree
 from tests.support.local_cluster import LocalCluster
 
+pytestmark = pytest.mark.everyday
+
 TREE = PathTree({route.path: route.path for route in ROUTES})
 LIMITS = {"n": 3, "listing_rows_max": 1000}
 

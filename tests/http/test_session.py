@@ -6,6 +6,8 @@ import pytest
 
 from dynafs.http.access.session import CookieSession, session_cookie, session_of, signing_key
 
+pytestmark = pytest.mark.everyday
+
 KEY, SECRET, NOW_MS = signing_key("a secret of a cluster"), "a secret of a key", 1_800_000_000_000
 COOKIE = session_cookie("backup", SECRET, KEY, NOW_MS, is_secure=True).partition(";")[0]
 

@@ -19,6 +19,8 @@ from dynafs.http.connections.tls.transport import TlsTransport
 from dynafs.threads.sockets import LentSocket
 from tests.support.waiting import WAIT_S_MAX, until
 
+pytestmark = pytest.mark.everyday
+
 DATA = os.urandom(3 << 20)
 
 

@@ -7,6 +7,8 @@ from dynafs.config import HttpSettings
 from dynafs.errors import RequestInvalid
 from dynafs.http.access.proxies import is_secure, source_address
 
+pytestmark = pytest.mark.everyday
+
 SETTINGS = HttpSettings(trusted_proxies=("10.0.0.0/24",))
 
 

@@ -9,6 +9,8 @@ import pytest
 from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.http.webhooks import HttpWebhooks
 
+pytestmark = pytest.mark.everyday
+
 OK, CHUNKED = b"HTTP/1.1 200 OK\r\n", b"HTTP/1.1 202 Accepted\r\nTransfer-Encoding: chunked\r\n\r\n"
 EMPTY, INVALID = OK + b"Content-Length: 0\r\n\r\n", "no valid HTTP response"
 

@@ -13,6 +13,8 @@ from dynafs.observe import metrics
 from dynafs.sim.environment.clock import SimClock
 from dynafs.sim.environment.loop import run_virtually
 
+pytestmark = pytest.mark.everyday
+
 
 class Worker:
     """Takes three steps of a second each, and records their times."""

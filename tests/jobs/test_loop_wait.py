@@ -2,9 +2,13 @@
 
 import asyncio
 
+import pytest
+
 from dynafs.jobs.loop_wait import LoopWait
 from dynafs.jobs.throttle import Throttle
 from dynafs.sim.environment.loop import run_virtually
+
+pytestmark = pytest.mark.everyday
 
 
 def test_job_that_holds_the_loop_slows_down_although_handlers_are_quick():

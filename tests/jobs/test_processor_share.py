@@ -13,6 +13,8 @@ from dynafs.jobs.throttle import Throttle
 from dynafs.sim.environment.clock import SimClock
 from dynafs.sim.environment.loop import run_virtually
 
+pytestmark = pytest.mark.everyday
+
 
 class WorkClock(SimClock):
     """A clock on which work takes time, without yielding."""

@@ -16,6 +16,8 @@ from dynafs.sim.environment.loop import Life, run_virtually
 from dynafs.sim.environment.medium import Platter
 from dynafs.storage import LocalStore
 
+pytestmark = pytest.mark.everyday
+
 DAY_S = 86_400
 YEAR_MS = 365 * DAY_S * 1000
 

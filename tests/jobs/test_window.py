@@ -13,6 +13,8 @@ from dynafs.jobs.window import WINDOW_BYTES_MAX, Move, Window
 from dynafs.sim.environment.clock import SimClock
 from dynafs.sim.environment.loop import run_virtually
 
+pytestmark = pytest.mark.everyday
+
 MIB = 1 << 20
 TIMEOUT_S = 4.0
 

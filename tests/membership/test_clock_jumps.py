@@ -7,6 +7,8 @@ import pytest
 from dynafs.membership.clock_jumps import ClockJumps
 from dynafs.sim.environment.clock import EPOCH_MS, SimClock
 
+pytestmark = pytest.mark.everyday
+
 HOUR_MS = 3_600_000
 YEAR_MS = 365 * 24 * HOUR_MS
 

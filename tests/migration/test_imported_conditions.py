@@ -11,6 +11,8 @@ from dynafs.access.policy.evaluation import evaluate
 from dynafs.access.policy.request import Request
 from tests.migration.test_imported_rights import ALL, imported, statement
 
+pytestmark = pytest.mark.everyday
+
 CLASS, TAGS = "s3:x-amz-storage-class", "s3:RequestObjectTagKeys"
 
 

@@ -15,6 +15,8 @@ from dynafs.cli.minio.intersection import common_patterns
 from dynafs.cli.minio.keys import KeyImport
 from tests.migration.exports import changed
 
+pytestmark = pytest.mark.everyday
+
 LDAP = {"StringEquals": {"ldap:user": "x"}}
 
 

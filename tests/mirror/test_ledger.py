@@ -5,6 +5,8 @@ import pytest
 from dynafs.errors import RequestInvalid
 from dynafs.mirror.ledger import Ledger
 
+pytestmark = pytest.mark.everyday
+
 
 def test_only_a_damaged_file_is_called_safe_to_delete(tmp_path):
     (damaged := tmp_path / "damaged").write_bytes(b"no database" * 100)

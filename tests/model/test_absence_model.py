@@ -7,6 +7,8 @@ import pytest
 from tests.model.absence.plots import PLANTS
 from tests.model.absence.run import plot_of, violation
 
+pytestmark = pytest.mark.everyday
+
 #: {plant: (a seed that finds it, what it breaks)}, from `tools/dev sim absence --plant NAME`
 FOUND_BY = {
     "no-fence": (344, "a write ignored a setting"),

@@ -46,6 +46,7 @@ async def complete(services: Services, upload_id: str, wanted: Completion) -> Up
 
 
 @shares_cluster
+@pytest.mark.everyday
 async def test_file_has_the_listed_parts_and_their_md5s(cluster, own_bucket) -> None:
     """All others are dropped. Metadata and headers of the beginning and of the end reach the file; a second completion
     returns the result of the first, even with another list."""

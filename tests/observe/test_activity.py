@@ -5,6 +5,8 @@ import pytest
 from dynafs.observe.activity import INTERVALS_MAX, ActivityLog, quantile_ms
 from dynafs.observe.metrics import LATENCY_BOUNDS_S, HttpRequests
 
+pytestmark = pytest.mark.everyday
+
 
 def test_each_interval_has_what_happened_in_it() -> None:
     """Counters only grow; an interval shows by how much."""

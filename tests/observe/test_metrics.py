@@ -1,9 +1,12 @@
 """The metrics follow the Prometheus format."""
 
+import pytest
 from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.parser import text_string_to_metric_families
 
 from dynafs.observe.metrics import HttpRequests
+
+pytestmark = pytest.mark.everyday
 
 
 def test_requests_become_a_counter_and_a_histogram() -> None:

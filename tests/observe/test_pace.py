@@ -1,9 +1,12 @@
 """Events that outsiders can trigger are logged at a bounded rate; suppressed ones are counted."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from dynafs.observe.pace import EventPace
+
+pytestmark = pytest.mark.everyday
 
 
 def test_one_event_per_key_and_interval() -> None:

@@ -22,7 +22,7 @@ from tests.contract.policies import document, statement
 from tests.oidc.site import Site
 from tests.support.oidc import RealProvider
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.everyday, pytest.mark.asyncio(loop_scope="module")]
 DAY_S = 86_400
 
 

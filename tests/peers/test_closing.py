@@ -7,6 +7,8 @@ import pytest
 from tests.support.pairs import TcpPair
 from tests.support.waiting import WAIT_S_MAX
 
+pytestmark = pytest.mark.everyday
+
 
 @pytest.mark.parametrize("turns", range(8))
 async def test_pool_closes_just_after_a_connection_has_ended(turns: int) -> None:

@@ -15,6 +15,8 @@ from dynafs.wire.messages.records import ReadRecord, RecordReply
 from tests.support.pairs import SealedPair as Pair
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.everyday
+
 SLOW = StoreChunk(bytes(32), bytes(16), b"")
 
 

@@ -16,6 +16,8 @@ from dynafs.wire.noise import Cipher
 from tests.support.pairs import BIG, SealedPair, credentials
 from tests.support.waiting import WAIT_S_MAX, until
 
+pytestmark = pytest.mark.everyday
+
 SENDING, RECEIVING = "_seal_and_send", "_receive_and_open"
 
 

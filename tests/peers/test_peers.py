@@ -22,6 +22,8 @@ from tests.support.pairs import SealedPair as Pair
 from tests.support.pairs import credentials
 from tests.support.waiting import WAIT_S_MAX, until
 
+pytestmark = pytest.mark.everyday
+
 
 @pytest.fixture
 async def pair() -> AsyncIterator[Pair]:

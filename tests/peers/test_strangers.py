@@ -9,6 +9,8 @@ from dynafs.wire.messages.records import ReadRecord, RecordReply
 from tests.support.pairs import TIMEOUTS, SealedPair
 from tests.support.waiting import WAIT_S_MAX, until
 
+pytestmark = pytest.mark.everyday
+
 
 def test_address_with_most_connections_gives_way() -> None:
     """A peer that proves itself does not wait for those that open many connections, nor do they wait for it."""

@@ -8,6 +8,8 @@ from dynafs.peers.spreader import WIDTH_MAX, SharedUplink
 from dynafs.peers.width import Period, Width
 from dynafs.wire.frames import FrameKind
 
+pytestmark = pytest.mark.everyday
+
 ROUND_TRIP_S = 0.1
 
 

@@ -10,6 +10,8 @@ from dynafs.files import Record, Version, VersionKind
 from dynafs.files.version import EMPTY
 from dynafs.quorum import QuorumPolicy, ReadFold, Verdict, WriteFold
 
+pytestmark = pytest.mark.everyday
+
 NODES = [f"n{i}" for i in range(5)]
 
 

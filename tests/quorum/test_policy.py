@@ -5,6 +5,8 @@ import pytest
 from dynafs.errors import PolicyRefused
 from dynafs.quorum import ALL_OWNERS, QuorumPolicy
 
+pytestmark = pytest.mark.everyday
+
 
 def test_available_quorums_need_not_overlap_and_may_be_lowered() -> None:
     """R and W may be as low as 1, but not above the number of copies."""

@@ -59,6 +59,7 @@ async def single(make_cluster):
     return made
 
 
+@pytest.mark.everyday
 async def test_killed_nodes_are_merged_and_damage_falls_back(tmp_path, out) -> None:
     async with running(tmp_path / "cluster", 3) as cluster, DynafsClient(cluster.url("n1")) as client:
         await store(cluster, FILES | {"changed": b"old", "deleted": b"old"})

@@ -6,6 +6,8 @@ from dynafs.causality import Stamp
 from dynafs.errors import TooManyActors
 from dynafs.replica.actors import ACTORS_MAX, ActorNames
 
+pytestmark = pytest.mark.everyday
+
 
 def test_actor_name_is_reused_only_while_the_record_covers_its_last_stamp() -> None:
     """An owner stamps under its own name; a fallback whose copy is gone takes a new one."""

@@ -8,6 +8,8 @@ from dynafs.files.bucket_fields import CREATED, GUARD, GUESSED, KNOWN_SINCE, cre
 from dynafs.files.versioning import VERSIONING, Versioning, VersioningMode, versioning_of
 from dynafs.replica.remade_buckets import merge_records
 
+pytestmark = pytest.mark.everyday
+
 KEY = FileName.of_bucket("demo").key
 FRESH, CHANGED, MARKED = {}, {CREATED: "1000"}, {GUESSED: "true"}
 DENYING, DELETED = CHANGED | {GUARD: "1"}, None

@@ -15,6 +15,8 @@ from dynafs.client import DynafsClient
 from dynafs.errors import ConfigError
 from tests.support.planted_faults import rename_aiohttps_retry_switch
 
+pytestmark = pytest.mark.everyday
+
 PACKAGE = Path(__file__).parents[2] / "dynafs"
 MODULE = PACKAGE / "aiohttp_internals.py"
 PRIVATE = re.compile(r"(?:\.|    def |async def )(_[a-z]\w*)")

@@ -14,6 +14,8 @@ from dynafs import __version__
 from dynafs.config import load_settings
 from dynafs.config.master_key import parse_master_key
 
+pytestmark = pytest.mark.everyday
+
 ROOT = Path(__file__).parents[2]
 CONFIGS = ROOT / "configs"
 RUNBOOK = "dynafs/docs/operating/alerts.md"

@@ -11,6 +11,8 @@ from dynafs.cli.main import app
 from tests.repository.test_dev import listed_commands
 from tools.reference.pages import PAGES, ROOT
 
+pytestmark = pytest.mark.everyday
+
 FILES = [*ROOT.glob("*.md"), *(ROOT / ".github").rglob("*.md"), *(ROOT / "dynafs").rglob("*.md")]
 every_file = pytest.mark.parametrize("path", FILES, ids=lambda path: str(path.relative_to(ROOT)))
 

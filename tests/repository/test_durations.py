@@ -1,19 +1,21 @@
-"""How durations are recorded, and how tiers and shards follow from them."""
+"""Which tests run every day, how durations are recorded, and how shards follow from them."""
 
 import subprocess
+import sys
 
 import pytest
 
-from tests.sim.mutants import finds
 from tests.support import tiers
 from tests.support.changes import ROOT, changed_paths, covering
 from tests.support.durations import updated_s
+
+pytestmark = pytest.mark.everyday
 
 
 def test_exceeded_budget_is_reported(monkeypatch):
     monkeypatch.setattr(tiers, "EVERYDAY_BUDGET_S", 1)
     monkeypatch.setattr(tiers, "ALL_BUDGET_S", 1e9)
-    (line,) = tiers.exceeded_budgets()
+    (line,) = tiers.exceeded_budgets(tiers.recorded_keys())
     assert line.startswith("the everyday tests are recorded with")
 
 
@@ -25,16 +27,19 @@ def test_record_changes_only_when_it_halves_or_doubles(recorded_s, measured_s, e
     assert updated_s(recorded_s, measured_s) == expected_s
 
 
-def test_every_folder_is_tested_every_day():
-    def folders(keys):
-        return {module.rpartition("/")[0] for module, _ in keys}
-
-    assert folders(filter(tiers.is_everyday, tiers.recorded_keys())) == folders(tiers.recorded_keys())
-    assert tiers.is_everyday(("tests/new/test_new.py", "test_without_a_record"))
-
-
-def test_checks_are_modules_that_exist():
-    assert [module for module in tiers.CHECKS if not (ROOT / module).exists()] == []
+def test_everyday_run_has_the_marked_tests_and_imports_no_other_module(tmp_path):
+    modules = {
+        "whole": "import pytest\npytestmark = pytest.mark.everyday\ndef test_a(): pass",
+        "part": "import pytest\n@pytest.mark.everyday\ndef test_b(): pass\ndef test_c(): assert False",
+        "other": "raise ImportError",
+    }
+    (tmp_path / "pytest.ini").write_text(f'[pytest]\nmarkers = everyday\npythonpath = "{ROOT}"')
+    for name, text in modules.items():
+        (tmp_path / f"test_{name}.py").write_text(text)
+    command = [sys.executable, "-m", "pytest", "-p", "tests.conftest", "--everyday", "--collect-only", "--quiet"]
+    out = subprocess.check_output(command, cwd=tmp_path, text=True)
+    assert {word for word in out.split() if "::" in word} == {"test_whole.py::test_a", "test_part.py::test_b"}
+    assert "budget" not in out
 
 
 def test_shards_hold_every_test_once_and_take_equally_long():
@@ -58,11 +63,9 @@ def test_a_change_of_a_simulated_package_adds_the_simulator(package):
     assert "tests/sim/" in covering([f"dynafs/{package}/module.py"])
 
 
-def test_everyday_tier_would_notice_most_planted_bugs_in_the_real_code():
-    everyday = " ".join(name for module, name in filter(tiers.is_everyday, tiers.recorded_keys()) if "/sim/" in module)
-    noticed = [f"[{one.run_name}]" in everyday for one in finds.recorded().values()]
-    assert sum(noticed) > len(noticed) / 2
-    assert tiers.PLANTED_TEST not in everyday
+@pytest.mark.parametrize("path", ["pyproject.toml", "tests/conftest.py", "tests/support/ports.py"])
+def test_a_change_of_a_shared_file_adds_all_tests(path):
+    assert covering(["README.md", path]) == ("tests/",)
 
 
 def test_changes_are_those_since_the_branch_left_main(tmp_path):

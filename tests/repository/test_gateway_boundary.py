@@ -3,7 +3,11 @@
 import re
 from pathlib import Path
 
+import pytest
+
 import dynafs.http
+
+pytestmark = pytest.mark.everyday
 
 BYPASS = re.compile(
     r"services\.(assembly|bucket_writes|committer|lister|own_quorum|records|uploader|uploads)\b|buckets\.quorum"

@@ -9,6 +9,8 @@ from packaging.specifiers import SpecifierSet
 
 from tools.lock import LOCK_FILES, ROOT
 
+pytestmark = pytest.mark.everyday
+
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 
 

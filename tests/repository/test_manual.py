@@ -7,6 +7,8 @@ import pytest
 
 from tools.reference.pages import PAGES, ROOT
 
+pytestmark = pytest.mark.everyday
+
 FIRST_LINES = 15
 DOCS = ROOT / "dynafs/docs"
 FOR_USERS = [

@@ -15,6 +15,8 @@ from dynafs.http.s3.probes import READINESS
 from dynafs.storage.directory import LOCK_FILE
 from tests.support.ports import free_port
 
+pytestmark = pytest.mark.everyday
+
 SCRIPTS = Path(__file__).parents[2] / "configs/minio-image"
 needs_curl = pytest.mark.skipif(not shutil.which("curl"), reason="needs curl")
 

@@ -8,6 +8,8 @@ import pytest
 
 from tools.reference.pages import ROOT
 
+pytestmark = pytest.mark.everyday
+
 UNMAPPED_MODULES_MAX = 40
 
 

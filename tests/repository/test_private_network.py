@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.everyday
+
 FORWARDING = Path("/proc/sys/net/ipv4/ip_forward")
 
 

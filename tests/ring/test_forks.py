@@ -17,6 +17,8 @@ from dynafs.ring.store_keys import StoreKeys
 from dynafs.ring.transition import RingState
 from dynafs.wire.ring import decode_ring_state, encode_ring_state
 
+pytestmark = pytest.mark.everyday
+
 FIRST = RingState.first(place(tuple(Member(f"n{i}", f"z{i}") for i in range(1, 5)), 8, 3))
 
 

@@ -1,10 +1,14 @@
 """The history of ring changes."""
 
+import pytest
+
 from dynafs.ring import Member, place
 from dynafs.ring.change import Change
 from dynafs.ring.history import PASTS_MAX, Past, extended
 from dynafs.ring.plan import make_plan
 from dynafs.ring.transition import RingState
+
+pytestmark = pytest.mark.everyday
 
 FOUNDED = RingState.first(place(tuple(Member(f"n{i}", "z", 1.0) for i in range(1, 5)), 16, 3))
 

@@ -14,6 +14,8 @@ from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
 from dynafs.wire.ring import decode_ring_state, encode_ring_state
 
+pytestmark = pytest.mark.everyday
+
 ON, OFF = Change("code", "", code="4+2"), Change("code", "", code="off")
 PARTITIONS = 128
 

@@ -1,9 +1,12 @@
 """Keys and partitions."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from dynafs.ring import file_hash, partition_of
+
+pytestmark = pytest.mark.everyday
 
 
 @given(st.binary(min_size=32, max_size=32), st.integers(0, 16))

@@ -8,6 +8,8 @@ from dynafs.ring.node_keys import NO_KEY, NodeKeys
 from dynafs.ring.transition import RingState
 from dynafs.wire.ring import decode_ring_state, encode_ring_state
 
+pytestmark = pytest.mark.everyday
+
 A, B, C = b"a" * 32, b"b" * 32, b"c" * 32
 
 

@@ -18,6 +18,8 @@ from dynafs.ring.names import (
     is_node_name,
 )
 
+pytestmark = pytest.mark.everyday
+
 
 @pytest.mark.parametrize("name", ["n1", "a", "N-1_x.y", "...", "-", "x" * 63])
 def test_names_that_a_node_can_have(name: str) -> None:

@@ -8,6 +8,8 @@ from dynafs.errors import RingError, RingTooSmall
 from dynafs.ring import Member, Ring, place
 from dynafs.ring.shares import fair_shares, zone_copies_max
 
+pytestmark = pytest.mark.everyday
+
 TOLERANCE = 1.15
 TOLERANCE_FULL_ZONES = 3.0
 #: Shrinking a 200-node ring takes minutes without new insight, so the failing example is printed as found.

@@ -13,6 +13,8 @@ from dynafs.ring.names import WEIGHT_MAX, WEIGHT_MIN
 from dynafs.ring.plan import copies_without, make_plan
 from dynafs.ring.transition import RingState
 
+pytestmark = pytest.mark.everyday
+
 PARTITIONS = 256
 
 

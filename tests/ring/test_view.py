@@ -1,8 +1,12 @@
 """Views: which nodes serve reads and writes during a ring change."""
 
+import pytest
+
 from dynafs.ring import Member, place
 from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
+
+pytestmark = pytest.mark.everyday
 
 
 def hash_of(partition: int) -> bytes:

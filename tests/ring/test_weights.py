@@ -8,6 +8,8 @@ from dynafs.ring.plan import make_plan
 from dynafs.ring.shares import fair_shares
 from dynafs.ring.weights import FileSystem, newcomer_weight, sizes_of, successor_weight, weights_by_size
 
+pytestmark = pytest.mark.everyday
+
 NEW = Member("new", "z")
 
 

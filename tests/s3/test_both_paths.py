@@ -26,7 +26,7 @@ from tests.support.local_cluster import LocalCluster
 from tests.support.ports import free_port
 from tests.support.waiting import WAIT_S_MAX
 
-pytestmark = pytest.mark.usefixtures("no_refusal_delay")
+pytestmark = [pytest.mark.everyday, pytest.mark.usefixtures("no_refusal_delay")]
 
 BODY, PAGE = b"some contents", f"http://{DOMAIN}"
 ETAG, CLIENT, BANNED = f'"{md5(BODY).hexdigest()}"', "192.0.2.7", "198.51.100.9"

@@ -13,6 +13,8 @@ from yarl import URL
 from dynafs.access import AccessKey
 from tests.s3.conftest import refusal as _refusal
 
+pytestmark = pytest.mark.everyday
+
 MIB = 1 << 20
 #: Names that proxies, XML and URLs change when they are not encoded.
 PAGE = "https://app.example.com"

@@ -8,6 +8,8 @@ from aiohttp import ClientSession
 from dynafs.files.encoded_words import decoded, encoded
 from tests.s3.conftest import TOKEN, S3Client, S3Cluster
 
+pytestmark = pytest.mark.everyday
+
 
 @pytest.mark.parametrize(
     ("value", "text"),

@@ -10,7 +10,11 @@ import pytest_asyncio
 from tests.s3.conftest import shared_server
 from tests.s3.raw_requests import signed
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_refusal_delay")]
+pytestmark = [
+    pytest.mark.everyday,
+    pytest.mark.asyncio(loop_scope="module"),
+    pytest.mark.usefixtures("no_refusal_delay"),
+]
 
 IN_BODY, EXACT = "x-amz-dynafs-attributes", "x-dynafs-exact-values"
 WORD = "=?UTF-8?B?w6k=?="

@@ -10,6 +10,8 @@ from dynafs.http.s3.documents import XmlRefused, document, parse
 from dynafs.http.s3.errors import SignatureRefused, error_parts
 from dynafs.http.s3.signature import Scope, signing_key
 
+pytestmark = pytest.mark.everyday
+
 #: The example of Amazon's documentation of signed chunks: 66,560 times "a", in three chunks.
 SECRET, SCOPE = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY", Scope("20130524T000000Z", "20130524", "us-east-1")
 SEED = "4f232c4386841ef735655705268965c44a0e4690baa4adea153f7db9fa80a0a9"

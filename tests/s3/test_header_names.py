@@ -1,5 +1,6 @@
 """Routine headers skip the checks of options, so no check may concern one."""
 
+import pytest
 from msgspec.structs import replace
 from multidict import CIMultiDict
 
@@ -9,6 +10,8 @@ from dynafs.http.s3.hosts import BucketHosts
 from dynafs.http.s3.parsing import parse_request
 from dynafs.http.s3.router import OPERATIONS
 from dynafs.http.s3.unsupported import check_supported, check_write
+
+pytestmark = pytest.mark.everyday
 
 
 def test_routine_headers_are_neither_refused_nor_stored() -> None:

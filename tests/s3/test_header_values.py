@@ -11,7 +11,11 @@ from tests.s3.conftest import shared_server
 from tests.s3.raw_requests import SIGNERS, Raw, signed
 from tests.s3.test_forms import send
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_refusal_delay")]
+pytestmark = [
+    pytest.mark.everyday,
+    pytest.mark.asyncio(loop_scope="module"),
+    pytest.mark.usefixtures("no_refusal_delay"),
+]
 
 FILE = {"Bucket": "own", "Key": "k"}
 VALUES = [

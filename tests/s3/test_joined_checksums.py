@@ -6,6 +6,8 @@ import pytest
 
 from dynafs.http.s3.checksums import LINEAR, joined_checksum, new_checksum
 
+pytestmark = pytest.mark.everyday
+
 
 @pytest.mark.parametrize("algorithm", LINEAR)
 def test_crcs_are_combined_without_the_extra(algorithm, rng, monkeypatch):

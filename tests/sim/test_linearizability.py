@@ -4,6 +4,8 @@ import pytest
 
 from dynafs.sim.checks.linearizability import Operation, is_linearizable
 
+pytestmark = pytest.mark.everyday
+
 INF = float("inf")
 
 

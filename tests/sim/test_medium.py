@@ -11,6 +11,8 @@ from dynafs.sim.environment.medium import SECTOR_SIZE_BYTES, Platter, PlatterFil
 from dynafs.sim.environment.network import Network, NetworkConditions
 from dynafs.sim.environment.trace import Trace
 
+pytestmark = pytest.mark.everyday
+
 SYNCED, UNSYNCED = b"a" * SECTOR_SIZE_BYTES, b"b" * 4 * SECTOR_SIZE_BYTES
 
 

@@ -46,6 +46,7 @@ def test_shrunk_plan_of_any_workload_can_run(workload):
     assert not run_plan(Shrinker(lambda _: True).shrink(plan)).failure
 
 
+@pytest.mark.everyday
 def test_every_planted_bug_is_recorded() -> None:
     """tools/dev sim --record --plant NAME --scenario NAME writes the line."""
     assert {name for name, one in FINDS.items() if one.seed is not None and one.checker} == set(PLANTS)

@@ -18,9 +18,21 @@ LONG = frozenset({
     "nearly-full-cluster-grows", "disks-replaced-one-after-the-other", "idle-cluster-writes-nothing",
     "idle-cluster-misses-a-member", "month-of-short-days",
 })  # fmt: skip
+EVERYDAY = {line for line in Path(__file__).with_name("everyday.txt").read_text().splitlines() if line[:1] != "#"}
 
 
-@pytest.mark.parametrize("name", SCENARIOS)
+def case(name: str, scenario: str | None):
+    return pytest.param(name, marks=[pytest.mark.everyday] if scenario in EVERYDAY else [])
+
+
+@pytest.mark.everyday
+def test_everyday_scenarios_exist_and_would_notice_most_planted_bugs_in_the_real_code() -> None:
+    assert EVERYDAY.difference(SCENARIOS) == set()
+    noticed = [one.scenario in EVERYDAY for one in recorded().values()]
+    assert sum(noticed) > len(noticed) / 2
+
+
+@pytest.mark.parametrize("name", [case(name, name) for name in SCENARIOS])
 def test_scenario_holds(name: str, effort: int) -> None:
     """The script and all checkers pass."""
     for seed in range(1 if name in LONG else effort):
@@ -28,7 +40,7 @@ def test_scenario_holds(name: str, effort: int) -> None:
         assert not outcome.failure, f"tools/dev sim --scenario {name} --seed {seed} --trace: {outcome.failure}"
 
 
-@pytest.mark.parametrize("name", FINDING_RUNS)
+@pytest.mark.parametrize("name", [case(name, one.scenario) for name, one in FINDING_RUNS.items()])
 def test_finding_run_holds_without_its_bug(name: str) -> None:
     """Otherwise the find proves nothing. This is also the test that fails if the bug gets into the real code."""
     known = FINDING_RUNS[name]

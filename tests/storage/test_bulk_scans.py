@@ -2,6 +2,8 @@
 
 from contextlib import closing
 
+import pytest
+
 from dynafs.causality import Stamp
 from dynafs.files import Record, Version, VersionKind
 from dynafs.storage.index import scans
@@ -10,6 +12,8 @@ from dynafs.storage.index.rocks_index import RocksIndex
 from dynafs.wire.messages.listings import PathRange
 from dynafs.wire.records import encode_record
 from tests.support.store_rows import rocks_family
+
+pytestmark = pytest.mark.everyday
 
 MIB = 1 << 20
 KEYS = [b"bucket\0%04d" % number for number in range(1000)]

@@ -8,6 +8,8 @@ import pytest
 from dynafs.errors import ChunkMissing
 from dynafs.wire.segments import chunk_id_of
 
+pytestmark = pytest.mark.everyday
+
 FIRST, SECOND = b"1" * 16, b"2" * 16
 KEY = b"bucket\0path"
 

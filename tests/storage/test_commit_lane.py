@@ -19,6 +19,8 @@ from dynafs.storage.posix_disk import ThreadWorker
 from dynafs.wire.segments import chunk_id_of
 from tests.support.waiting import WAIT_S_MAX
 
+pytestmark = pytest.mark.everyday
+
 
 @dataclass
 class Write:

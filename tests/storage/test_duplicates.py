@@ -14,6 +14,8 @@ from tests.storage.test_disk_errors import failing
 from tests.support.compression import text
 from tests.support.waiting import WAIT_S_MAX
 
+pytestmark = pytest.mark.everyday
+
 BODY = text(50_000)
 CHUNK_ID, KEY = chunk_id_of(BODY), b"b\0monday"
 FIRST, SECOND = b"1" * 16, b"2" * 16

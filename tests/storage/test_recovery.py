@@ -15,6 +15,8 @@ from dynafs.storage.recovery import rebuild, recover, scan_segment
 from dynafs.wire.segments import chunk_id_of, encode_entry_header
 from tests.support.disks import SimBox
 
+pytestmark = pytest.mark.everyday
+
 BODIES = [b"a" * 50, b"b" * 3, b"c" * 120]
 
 

@@ -10,6 +10,8 @@ from dynafs.storage.activity import DiskActivity
 from dynafs.storage.index.rocks_index import RocksIndex
 from dynafs.storage.position_file import PositionFile
 
+pytestmark = pytest.mark.everyday
+
 
 def test_position_file_is_written_again_only_when_the_manifest_has_grown(tmp_path):
     manifest, path = tmp_path / "MANIFEST-000001", tmp_path / "position"

@@ -11,6 +11,8 @@ from dynafs.storage.posix_disk import PosixSegments
 from dynafs.storage.segment_writer import EVICTED_SIZE_BYTES_MIN
 from dynafs.storage.segments import PREALLOCATED_SIZE_BYTES, SegmentFiles
 
+pytestmark = pytest.mark.everyday
+
 BLOCK_SIZE_BYTES = 512
 
 

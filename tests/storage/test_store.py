@@ -12,6 +12,8 @@ from dynafs.errors import ChunkCorrupt, ChunkMismatch, ChunkMissing
 from dynafs.storage import LocalStore
 from dynafs.wire.segments import chunk_id_of
 
+pytestmark = pytest.mark.everyday
+
 UPLOAD = b"u" * 16
 
 

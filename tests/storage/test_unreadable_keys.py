@@ -15,6 +15,8 @@ from dynafs.cli.nodes.machine.inheritance import public_key_in
 from dynafs.errors import DynafsError
 from dynafs.storage.directory import DataDirectory
 
+pytestmark = pytest.mark.everyday
+
 
 def node_key(data):
     with closing(DataDirectory(data, "cluster", "n1", "00" * 8)) as directory:

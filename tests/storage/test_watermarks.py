@@ -9,6 +9,8 @@ from dynafs.errors import StoreFull
 from dynafs.sim.environment.loop import run_virtually
 from dynafs.storage.watermarks import FREE_SPACE_VALID_S, Watermarks
 
+pytestmark = pytest.mark.everyday
+
 
 def test_disk_marks_count_writes_since_the_last_measurement() -> None:
     """Writes reach the marks; space freed by other programs lifts them."""

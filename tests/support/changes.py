@@ -8,6 +8,8 @@ from pathlib import Path
 from dynafs.sim.planting import load_plants
 
 ROOT = Path(__file__).parents[2]
+#: The beginnings of the paths on which any test can depend.
+SHARED = ("pyproject.toml", "tests/conftest.py", "tests/support/", "tools/requirements/dev.txt")
 #: {package or folder: the folders that test it, beside the one of its own name}
 TESTED_BY = {
     "access": ("contract", "oidc"),
@@ -66,6 +68,8 @@ def changed_paths(root=ROOT):
 
 def covering(paths):
     """Return the beginnings of the paths of the test modules that cover these files."""
+    if any(path.startswith(SHARED) for path in paths):
+        return ("tests/",)
     found = set()
     for path in paths:
         top, *rest = path.split("/")

@@ -9,6 +9,8 @@ import pytest
 
 from dynafs.threads.sockets import LENT_MAX, LentSocket, arrived_bytes, lend
 
+pytestmark = pytest.mark.everyday
+
 
 @pytest.fixture
 def ends():

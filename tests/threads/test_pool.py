@@ -12,6 +12,8 @@ from dynafs.sim.environment.loop import run_virtually
 from dynafs.threads import pool
 from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN, OWNER, Pool, compute
 
+pytestmark = pytest.mark.everyday
+
 
 async def test_only_large_work_leaves_the_loop():
     assert await compute(HANDED_SIZE_BYTES_MIN - 1, threading.get_ident) == threading.get_ident()

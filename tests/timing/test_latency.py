@@ -1,6 +1,10 @@
 """Read order by the latencies of peers."""
 
+import pytest
+
 from dynafs.timing.latency import EXPIRED_S, PeerLatency
+
+pytestmark = pytest.mark.everyday
 
 
 def test_reads_try_slow_peers_last_until_the_measurement_expires() -> None:

@@ -19,6 +19,8 @@ from dynafs.gateway import Attributes, BodyInfo, CopySource, Write
 from dynafs.wire.records import encode_record
 from tests.support.versioned_world import BUCKET, name_of, run_with_bucket, with_bucket
 
+pytestmark = pytest.mark.everyday
+
 F = name_of("f")
 
 

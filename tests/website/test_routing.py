@@ -10,6 +10,8 @@ from dynafs.errors import ConfigError
 from dynafs.files.website import RoutingRule, Visit, Website, redirect_to
 from dynafs.http.website.hosts import SiteHosts
 
+pytestmark = pytest.mark.everyday
+
 
 def visit(target):
     path, _, query = target.partition("?")

@@ -7,6 +7,8 @@ import pytest
 from dynafs.wire.compression import compress, decompress, decompress_range, stated_size_bytes
 from dynafs.wire.frames import BODY_SIZE_BYTES_MAX
 
+pytestmark = pytest.mark.everyday
+
 TEXT = b"".join(b"line %d\n" % number for number in range(60))
 
 

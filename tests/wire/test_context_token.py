@@ -12,6 +12,8 @@ from dynafs.causality import Stamp
 from dynafs.files import FileName, Record, Version, VersionKind
 from dynafs.wire.context_token import MAC_SIZE_BYTES, ContextTokens, token_key
 
+pytestmark = pytest.mark.everyday
+
 TOKENS = ContextTokens(token_key("a secret for tests only", "test"))
 KEY = FileName("b", "f").key
 TOKEN_BYTES_MAX = 4096

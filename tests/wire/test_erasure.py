@@ -14,6 +14,8 @@ from dynafs.wire.fragments import FragmentOrigin, checked_id, origin_of, pack_fr
 from dynafs.wire.parity import find_coder
 from dynafs.wire.segments import chunk_id_of, transfer_checksum
 
+pytestmark = pytest.mark.everyday
+
 BODY = b"four data, two parity"
 CHUNK_ID = chunk_id_of(BODY)
 

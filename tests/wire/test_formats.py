@@ -26,6 +26,8 @@ from dynafs.wire.records import (
 )
 from dynafs.wire.segments import chunk_id_of, decode_entry_header, encode_entry_header, is_intact
 
+pytestmark = pytest.mark.everyday
+
 STAMPS = st.builds(Stamp, st.integers(0, 2**63), st.text(max_size=20))
 VERSIONS = st.builds(
     Version, STAMPS, st.sampled_from(VersionKind), st.binary(max_size=16), st.integers(0, 2**50), st.text(max_size=20),

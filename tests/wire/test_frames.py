@@ -16,6 +16,8 @@ from dynafs.wire.frames import (
     encode_frame,
 )
 
+pytestmark = pytest.mark.everyday
+
 FRAMES = st.lists(
     st.tuples(
         st.sampled_from(FrameKind), st.integers(0, 2**32 - 1), st.binary(max_size=200),

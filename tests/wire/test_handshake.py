@@ -22,6 +22,8 @@ from dynafs.wire.handshake_messages import (
     encode_handshake,
 )
 
+pytestmark = pytest.mark.everyday
+
 _numbers = itertools.count()
 
 

@@ -9,6 +9,8 @@ from hypothesis import strategies as st
 from dynafs.errors import RemoteProtocolError
 from dynafs.wire.noise import Cipher, Noise
 
+pytestmark = pytest.mark.everyday
+
 SHARED_KEY, CALLER_KEY, LISTENER_KEY = (bytes(range(start, start + 32)) for start in (0, 32, 64))
 
 

@@ -16,6 +16,8 @@ from dynafs.ring.recovery import recovered
 from dynafs.ring.transition import RingState
 from dynafs.wire.ring import decode_ring_state, encode_ring_state
 
+pytestmark = pytest.mark.everyday
+
 RING = place(tuple(Member(f"n{i}", f"zone {i % 3}", float(i)) for i in range(1, 6)), 64, 3)
 STATES = [
     RingState.first(RING),

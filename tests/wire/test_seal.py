@@ -16,6 +16,8 @@ from dynafs.wire.seal import (
     Sealer,
 )
 
+pytestmark = pytest.mark.everyday
+
 KEY = bytes(range(32))
 FRAMES = st.lists(
     st.tuples(

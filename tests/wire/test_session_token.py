@@ -10,6 +10,8 @@ from dynafs.causality import Stamp
 from dynafs.files import Record, Version, VersionKind
 from dynafs.wire.session_token import TOKEN_LENGTH_MAX, WRITES_MAX, OwnWrite, SessionToken
 
+pytestmark = pytest.mark.everyday
+
 WRITES = st.builds(OwnWrite.of, st.binary(max_size=3), st.builds(Stamp, st.integers(0, 2**64 - 1), st.text(max_size=3)))
 
 

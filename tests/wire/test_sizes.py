@@ -30,6 +30,8 @@ from dynafs.wire.messages.replies import REPLY_TYPES
 from dynafs.wire.messages.ring import AskStatus, Introduction, NodeStatus
 from dynafs.wire.messages.trees import LEAVES_MAX, Differing, ReadLeaves
 
+pytestmark = pytest.mark.everyday
+
 #: A cluster far larger than any that is run, of nodes with names as long as host names are.
 NODES = tuple(f"node-{number:058}" for number in range(200))
 ADDRESSES = {node: f"{node}.{'x' * 63}.example:65535" for node in NODES}

@@ -10,6 +10,8 @@ from dynafs.access.policy.evaluation import evaluate
 from dynafs.access.policy.request import Request
 from tests.support.policy_documents import ARN, document, key_document, statement
 
+pytestmark = pytest.mark.everyday
+
 APP, VISITOR = AccessKey(id="app"), AccessKey(id="anonymous")
 GET = Request(Action.GET_FILE, "demo", "a")
 

@@ -11,6 +11,8 @@ from dynafs.access.policy.request import Request
 from dynafs.errors import PolicyInvalid
 from tests.support.policy_documents import document, statement
 
+pytestmark = pytest.mark.everyday
+
 OFFICE = AccessKey(id="office")
 FOREIGN = {"AWS": ["app", "arn:aws:iam::999988887777:user/office"]}
 

@@ -11,6 +11,8 @@ from dynafs.access.policy.patterns import patterns_for
 from dynafs.errors import PolicyInvalid
 from tests.support.policy_documents import ARN, document, statement
 
+pytestmark = pytest.mark.everyday
+
 VALID = document(statement())
 
 

@@ -12,6 +12,8 @@ from dynafs.observe.recent_log import EVENT_LENGTH_MAX, LEVEL_EVENTS_MAX, Recent
 from tests.support.local_cluster import SECRET
 from tests.support.lost_nodes import run
 
+pytestmark = pytest.mark.everyday
+
 #: Settings with free text that is no secret. A new one goes here, or into SECRET_FIELDS.
 PUBLIC = {
     "node": "name data_dir listen advertise zone machine disk",

@@ -7,6 +7,8 @@ import pytest
 from dynafs.admin.notices.damper import CALM_CHECKS, Damper, fingerprints
 from dynafs.api.operating.status import Disk, Problem
 
+pytestmark = pytest.mark.everyday
+
 DISKS = [Disk("10.0.0.1", f"/mnt/disk{one}", [f"nas-{one}"], "ok", 0, None, None) for one in (1, 2)]
 
 

@@ -13,6 +13,8 @@ from dynafs.ring.change import Change
 from dynafs.ring.plan import make_plan
 from dynafs.wire.messages.ring import ChunkForms, DiskSpace, DiskStatus, NodeStatus
 
+pytestmark = pytest.mark.everyday
+
 MB = 10**6
 
 

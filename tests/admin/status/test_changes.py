@@ -3,11 +3,15 @@
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
+import pytest
+
 from dynafs.admin.status import changes
 from dynafs.admin.survey.node_health import Survey
 from dynafs.admin.survey.node_status import NodeReport
 from dynafs.wire.messages.ring import NodeStatus
 from tests.support.waiting import WAIT_S_MAX
+
+pytestmark = pytest.mark.everyday
 
 
 async def test_node_that_learns_of_a_staged_change_is_a_change(monkeypatch):

@@ -17,6 +17,8 @@ from dynafs.config import cgroups
 from dynafs.storage.directory import SETTINGS_FILE
 from tests.support.lost_nodes import request, run
 
+pytestmark = pytest.mark.everyday
+
 MIB, GIB = 1 << 20, 1 << 30
 REFILL = frozenset({("refill", 1)})
 START = Counters(at_s=0, loop_s=0, requests=0, reads=0, writes=0, body_bytes=0, connections=0, runs=REFILL)

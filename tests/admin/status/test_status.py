@@ -4,6 +4,8 @@ import json
 import os
 import shutil
 
+import pytest
+
 from dynafs.api.operating.ring_changes import SetZone
 from dynafs.node import Node
 from tests.support import coding
@@ -31,6 +33,7 @@ async def catch_up(cluster):
     await until(is_done)
 
 
+@pytest.mark.everyday
 async def test_the_verdict_follows_the_nodes_that_are_lost(cluster):
     await request(cluster, "n1", "/v1/files/demo/f?w=3", "PUT", data=b"contents")
     text = await run(cluster, "status")

@@ -9,6 +9,8 @@ from dynafs.admin.tracing.tally import TrafficTally
 from dynafs.api.operating.trace_updates import TraceQuery
 from tests.admin.tracing.traced import traced
 
+pytestmark = pytest.mark.everyday
+
 
 @pytest.mark.parametrize(
     ("query", "shown", "hidden"),

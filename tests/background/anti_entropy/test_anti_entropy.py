@@ -74,6 +74,7 @@ async def test_invalid_tree_requests_are_rejected(cluster, request_, rows, probl
     assert (await peers.call("n2", ReadLeaves("records", (1,)))).message.is_end
 
 
+@pytest.mark.everyday
 async def test_missed_and_lost_copies_are_restored_without_reads(
     make_cluster, session: ClientSession, monkeypatch
 ) -> None:

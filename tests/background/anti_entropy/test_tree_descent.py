@@ -9,6 +9,8 @@ import pytest
 from dynafs.background.anti_entropy.tree_descent import Descent, Ranges
 from dynafs.ring import LEAF_COUNT
 
+pytestmark = pytest.mark.everyday
+
 PAGE_RANGES = 128
 
 

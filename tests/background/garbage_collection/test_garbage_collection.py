@@ -4,6 +4,7 @@ import asyncio
 import os
 from contextlib import suppress
 
+import pytest
 from aiohttp import ClientSession
 
 from dynafs.background.repair.transfer import add_references
@@ -27,6 +28,7 @@ def segment_bytes(cluster, name: str) -> int:
     return total
 
 
+@pytest.mark.everyday
 async def test_overwrites_and_deletes_free_their_space(make_cluster, session: ClientSession) -> None:
     """Unused chunks are removed from every disk; used ones stay."""
     cluster = make_cluster(

@@ -2,6 +2,7 @@
 
 import os
 
+import pytest
 from aiohttp import ClientSession
 
 from dynafs.api.operating.ring_changes import SetWeight
@@ -9,6 +10,8 @@ from dynafs.files import FileName
 from tests.support.coding import change_ring
 from tests.support.file_requests import put
 from tests.support.waiting import until, until_equal
+
+pytestmark = pytest.mark.everyday
 
 MIB = 1 << 20
 

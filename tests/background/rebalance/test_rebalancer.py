@@ -4,6 +4,7 @@ import asyncio
 import os
 
 import msgspec
+import pytest
 from aiohttp import ClientSession
 
 from dynafs.files.name import FileName
@@ -49,6 +50,7 @@ async def wait_over(session: ClientSession, cluster: LocalCluster, epoch: int) -
                 await asyncio.sleep(0.1)
 
 
+@pytest.mark.everyday
 async def test_node_joins_and_another_leaves_while_files_are_read_and_written(
     make_cluster, session: ClientSession
 ) -> None:

@@ -2,6 +2,7 @@
 
 import os
 
+import pytest
 from aiohttp import ClientSession
 
 from dynafs.wire.segments import chunk_id_of
@@ -24,6 +25,7 @@ async def damage_and_scrub(cluster, session: ClientSession) -> None:
     assert (job.status.items, job.status.mended) == (1, 1)
 
 
+@pytest.mark.everyday
 async def test_scrub_replaces_corrupt_chunks(cluster, session: ClientSession) -> None:
     """A scrub finds a flipped bit on one disk, and a good copy replaces the chunk."""
     contents = os.urandom(MIB)

@@ -9,7 +9,7 @@ from tests.s3.raw_requests import signed
 from tests.s3.test_forms import send
 from tests.s3.versions.conftest import BUCKETS, copy_as_part, fixture, ids, put, switch
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.everyday, pytest.mark.asyncio(loop_scope="module")]
 
 UNTIL, PAST, DAY = datetime(2101, 2, 3, 4, 5, 6, tzinfo=UTC), datetime(1960, 1, 1, tzinfo=UTC), timedelta(days=1)
 LOCK = {"ObjectLockMode": "GOVERNANCE", "ObjectLockRetainUntilDate": UNTIL, "ObjectLockLegalHoldStatus": "ON"}
