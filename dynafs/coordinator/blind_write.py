@@ -27,7 +27,7 @@ from dynafs.coordinator.decision import Decider
 from dynafs.coordinator.forwarding import CommitRequest, Receipt
 from dynafs.coordinator.goal import Goal
 from dynafs.coordinator.only_owner import OwnWrite
-from dynafs.coordinator.quorum_write import store_record_at
+from dynafs.coordinator.quorum_write import check_quorum_is_up, store_record_at
 from dynafs.coordinator.ring_retry import with_current_ring
 from dynafs.errors import (
     ClockSkewed,
@@ -119,6 +119,7 @@ class BlindWriter:
     async def write(self, commit: CommitRequest, known: Context) -> Receipt:
         """Store the version at W owners, stamped above everything that R owners have. known: their context. Raises
         WriteQuorumLost, ClockSkewed."""
+        check_quorum_is_up(self._cluster, file_hash(commit.key), commit.policy)
         stamp = await self._stamps.next(above=max(known.values(), default=0))
         version = as_blind(self._stamps.dated(commit.key, commit.draft, stamp), stamp)
         return await self.store(commit, Record.of(known, [version]))

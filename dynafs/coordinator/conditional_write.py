@@ -104,7 +104,7 @@ class ConditionalWriter:
     async def _read(self, key: bytes, policy: QuorumPolicy, turns: Turns) -> Version | None:
         since_s = asyncio.get_running_loop().time()
         try:
-            newest = (await self._reader.read(key, policy)).newest
+            newest = (await self._reader.read_durable(key, policy)).newest
         except ReadQuorumLost as error:
             raise WriteQuorumLost(error.needed, error.answered, error.failures, "not_written") from error
         turns.note(newest, since_s)

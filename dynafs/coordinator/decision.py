@@ -43,7 +43,7 @@ from dynafs.files.history.plain_writes import plain_write_refused
 from dynafs.files.version import EMPTY, NO_VERSIONS, Record, Version
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Answer, Clock
-from dynafs.quorum import Verdict, WriteFold
+from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
 from dynafs.replica.promises import PromiseBook
 from dynafs.replica.remade_buckets import kept_bucket, named_stamp, node_actor
 from dynafs.replica.stamps import StampSource
@@ -171,9 +171,7 @@ class Decider:
         if not goal.offered and (shared := _shared_rounds(goal, view)) is not None:
             return await _prepare_shared(shared, goal, stamp, view)
         sets = view.writers(file_hash(goal.key))
-        quorums = [goal.policy.at(len(owners)) for owners in sets]
-        # A retry asks as many owners as must accept; else it might never learn which promise it has to exceed.
-        needed = [one.needed if goal.offered else one.readers for one in quorums]
+        needed = [promises_needed(goal.policy.at(len(owners))) for owners in sets]
         fold = WriteFold(max(needed), *sets, needed=needed)
         request = PrepareRecord(goal.key, stamp, view.version)
         promises = SparingRound(self._cluster, request, fold, self._latencies, is_retry=goal.is_contended)
@@ -225,6 +223,12 @@ class Decider:
             return list(fold.acked)
         _check_is_contended(goal, view, fold)
         return None
+
+
+def promises_needed(quorum: QuorumPolicy) -> int:
+    """Return how many owners must promise. They are at least as many as must accept, so that no version is offered
+    which cannot reach its quorum, and so that a retry learns of every promise that it has to exceed."""
+    return max(quorum.readers, quorum.w)
 
 
 def _shared_rounds(goal: Goal, view: RingView) -> SharedRounds | None:

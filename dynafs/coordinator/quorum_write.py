@@ -18,10 +18,12 @@ from dynafs.errors import (
     Promised,
     Replaced,
     RingOutdated,
+    WriteQuorumLost,
     failure_code,
 )
 from dynafs.jobs.tasks import note_failure
 from dynafs.membership.cluster import Cluster
+from dynafs.observe import metrics
 from dynafs.ports import Answer, Body
 from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
 from dynafs.system import CYCLE_BACKSTOP
@@ -191,6 +193,25 @@ def _as_hint(request: StoreRequest, owner: str, *, is_counted: bool) -> StoreReq
 
 def _lazily(nodes: Callable[[], Sequence[str]]) -> Iterator[str]:
     yield from nodes()
+
+
+def check_quorum_is_up(cluster: Cluster, place: bytes, policy: QuorumPolicy) -> None:
+    """Raise WriteQuorumLost if fewer nodes are up than must store a record. Those that are up would otherwise keep the
+    write, and readers would see it although its client got an error."""
+    view = cluster.view
+    quorum = policy.at(view.ring.n)
+    if quorum.w <= quorum.readers and view.is_stable:
+        return  # as many nodes have answered the read that comes before the write
+    if policy.is_available:
+        fold = WriteFold(quorum.w, view.owners(place) + view.fallbacks(place))
+    else:
+        fold = WriteFold.of(policy, view.writers(place))
+    for node in fold.waiting:
+        if not cluster.membership.is_up(node):
+            fold.add_failure(node, PeerUnreachable.code)
+    if fold.verdict is Verdict.LOST:
+        metrics.quorum_lost.labels("write").inc()
+        raise WriteQuorumLost(fold.w, [], fold.failed, "not_written")
 
 
 async def store_record_at(

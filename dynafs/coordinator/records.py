@@ -67,7 +67,8 @@ class ReplicatedRecords:
         return (await self.read_to_replace(key, policy, 0))[0]
 
     async def read_durable(self, key: bytes, policy: QuorumPolicy) -> Record:
-        """Like `read`, but W owners hold the record when this returns, so that it can acknowledge a retried write."""
+        """Like `read`, but W owners hold the record when this returns, so that it can answer a retried write: the
+        record may be the first attempt of that write."""
         return (await self.read_to_replace(key, policy, 0))[0]
 
     async def read_to_replace(self, key: bytes, policy: QuorumPolicy, wall_ms: int) -> tuple[Record, Context | None]:

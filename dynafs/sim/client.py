@@ -45,6 +45,8 @@ T = TypeVar("T")
 PATIENCE_S = 12.0
 #: Pause before a request with an unknown outcome is repeated.
 REPEAT_S = 0.5
+#: Attempts that a client library makes for one call.
+LIBRARY_ATTEMPTS = 3
 #: One-way delay between a client and a node.
 CLIENT_DELAY_S = 0.0005
 #: Errors that guarantee that a write did not happen.
@@ -113,6 +115,8 @@ class SimClient:
         self._known: dict[str, tuple[str, str] | None] = {}
         #: every second token has room for two or three actors only, as if a record had very many
         self._token_sizes = cycle((SHOWN_SIZE_BYTES_MAX, FEW_ACTORS_SIZE_BYTES))
+        #: "done", or `outcome_of` the error with which the last write failed
+        self.last_outcome = ""
 
     async def put(
         self,
@@ -142,6 +146,23 @@ class SimClient:
             return (await services.gateway.put(write, info, pieces_of(body, piece_bytes, pause_s))).receipt
 
         return await self.write(node, target, value, work, is_swap=is_swap)
+
+    async def put_with_retries(
+        self, node: str, target: Target, value: str, size_bytes: int, *, is_swap: bool = False
+    ) -> bool:
+        """Write a file as client libraries do: they repeat a failed request with the same condition and without an
+        idempotency key, and report only the last outcome. Each attempt appends its number to the value."""
+        for attempt in range(LIBRARY_ATTEMPTS):
+            await self.put(node, target, f"{value}-{attempt}", size_bytes, is_swap=is_swap)
+            if self.last_outcome in ("done", PreconditionFailed.code):
+                break
+            await asyncio.sleep(REPEAT_S / 5)
+        return self.last_outcome == "done"
+
+    def last_value(self, target: Target) -> str | None:
+        """Return the value that this client has last read or written, None for no file."""
+        known = self._known.get(target.name)
+        return None if known is None else known[0]
 
     def _condition(self, target: Target) -> WriteCondition:
         known = self._known.get(target.name)
@@ -187,12 +208,12 @@ class SimClient:
         """Like `write`, for a request that `send` makes itself."""
         history, called = self._history, self._world.loop.time()
         kind = ("swap " if is_swap else "") + ("delete" if value is None else "put")
-        known = self._known.get(target.name)
-        expected, what = None if known is None else known[0], "swap" if is_swap else "write"
+        expected = self.last_value(target)
+        what = "swap" if is_swap else "write"
         try:
             receipt = await send()
         except (DynafsError, TimeoutError) as error:
-            outcome = outcome_of(error)
+            outcome = self.last_outcome = outcome_of(error)
             history.count(f"{kind} {outcome}")
             self._note(kind, node, target, f"{value} {outcome} {error}")
             if outcome == "unknown":
@@ -202,6 +223,7 @@ class SimClient:
             elif isinstance(error, NotFound):
                 history.read(target.name, None, called, self._world.loop.time())
             return False
+        self.last_outcome = "done"
         history.count(f"{kind} done")
         returned = self._world.loop.time()
         self._known[target.name] = None if value is None else (value, receipt.version.etag)

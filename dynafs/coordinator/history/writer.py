@@ -81,7 +81,7 @@ class HistoryWriter:
             target_id(name, stored_record(self._store.latest_record(name.key)).newest, change)
             return
         try:
-            target_id(name, (await self._reader.read(name.key, policy)).newest, change)
+            target_id(name, (await self._reader.read_durable(name.key, policy)).newest, change)
         except ReadQuorumLost as error:
             raise WriteQuorumLost(error.needed, error.answered, error.failures, "not_written") from error
 

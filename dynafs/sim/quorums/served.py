@@ -23,6 +23,7 @@ class Served:
     def __init__(self, world: World, history: History, buckets: Mapping[str, BucketPolicy], victim: str) -> None:
         """buckets: kept up to date by the caller. victim: the only node that fails; it owns the objects in question."""
         self._world, self._client, self._buckets = world, SimClient(world, history, "probe"), buckets
+        self._victim = victim
         self._values = (f"probe{number}" for number in count())
         self._targets = {bucket: owned_by(world, bucket, victim) for bucket in buckets}
 
@@ -52,9 +53,23 @@ class Served:
         client = self._client
         works = {"read": await client.get(node, target), "listed": await client.list(node, target.bucket)}
         works["written"] = await client.put(node, target, next(self._values), INLINE_BYTES)
-        # A failed write leaves its version at some owners, which must not keep reads from succeeding.
+        # A failed write can leave promises or its version at some owners, which must not keep reads from succeeding.
         works["read"] &= await client.get(node, target)
+        if works["read"] and not works["written"] and self._victim not in self._world.running:
+            await self._check_refusals(target, node)
         return {request for request, is_done in works.items() if not is_done}
+
+    async def _check_refusals(self, target: Target, node: str) -> None:
+        """Writes that fail because a node is known to be down have no effect, however often they are retried."""
+        client = self._client
+        before = client.last_value(target)
+        for is_swap in (False,) if self._buckets[target.bucket].is_available else (True, False):
+            value = next(self._values)
+            if await client.put_with_retries(node, target, value, INLINE_BYTES, is_swap=is_swap):
+                return
+            await client.get(node, target)
+            if (client.last_value(target) or "").startswith(f"{value}-"):
+                raise PromiseBroken("refusals", f"a refused write has replaced {before} in {target.name}")
 
     def _serving(self) -> set[str]:
         world = self._world

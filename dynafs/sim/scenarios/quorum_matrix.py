@@ -67,7 +67,8 @@ class Matrix:
             target = self._busy[int(self.world.loop.time()) % len(self._busy)]
             size_bytes, is_swap = rng.choice([INLINE_BYTES, INLINE_BYTES, CHUNKED_BYTES]), rng.random() < 0.5
             await client.get(rng.choice(self.world.running), target)
-            await client.put(rng.choice(self.world.running), target, f"{number}.{turn}", size_bytes, is_swap=is_swap)
+            put = client.put_with_retries if is_swap else client.put
+            await put(rng.choice(self.world.running), target, f"{number}.{turn}", size_bytes, is_swap=is_swap)
             await asyncio.sleep(rng.uniform(0, THINK_S))
 
     async def spare_single_copies(self) -> None:

@@ -4,7 +4,9 @@ import asyncio
 from dataclasses import replace
 
 from dynafs.contents.outcomes import RequestKey
+from dynafs.errors import PreconditionFailed
 from dynafs.files import BucketPolicy
+from dynafs.files.versioning import VersioningMode
 from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.quorums.older_release import OLDER_WIRE_VERSION, read_one_owner, take_for_older
@@ -75,14 +77,28 @@ async def retry_is_acknowledged_by_w_owners(stage: Stage) -> None:
     """A write with W = 3 has reached two owners. Its retry finds it, but must not report success without the third."""
     await make_bucket(stage, "demo", BucketPolicy(r=2, w=3))
     request = RequestKey("once", b"same")
-    stage.world.kill(ABSENT)
+    obstacle = Obstacle(stage, "fails", lambda node, request: node == ABSENT and isinstance(request, StoreRecord))
     for _ in range(2):
         is_done = await stage.client.put("n1", FILE, "v", SMALL, request=request)
-        expect(not is_done, "a write with W = 3 is acknowledged while an owner is dead")
+        expect(not is_done, "a write with W = 3 is acknowledged while an owner stores nothing")
         await asyncio.sleep(1.0)
-    await returned(stage)
-    await stage.world.wait_connected()
+    obstacle.lift()
     expect(await stage.client.put("n1", FILE, "v", SMALL, request=request), "the retry fails with all owners")
+
+
+@scenario(WORLD)
+async def retried_swap_misses_a_full_owner(stage: Stage) -> None:
+    """With W = 3, an owner promises but stores nothing. The retry of a swap finds its first attempt at the other two.
+    It must not report a failed condition, after which the client would apply its change again."""
+    client = stage.client
+    for bucket in ("demo", "versions"):
+        await make_bucket(stage, bucket, BucketPolicy(r=2, w=3))
+    await client.ask("n1", lambda services: services.versioning.set_mode("versions", VersioningMode.ENABLED))
+    obstacle = Obstacle(stage, "fails", lambda node, request: node == ABSENT and isinstance(request, StoreRecord))
+    for bucket in ("demo", "versions"):
+        await client.put_with_retries("n1", Target(bucket, "f"), bucket, SMALL, is_swap=True)
+        expect(client.last_outcome != PreconditionFailed.code, f"a swap in {bucket} is refused for its own version")
+    obstacle.lift()
 
 
 @scenario(WORLD)

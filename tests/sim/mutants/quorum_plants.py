@@ -5,7 +5,7 @@ from contextlib import suppress
 from dynafs.admin.status import ring_problems
 from dynafs.background.rebalance.policy_survey import QuorumsInUse
 from dynafs.catalog.bucket_quorums import BucketQuorums
-from dynafs.coordinator import lesser_quorums
+from dynafs.coordinator import blind_write, commit, decision, lesser_quorums
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import NotSafe
 from dynafs.quorum import QuorumPolicy, majority_of
@@ -72,7 +72,20 @@ def _name_no_bucket(survey):
     return []
 
 
+def _promise_by_readers(quorum):
+    """Offer a decided version as soon as a read quorum has promised."""
+    return quorum.readers
+
+
+def _offer_anyway(cluster, place, policy):
+    """Send a write to the nodes that are up, although they are fewer than W."""
+
+
 QUORUM_PLANTS = {
+    "swap-offered-without-w": [(decision, "promises_needed", _promise_by_readers)],
+    "write-offered-without-w": [(blind_write, "check_quorum_is_up", _offer_anyway)],
+    "sloppy-write-offered-without-w": [(commit, "check_quorum_is_up", _offer_anyway)],
+    "retry-refused-by-a-majority": [(ReplicatedRecords, "read_durable", _confirm_by_a_read)],
     "minority-read": [(QuorumPolicy, "readers", property(_ask_r_owners, QuorumPolicy.readers.__set__))],
     "read-waits-for-w": [(QuorumPolicy, "for_reads", property(_wait_for_w))],
     "older-readers-ignored": [(lesser_quorums, "older_members", _know_no_older)],
