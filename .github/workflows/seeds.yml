@@ -10,15 +10,15 @@ permissions:
 
 jobs:
   seeds:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 180
     strategy:
       fail-fast: false
       matrix:
         plans: ["", "--copies", "--versions", "--code", "--events", "--absences", "--majorities", "--reclaims", "--quorums"]
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
         with:
           python-version: "3.13"
       # The commit chooses the seeds: new code meets new plans, and a failure can be repeated.

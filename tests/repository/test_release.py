@@ -193,3 +193,8 @@ def test_workflow_runs_the_steps_in_order_and_only_its_last_job_can_write() -> N
     before, publishing = workflow.split("\n  publish:\n")
     assert publishing.startswith("    needs: test\n")
     assert re.findall(r": write|secrets\.", before) == []
+
+
+def test_workflows_name_the_version_of_their_runners() -> None:
+    """Otherwise one version of Docker could save the images, and another push them."""
+    assert [path.name for path in (ROOT / ".github/workflows").iterdir() if "-latest" in path.read_text()] == []
