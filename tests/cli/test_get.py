@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import shlex
 import signal
 import stat
 import sys
@@ -145,7 +146,8 @@ async def test_a_full_disk_is_named_and_leaves_nothing(cluster, here: Path) -> N
     """Tested with a limit on the size of files."""
     async with DynafsClient(cluster.url()) as client:
         await client.put("demo", "big", bytes(3_000_000))
-    script = f"ulimit -f 1000; exec {sys.executable} -m dynafs get demo/big {here}/big --url {cluster.url()}"
+    command = shlex.join([sys.executable, "-m", "dynafs", "get", "demo/big", f"{here}/big", "--url", cluster.url()])
+    script = f"ulimit -f 1000; exec {command}"
     process = await asyncio.create_subprocess_exec("sh", "-c", script, stderr=asyncio.subprocess.PIPE)
     _, err = await process.communicate()
     assert (process.returncode, err.decode()) == (2, f"error: {here}/big: file too large\n")

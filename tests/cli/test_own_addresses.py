@@ -1,5 +1,6 @@
 """Which of a machine's several addresses a node takes for its own."""
 
+import shlex
 import sys
 
 from dynafs.config import interfaces
@@ -7,9 +8,8 @@ from tests.support.waiting import until
 
 
 def evaluated(machine, expression):
-    return machine.shell(
-        f"""{sys.executable} -c 'exec(open("{interfaces.__file__}").read()); print({expression})'"""
-    ).strip()
+    program = f"exec(open({interfaces.__file__!r}).read()); print({expression})"
+    return machine.shell(shlex.join([sys.executable, "-c", program])).strip()
 
 
 async def test_temporary_ipv6_address_is_not_advertised(add_machine):

@@ -166,7 +166,7 @@ async def test_start_follows_the_memory_limit(box, tmp_path, file, limit_mib, na
     (groups / "memory.max").write_text("max\n")
     (groups / file).write_text(f"{limit_mib << 20}\n")
     # Only this process sees the imitation.
-    inside = f'mount --bind {groups} /sys/fs/cgroup && exec {sys.executable} "$@"'
+    inside = f'mount --bind {groups} /sys/fs/cgroup && exec {shlex.quote(sys.executable)} "$@"'
     python.write_text(f'#!/bin/sh\nexec unshare --mount sh -c {shlex.quote(inside)} sh "$@"\n')
     python.chmod(0o700)
     options = data_options(tmp_path / name for name in names)

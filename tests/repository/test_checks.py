@@ -1,6 +1,7 @@
 """`tools/dev test`: a failure stands, and its seed repeats it."""
 
 import re
+import shlex
 from pathlib import Path
 
 from tools.checks import ROOT, run_tests
@@ -22,7 +23,8 @@ def test_fails_once(rng):
 
 def test_failure_stands_and_its_seed_can_be_passed_back(tmp_path: Path, capfd, monkeypatch) -> None:
     (tmp_path / "test_sample.py").write_text(FAILS_ONCE)
-    monkeypatch.setenv("PYTEST_ADDOPTS", f"-c {ROOT}/pyproject.toml -p tests.conftest -o cache_dir={tmp_path}/cache")
+    options = ["-c", f"{ROOT}/pyproject.toml", "-p", "tests.conftest", "-o", f"cache_dir={tmp_path}/cache"]
+    monkeypatch.setenv("PYTEST_ADDOPTS", shlex.join(options))
     arguments = (str(tmp_path / "test_sample.py"), "--numprocesses=0")
     assert run_tests(*arguments) == 1
     seed = re.search(r"to repeat this run, add (\S+)", capfd.readouterr().out)[1]

@@ -6,6 +6,7 @@ import subprocess
 import sys
 import sysconfig
 from pathlib import Path
+from urllib.parse import quote
 
 import pytest
 
@@ -84,7 +85,7 @@ def test_install_gives_a_command_from_a_clone_a_git_url_and_a_wheel(tmp_path):
         PATH=f"{Path(sys.executable).parent}:{SYSTEM_PATH}",
         PYTHONPATH=dependencies,
         # Without a host, the URL would need the upgrade of pip.
-        REPOSITORY_URL=f"file://localhost{ROOT}",
+        REPOSITORY_URL=f"file://localhost{quote(str(ROOT))}",
         # pip stores these values in the options `build_isolation` and `compile`.
         PIP_NO_BUILD_ISOLATION=0,
         PIP_NO_COMPILE=0,
