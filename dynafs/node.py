@@ -15,7 +15,7 @@ from dynafs.background.compaction.checkpointing import Checkpointer
 from dynafs.config import Settings, joined, split_address
 from dynafs.config.client_addresses import client_address
 from dynafs.config.time_limits import TimeLimits
-from dynafs.http import HttpServer, take_descriptors
+from dynafs.http import HttpServer, take_descriptors, warn_of_descriptor_limit
 from dynafs.http.webhooks import HttpWebhooks
 from dynafs.member_finder import GOSSIP_FACT, MemberFinder
 from dynafs.membership import Discovery, DiskHistory, Gossip, Liveness, RingRegister, SelfStatus
@@ -123,7 +123,8 @@ class Node:
         settings, clock, name = self.settings, self.clock, self.settings.node.name
         check_aiohttp()
         keep_freed_memory()
-        descriptor_max = take_descriptors(settings)
+        descriptors = take_descriptors(settings)
+        warn_of_descriptor_limit(settings, descriptors)
         new_generation = clock.random_bytes(GENERATION_SIZE_BYTES).hex()
         check_disks(settings)
         remembered = ring_outside_index(settings)
@@ -156,7 +157,7 @@ class Node:
         credentials.wire_version_min = lambda: wire_version_min(register.state)
         credentials.on_accepted = lambda peer: register.note_later_ring(name, peer.node, peer.ring_version)
         await self._start_peers(credentials)
-        self.http = HttpServer(self.services, descriptor_max)
+        self.http = HttpServer(self.services, descriptors)
         self.http_port = await self.http.start()
         self.prompt = Prompt(Path(settings.node.data_dir), self._names)
         await self.prompt.start()

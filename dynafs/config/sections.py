@@ -187,7 +187,8 @@ class HttpSettings(Section, frozen=True):
     """A client is aborted when it is this far behind the minimum rate, or makes no progress for this long. While other
     clients wait for memory, it is aborted sooner."""
     connections_max: Count = 4096
-    """Maximum number of client connections. A further one replaces the oldest idle one, or gets 503 if none is idle."""
+    """Maximum number of client connections. A further one replaces the oldest idle one, or gets 503 if none is idle.
+    The default is lowered to fit the hard limit of file descriptors."""
     connections_per_address_max: Annotated[int, Meta(ge=0, le=1_000_000)] = 1024
     """Maximum number of client connections from one address (IPv6: one /64); 0: no limit. Loopback addresses are
     exempt. Use 0 if a reverse proxy on another machine connects for all clients."""

@@ -21,7 +21,7 @@ middlewares.
 Tested against real nodes over loopback with aiohttp's client, curl, and raw sockets for what no client would send.
 """
 
-from dynafs.http.connections.descriptors import take_descriptors
+from dynafs.http.connections.descriptors import take_descriptors, warn_of_descriptor_limit
 from dynafs.http.server import HttpServer
 
-__all__ = ["HttpServer", "take_descriptors"]
+__all__ = ["HttpServer", "take_descriptors", "warn_of_descriptor_limit"]

@@ -79,6 +79,7 @@ NO_RISK = {
     "library.failed": "a request or job that fails with it is counted",
     "library.warned": "nothing has failed",
     "loop.troubled": "an exception would be `task.failed`",
+    "node.descriptor_limit_low": "the store keeps the descriptors that it needs",
     "node.memory_limit_low": "a node that is killed loses no acknowledged write",
     "node.folder_ignored": "it concerns a bucket that is yet to be made",
     "node.not_provisioned": "it concerns a key or bucket that is yet to be made",

@@ -33,6 +33,7 @@ CATALOGUE = {
     "node.folder_ignored": "an empty folder in the data directory was probably meant as a bucket",
     "node.not_provisioned": "the first access key or a first bucket was not created as asked",
     "node.weak_secret": "the first access key has a short secret",
+    "node.descriptor_limit_low": "the node accepts fewer connections, to fit its hard limit of file descriptors",
     "node.memory_limit_low": "the nodes may need more memory than their container or service is allowed",
     "node.option_ignored": "`--copies` is below what the existing cluster keeps",
     "node.variable_ignored": "an environment variable looks like a misspelled setting, or is one of MinIO",

@@ -136,6 +136,9 @@ class SegmentFile(Protocol):
 class SegmentMedium(Protocol):
     """A directory of segment files."""
 
+    #: Maximum number of them open for reading; the least recently used are closed first.
+    open_files_max: int
+
     def numbers(self) -> list[int]:
         """Return the numbers of all segments, ascending."""
         ...

@@ -26,6 +26,7 @@ from dynafs.storage.directory import BALLAST_FILE, DataDirectory, sync_directory
 from dynafs.storage.disk import segment_name
 from dynafs.storage.index.rocks_index import RocksIndex
 from dynafs.storage.listing import files_in
+from dynafs.storage.open_files import open_segments_max
 from dynafs.storage.page_cache import has_page, open_without_atime, read_through, start_reading, start_writeback
 from dynafs.storage.posix_root import PosixRoot, hold_index
 
@@ -165,6 +166,7 @@ class PosixSegments:
         """is_direct: large writes bypass the page cache, and so wait for the device."""
         self._path, self._writer = path, DirectFile if is_direct else PosixFile
         self._has_nowait = mount_of(path).kind not in KINDS_WITHOUT_NOWAIT
+        self.open_files_max = open_segments_max()
 
     def numbers(self) -> list[int]:
         """Return the numbers of all segments, ascending."""

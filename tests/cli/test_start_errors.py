@@ -62,10 +62,26 @@ def test_a_bad_setting_is_not_reported_under_those_derived_from_it(tmp_path, ass
         assert [problem.partition(":")[0] for problem in raised.value.problems] == [field]
 
 
-@pytest.mark.parametrize(("limit", "can_be_lowered"), [(1024, False), (1280, False), (1281, True)])
+@pytest.mark.parametrize(("limit", "can_be_lowered"), [(256, False), (341, False), (342, True)])
 def test_fewer_connections_are_suggested_only_if_that_helps(tmp_path, monkeypatch, limit, can_be_lowered):
     # A process cannot raise its hard limit again.
     monkeypatch.setattr(resource, "getrlimit", lambda _: (limit, limit))
-    with pytest.raises(ConfigError, match=r"raise it to 5376 \(ulimit -Hn") as raised:
+    with pytest.raises(ConfigError, match=r"raise it to 5376 \(LimitNOFILE") as raised:
         take_descriptors(Launch(data=tmp_path).settings())
     assert ("at most" in raised.value.message, "at most 1" in raised.value.message) == (can_be_lowered, can_be_lowered)
+
+
+@pytest.mark.parametrize(
+    ("limit", "assignments", "expected"),
+    [
+        (1024, (), (512, 256)),
+        (4096, (), (2816, 1024)),
+        (5376, (), (4096, 1024)),
+        (1024, ("http.connections_per_address_max=0",), (512, 0)),
+        (1024, ("http.connections_max=100",), (100, 1024)),
+    ],
+)
+def test_only_default_numbers_of_connections_are_lowered(tmp_path, monkeypatch, limit, assignments, expected):
+    monkeypatch.setattr(resource, "getrlimit", lambda _: (limit, limit))
+    clients = take_descriptors(Launch(data=tmp_path, assignments=assignments).settings())
+    assert (clients.connections_max, clients.per_address_max) == expected

@@ -281,14 +281,15 @@ def serve(settings: Path, descriptors: tuple[int, int]) -> subprocess.Popen:
 
 def test_node_refuses_to_start_without_enough_descriptors(tmp_path: Path) -> None:
     """The settings are named, with what would fit; exit code 2, as for all settings that cannot work."""
-    with serve(write_settings(tmp_path, free_port()), (1024, 2048)) as node:
+    with serve(write_settings(tmp_path, free_port(), "connections_max = 2000"), (1024, 1024)) as node:
         text = node.communicate(timeout=100)[0]
     assert node.returncode == 2, text
     assert "http.connections_max" in text
-    assert "the hard limit is 2048" in text
+    assert "the hard limit is 1024" in text
     assert "Traceback" not in text
 
 
+@pytest.mark.skipif(resource.getrlimit(resource.RLIMIT_NOFILE)[1] < 2048, reason="needs 2048 file descriptors")
 async def test_strangers_never_take_the_descriptors_of_the_store(tmp_path: Path) -> None:
     """With a soft limit of 1024, 1,500 strangers hold connections, and others go on writing and reading."""
     port = free_port()

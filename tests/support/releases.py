@@ -1,6 +1,7 @@
 """The code of released versions, from the history of this repository."""
 
 import os
+import resource
 from contextlib import suppress
 from pathlib import Path
 
@@ -15,9 +16,11 @@ RELEASES = ("fdb88d9", "0b0fedb", "9cba1069", "5d4f5cd9", "cec9fe5e", "ef88f0bc"
 
 def release(commit: str, tmp_path: Path) -> Path:
     """Return a checkout of a release, shared by all tests of the run so that it is compiled once. Skips the test in a
-    clone without that history, and on a Python that the release cannot run on."""
+    clone without that history, and where the release cannot run."""
     if commit in ("fdb88d9", "0b0fedb") and not hasattr(os, "RWF_NOWAIT"):
         pytest.skip("this release reads no chunk on a portable build of Python")
+    if resource.getrlimit(resource.RLIMIT_NOFILE)[1] < 5376:
+        pytest.skip("nodes before 0.8.0 need a hard limit of 5376 file descriptors")
     folder = tmp_path.parents["PYTEST_XDIST_WORKER" in os.environ] / commit
     try:
         if not folder.exists():

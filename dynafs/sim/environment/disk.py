@@ -236,6 +236,8 @@ class _Root:
 class _TimedSegments:
     """Segment files with latencies."""
 
+    open_files_max = 256
+
     def __init__(self, disk: SimDisk) -> None:
         self._disk = disk
 

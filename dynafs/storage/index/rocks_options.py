@@ -6,11 +6,10 @@ from typing import Any
 from rocksdict import BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, Options
 
 from dynafs.storage.disk import FAMILIES
+from dynafs.storage.open_files import open_tables_max
 
 #: Has the options that can only be read from a file.
 OPTIONS_DIRECTORY = Path(__file__).with_name("rocksdb")
-#: Maximum number of files that RocksDB keeps open. Without it, a large index could use up the process's descriptors.
-OPEN_TABLES_MAX = 512
 #: A table is compacted if its deletion marks are this dense.
 MARKS_WINDOW_ROWS, MARKS_PER_WINDOW, MARKS_SHARE = 1024, 256, 0.25
 
@@ -29,7 +28,7 @@ def index_options(cache_size_bytes: int, write_buffer_size_bytes: int, disk_byte
     options.set_keep_log_file_num(4)
     # By default, statistics go to the LOG file every ten minutes, which keeps an idle disk from spinning down.
     options.set_stats_dump_period_sec(0)
-    options.set_max_open_files(OPEN_TABLES_MAX)
+    options.set_max_open_files(open_tables_max())
     # Otherwise the last reader of a compacted table deletes it, and holds the interpreter lock meanwhile.
     options.set_avoid_unnecessary_blocking_io(True)
     families = {name: Options(raw_mode=True) for name in FAMILIES}
