@@ -17,7 +17,7 @@ import msgspec
 from msgspec.structs import replace
 
 from dynafs.files.lifecycle import RULES_MAX, Lifecycle, LifecycleRule
-from dynafs.files.rule_clauses import clauses_of, deletes, includes, joined, overlap
+from dynafs.files.rule_clauses import action_of, clauses_of, deletes, includes, joined, overlap
 
 #: The bucket's setting. It is apart from the rules, in which older nodes refuse unknown fields.
 SETTING = "lifecycle_dates"
@@ -125,10 +125,22 @@ class DatedRules(msgspec.Struct, frozen=True, omit_defaults=True):
         return Lifecycle((*(one.clause for one in self.current if not one.waits(lasts)), *agreed))
 
     def without_waits(self, lasts: Lasts) -> Lifecycle:
-        """Return the rules that undo the changes that wait."""
-        return joined(one.clause for one in self._earlier(lasts))
+        """Return the rules that undo the changes that wait. What was lengthened or removed with them stays so."""
+        waiting = [one.clause for one in self.waiting(lasts)]
+        standing = [one.clause for one in self.current if not one.waits(lasts)]
+
+        def is_restored(old: LifecycleRule) -> bool:
+            is_eased = any(includes(old, one) for one in standing)
+            return any(includes(new, old) or (_is_edit_of(new, old) and not is_eased) for new in waiting)
+
+        return joined(one.clause for one in self._earlier(lasts) if not one.replaced_ms or is_restored(one.clause))
 
     def waits_for_suspension(self, lasts: Lasts) -> bool:
         """Return whether a clause waits because versioning was suspended, which no change of rules undoes."""
         is_final = any(one.clause.expires_files and not one.is_undoable for one in self.waiting(lasts))
         return is_final and any(one.is_undoable for one in self._earlier(lasts))
+
+
+def _is_edit_of(new: LifecycleRule, old: LifecycleRule) -> bool:
+    is_same_action = action_of(new).keys() == action_of(old).keys() or (new.expires_files and old.expires_files)
+    return new.id == old.id and is_same_action

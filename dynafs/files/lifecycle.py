@@ -26,6 +26,7 @@ KeptVersions = Annotated[int, Meta(ge=1, le=KEPT_VERSIONS_MAX)]
 SIZE_BYTES_MAX = 1000 << 40
 SizeOver = Annotated[int, Meta(ge=0, le=SIZE_BYTES_MAX)]
 SizeUnder = Annotated[int, Meta(ge=1, le=SIZE_BYTES_MAX)]
+_SAME_ACTION = {"expire_days": "expire_on", "noncurrent_days": "keep_noncurrent", "keep_noncurrent": "noncurrent_days"}
 
 
 class FileFilter(NamedTuple):
@@ -203,19 +204,22 @@ class Lifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
                 )
 
     def changed(self, prefix: str | FileFilter, **fields: int | None) -> "Lifecycle":
-        """Return the rules with other values in the first one for exactly these files, which may be a new one. Days
-        replace a date. A rule without any action is left out. Among several rules for the files, those that have one of
-        these values come first. A disabled rule stays disabled, so it can only lose clauses."""
+        """Return the rules with other values for exactly these files.
+
+        A value goes into every rule for them that has its action, else into the first one, which may be new. Days
+        replace a date. A rule without any action is left out. A disabled rule can only lose clauses.
+        """
         files = FileFilter(prefix) if isinstance(prefix, str) else prefix
         same = [rule for rule in self.rules if rule.filter == files and (rule.is_enabled or not any(fields.values()))]
         same.sort(key=lambda rule: not rule.is_enabled)
-        names = [*fields, "expire_on"] if "expire_days" in fields else fields
-        old = max(same, key=lambda rule: any(getattr(rule, name) for name in names), default=None)
-        rule = old or LifecycleRule(id=free_id(one.id for one in self.rules), **files._asdict())
-        expire_on = None if "expire_days" in fields else rule.expire_on
-        new = msgspec.structs.replace(rule, expire_on=expire_on, **fields)
-        rules = (*self.rules, new) if old is None else tuple(new if one is old else one for one in self.rules)
-        return Lifecycle(tuple(one for one in rules if one.has_action))
+        same = same or [LifecycleRule(id=free_id(one.id for one in self.rules), **files._asdict())]
+        rules = {one.id: one for one in (*self.rules, *same)}
+        for name, value in fields.items():
+            change = {name: value, "expire_on": None} if name == "expire_days" else {name: value}
+            having = [one for one in same if getattr(one, name) or getattr(one, _SAME_ACTION.get(name, name))]
+            for one in [one for one in having if one.is_enabled] or having or same[:1]:
+                rules[one.id] = msgspec.structs.replace(rules[one.id], **change)
+        return Lifecycle(tuple(one for one in rules.values() if one.has_action))
 
     @property
     def by_prefix(self) -> "Lifecycle":

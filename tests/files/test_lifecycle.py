@@ -73,3 +73,18 @@ def test_rules_of_a_later_version_delete_nothing() -> None:
     """What this version does not have may be a condition."""
     text = '{"rules": [{"id": "a", "expire_days": 1, "size_bytes_min": 1000}]}'
     assert Lifecycle.of({SETTING: text}) == Lifecycle()
+
+
+@pytest.mark.parametrize("days", [3650, None])
+@pytest.mark.parametrize("second", [{"expire_days": 30}, {"expire_on": date(1970, 2, 1)}], ids=["days", "date"])
+def test_change_reaches_every_rule_for_the_same_objects(second, days) -> None:
+    others = LifecycleRule(id="c", abort_uploads_days=1), LifecycleRule(id="d", expire_days=1, is_enabled=False)
+    rules = Lifecycle((LifecycleRule(id="a", expire_days=60), LifecycleRule(id="b", **second), *others))
+    changed = rules.changed("", expire_days=days)
+    assert changed.file_due("f", 0) == (days and ((days + 1) * DAY_MS, "a"))
+    assert changed.rules[-2:] == others
+
+
+def test_versions_that_a_change_keeps_are_removed_by_no_other_rule_for_the_same_objects() -> None:
+    rules = Lifecycle((LifecycleRule(id="a", keep_noncurrent=3), LifecycleRule(id="b", noncurrent_days=30)))
+    assert rules.changed("", keep_noncurrent=5).version_due("f", 0, newer=4) is None
