@@ -142,3 +142,34 @@ async def test_pause_shows_in_the_status_and_only_a_start_ends_waits(client):
     assert "--cancel" in await said(client, "status")
     await said(client, "jobs --start lifecycle")
     await until_left(client, "logs", [])
+
+
+async def test_cancelling_one_clause_does_not_bring_back_a_rule_that_was_lengthened(client):
+    await said(client, "lifecycle logs --expire-days 3650 --abort-uploads-days 1")
+    await said(client, "lifecycle logs --cancel")
+    assert (await client.bucket("logs")).lifecycle.rules == (LifecycleRule(id="rule-1", expire_days=3650),)
+
+
+@pytest.mark.parametrize(
+    ("guard", "job", "named"),
+    [
+        ("lifecycle logs --expire-days 3", "lifecycle", "in bucket logs, 1 lifecycle rule"),
+        ("jobs --pause expiry", "lifecycle", "the job lifecycle is paused"),
+        ("jobs --pause expiry", "expiry", "the job expiry is paused"),
+    ],
+    ids=["wait", "pause", "pause of uploads"],
+)
+async def test_start_names_the_guard_that_it_would_lift_and_asks(client, guard, job, named):
+    async def status():
+        return str(await client.status())
+
+    async def is_lifted():
+        return named not in await status()
+
+    await said(client, guard)
+    code, _, err = await typed(client, f"dynafs jobs --start {job}", "n")
+    assert (code, named in err, "[y/N]" in err) == (1, True, True)
+    assert named in await status()
+    assert (await typed(client, f"dynafs jobs --start {job} --yes", "n"))[0] == 0
+    await until(is_lifted)
+    assert (await typed(client, f"dynafs jobs --start {job}", "n"))[0] == 0

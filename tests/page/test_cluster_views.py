@@ -174,6 +174,17 @@ async def test_background_work_of_a_node_is_paused(open_page: OpenPage, expect: 
     await expect(page.get_by_role("listitem").filter(has_text="scrub")).to_contain_text("Last complete run")
 
 
+async def test_running_a_paused_job_that_deletes_asks_first(open_page: OpenPage, expect: Any) -> None:
+    page = await open_page("/ui/nodes/n2")
+    await page.get_by_role("checkbox", name="idle jobs").check()
+    await page.get_by_role("button", name="Pause lifecycle").click()
+    await expect(page.get_by_role("button", name="Resume lifecycle")).to_be_visible()
+    await page.get_by_role("button", name="Run lifecycle now").click()
+    await expect(page.get_by_role("dialog")).to_contain_text("The job lifecycle is paused")
+    await page.get_by_role("button", name="Delete now").click()
+    await expect(page.get_by_role("button", name="Pause lifecycle")).to_be_visible()
+
+
 async def test_late_response_does_not_hide_an_order(open_page: OpenPage, expect: Any) -> None:
     """The node's page was reloading when the order was given."""
     page = await open_page("/healthz", is_orderly=False)

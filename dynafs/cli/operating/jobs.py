@@ -16,7 +16,7 @@ from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.progress import progress_in_words
 from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, human_size
-from dynafs.cli.terminal import is_attended, out, waiting_bar
+from dynafs.cli.terminal import err, is_attended, out, waiting_bar
 from dynafs.client import DynafsClient
 from dynafs.errors import DynafsError
 from dynafs.errors.counts import counted
@@ -62,8 +62,8 @@ def jobs(
 ) -> None:
     """Show the background jobs of a node, or start, pause or limit one.
 
-    `--pause expiry` stops lifecycle rules and the expiry of uploads on all nodes, also across restarts. `--start
-    lifecycle` ends the wait of all new rules. To verify data, prefer `dynafs scrub start`; `--start scrub` adds --node.
+    `--pause expiry` stops lifecycle rules and the expiry of uploads on all nodes, also across restarts. On a terminal,
+    `--start` asks before it ends such a pause or the waits of all new rules. To verify data, use `dynafs scrub start`.
     """
     name, equals, rate = limit.partition("=")
     if limit and not equals:
@@ -79,6 +79,8 @@ def jobs(
             fail(f"--{action} {excerpt(job)}: name a job that `dynafs jobs` lists", EXIT_USAGE)
     if resume in EXPIRING_JOBS and not yes and is_attended():
         confirm("All that is due will be deleted, which is final. Resume?")
+    if start in EXPIRING_JOBS and not yes and is_attended():
+        _confirm_start(connection, start, node)
 
     async def work(client: DynafsClient) -> Jobs:
         if limit:
@@ -90,6 +92,17 @@ def jobs(
         return await client.jobs(node)
 
     connection.report(work, _print_jobs)
+
+
+def _confirm_start(connection: Connection, job: str, node: str) -> None:
+    """Name the waits and the pause that starting a job would end, and ask if there are any."""
+    guards = connection.talk(lambda client: client.status()).waiting_rules if job == "lifecycle" else []
+    if connection.talk(lambda client: client.job(job, node)).is_paused:
+        guards.append(f"the job {job} is paused")
+    for guard in guards:
+        err.warn(guard)
+    if guards:
+        confirm("A start ends every such wait or pause, and deletes what is due in all buckets for good. Start?")
 
 
 def _print_jobs(found: Jobs) -> None:

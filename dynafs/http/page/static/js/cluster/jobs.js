@@ -64,7 +64,7 @@ function isIdle(job) {
 function row(node, job, draw) {
   /** @param {string} action @param {Record<string, number>} [query] */
   const order = async (action, query = {}) => {
-    if (job.name === "lifecycle" && action === "start" && !(await mayEndWaits())) return;
+    if (action === "start" && ["lifecycle", "expiry"].includes(job.name) && !(await mayStart(job))) return;
     await call("POST", `/v1/jobs/${job.name}/${action}`, { query: { node, ...query } }).catch(noteFailure);
     await draw();
   };
@@ -89,12 +89,14 @@ function row(node, job, draw) {
   );
 }
 
-/** Starting the job `lifecycle` ends the waits of all new rules. */
-async function mayEndWaits() {
+/** Starting a job that deletes ends its pause, and starting `lifecycle` also the waits of all new rules. @param {Job} job */
+async function mayStart(job) {
   const status = await call("GET", "/v1/status").catch(noteFailure);
-  if (!status?.waiting_rules?.length) return Boolean(status);
+  const hasWaits = job.name === "lifecycle" && Boolean(status?.waiting_rules?.length);
+  if (!status || !(hasWaits || job.is_paused)) return Boolean(status);
+  const pause = job.is_paused ? [h("p", {}, `The job ${job.name} is paused. This run ends the pause on all nodes, and deletes what is due for good.`)] : [];
   const text = "New lifecycle rules are waiting. This run ends their wait in all buckets, and what they delete may be gone for good. The settings of a bucket show how much is due.";
-  return ask({ title: "Start all waiting rules?", content: [h("p", {}, text)], submit: "Delete now", isDanger: true, read: () => true });
+  return ask({ title: hasWaits ? "Start all waiting rules?" : "End the pause?", content: hasWaits ? [h("p", {}, text), ...pause] : pause, submit: "Delete now", isDanger: true, read: () => true });
 }
 
 /** @param {Job} job @returns {string} */
