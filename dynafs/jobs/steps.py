@@ -44,6 +44,8 @@ class Steps:
         self._admitted_s = -math.inf
         self.progress = Progress(status, clock.monotonic_s)
         self._is_held = False
+        #: grows whenever a pause may have ended, after which what a run has read is out of date
+        self.resumptions = 0
         #: its own give_way yields within a step, where the job must not pause
         self.turn = Turn(clock)
         #: of the current run
@@ -77,12 +79,14 @@ class Steps:
     def resume(self) -> None:
         """Continue with the next step."""
         self.status.is_paused = False
+        self.resumptions += 1
         self._wakeup.set()
 
     def hold(self, *, is_on: bool) -> None:
         """Pause or resume for the node's own reasons, whatever an operator has chosen."""
         if is_on != self._is_held:
             self._is_held = is_on
+            self.resumptions += not is_on
             self._wakeup.set()
 
     def pace_s(self, size_bytes: int, bytes_per_s: int) -> float:

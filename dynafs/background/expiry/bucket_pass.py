@@ -7,6 +7,7 @@ the clauses that are in force at that time, which is the one guard for rules tha
 import asyncio
 from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
@@ -85,6 +86,10 @@ class _Item(NamedTuple):
 _Pages = AsyncIterator[tuple[list[_Item], str]]
 
 
+class _ListingOutdated(Exception):
+    """The job was paused since the listing, so a user may have removed the versions that made others due."""
+
+
 class BucketPass:
     """Applies the rules of one bucket to the files that this node owns first."""
 
@@ -94,6 +99,7 @@ class BucketPass:
         # No client waits for the first wave, and nothing is known of the links yet.
         self._waves = Waves(services.committer.bulk, width=1)
         self._deleted = Counter[str]()
+        self._resumptions = pace.job.resumptions
 
     async def run(self, start: Bookmark) -> AsyncGenerator[Bookmark, None]:
         """Delete what is due after a bookmark, and yield later ones. A failure is noted, and left to the next run."""
@@ -104,7 +110,7 @@ class BucketPass:
             await self._own.begin(self._bucket)
             for stage, (what, pages) in enumerate(stages.items()):
                 if (after := start.after(self._bucket, stage)) is not None:
-                    async for path in self._delete_all(what, pages(after)):
+                    async for path in self._run_stage(what, pages, after):
                         yield Bookmark(self._bucket, stage, path)
         except NotFound:
             return  # the bucket is gone
@@ -120,6 +126,18 @@ class BucketPass:
         dates = self._services.settings.rule_dates
         for one in self._dated.waiting(dates.lasts_at(self._now_ms)):
             self._pace.job.run_soon((dates.end_ms(one.since_ms) - self._now_ms) / 1000 + 1)
+
+    async def _run_stage(self, what: str, pages: Callable[[str], _Pages], after: str) -> AsyncIterator[str]:
+        """Yield the paths up to which all is done. After a pause, list again from the last of them."""
+        while True:
+            self._resumptions = self._pace.job.resumptions
+            with suppress(_ListingOutdated):
+                async for path in self._delete_all(what, pages(after)):
+                    after = path
+                    yield path
+                return
+            self._pace.backlog.run.due -= self._waves.count
+            self._waves = Waves(self._services.committer.bulk, width=1)
 
     async def _delete_all(self, what: str, pages: _Pages) -> AsyncIterator[str]:
         """Yield the paths up to which all is done."""
@@ -160,6 +178,8 @@ class BucketPass:
             with self._services.committer.bulk.sharing():
                 await self._read_rules()
             await self._read_clock()
+            if self._resumptions != self._pace.job.resumptions:
+                raise _ListingOutdated
             await self._waves.run_next()
 
     async def _read_rules(self) -> None:

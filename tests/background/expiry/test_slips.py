@@ -5,11 +5,14 @@ from datetime import date
 
 import pytest
 
+from dynafs.files.history.changes import Purge
 from dynafs.files.lifecycle import DAY_MS, SETTING, Lifecycle, LifecycleRule
 from dynafs.files.name import UPLOADS_BUCKET
 from dynafs.files.versioning import VersioningMode
+from dynafs.sim.scenarios.stage import until
 from dynafs.wire.messages.operations import ControlJob
 from tests.background.expiry.test_pace import deleted, left, on_one_node, paths, set_rule, start
+from tests.support.versioned_world import Bucket, name_of
 
 
 async def deleted_after(cluster, days):
@@ -126,5 +129,45 @@ def test_pause_survives_a_restart(name, bucket):
         await order(cluster, name, "resume")
         await asyncio.sleep(1)
         assert not await left(cluster, bucket)
+
+    on_one_node(test)()
+
+
+async def version_ids(cluster):
+    """Return those of the bucket, the newest of each object first."""
+    return [one.version.version_id for one in (await Bucket(cluster.world).versions())[0]]
+
+
+async def purge(cluster, path, version_id):
+    await cluster.services.committer.change(name_of(path).key, Purge(version_id), cluster.services.own_quorum)
+
+
+@pytest.mark.parametrize("ending", ["resume", "start", "hold"])
+def test_versions_are_counted_again_after_a_pause(ending):
+    """A hold is the pause that a node takes by itself while it is out."""
+
+    async def test(cluster):
+        job = cluster.services.lifecycle.job
+        await cluster.fill_versioned("demo", ["f"])
+        for _ in range(40):
+            await Bucket(cluster.world).put("f")
+        await set_rule(cluster, keep_noncurrent=3)
+        await order(cluster, "lifecycle", "start")
+        await until(lambda: deleted(cluster), 0.001)
+        if ending == "hold":
+            job.hold(is_on=True)
+        else:
+            await order(cluster, "lifecycle", "pause")
+        await asyncio.sleep(60)
+        ids = await version_ids(cluster)
+        assert len(ids) > 10
+        for version_id in ids[:-6]:
+            await purge(cluster, "f", version_id)
+        if ending == "hold":
+            job.hold(is_on=False)
+        else:
+            await order(cluster, "lifecycle", ending)
+        await asyncio.sleep(60)
+        assert await version_ids(cluster) == ids[-6:-2]
 
     on_one_node(test)()
