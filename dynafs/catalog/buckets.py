@@ -31,7 +31,7 @@ from dynafs.errors import (
     ReadQuorumLost,
 )
 from dynafs.files import BucketPolicy, FileName, Record, StoredPolicy, Version, VersionKind, acls
-from dynafs.files.bucket_fields import CREATED, GUARD, GUESSED, KNOWN_SINCE, created_ms
+from dynafs.files.bucket_fields import CREATED, GUARD, GUESSED, KNOWN_SINCE, MADE_DURING, created_ms
 from dynafs.files.name import ROWS_PREFIX, SYSTEM_BUCKETS
 from dynafs.files.notifications import CHANGING, Rules, rules_of
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
@@ -43,7 +43,10 @@ from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock
 from dynafs.quorum import ANY_COPY, QuorumPolicy
+from dynafs.ring.absence import absence_ids
 from dynafs.timing.ages import Ages
+from dynafs.wire.messages.ring import LearnRing
+from dynafs.wire.ring import encode_ring_state
 
 log = get_logger()
 
@@ -64,6 +67,7 @@ class _Known(NamedTuple):
     is_unguarded: bool
     may_have_acls: bool
     rules: Rules | None
+    made_during: str
 
 
 class BucketState(NamedTuple):
@@ -198,6 +202,11 @@ class Buckets:
         known = self._known.get(bucket)
         return known.maker if known is not None else (await self.read(bucket)).version.metadata.get(MAKER, "")
 
+    def made_without(self, bucket: str) -> frozenset[str]:
+        """Return members that have been away since before a bucket was made. Knows none unless `find` has cached it."""
+        ids = self._known[bucket].made_during.split() if bucket in self._known else []
+        return frozenset(node for node, one in absence_ids(self._cluster.view.state).items() if one in ids)
+
     def may_have_acls(self, bucket: str) -> bool:
         """Return False if a bucket is known, without a read, never to have followed the ACLs of its files."""
         return bucket not in self._known or self._known[bucket].may_have_acls
@@ -258,9 +267,9 @@ class Buckets:
             rules = rules_of(version.metadata) if is_settled else None
             may_have_acls = acls.SETTING in version.metadata
             may_have_acls |= lost is not None and ring.has_wire_6 and self.may_have_acls(bucket)
-            self._known[bucket] = _Known(
-                state.policy, version.metadata.get(MAKER, ""), versioning, is_unguarded, may_have_acls, rules
-            )
+            maker = version.metadata.get(MAKER, "")
+            made_during = version.metadata.get(MADE_DURING, "")
+            self._known[bucket] = _Known(policy, maker, versioning, is_unguarded, may_have_acls, rules, made_during)
             if len(self._known) > CACHED_MAX:
                 self._known.popitem(last=False)
         return state
@@ -361,8 +370,23 @@ class Buckets:
         upload_id = self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES) if settings else b""
         metadata = {**settings, GUESSED: "true"} if self._cluster.unmet else dict(settings)
         metadata[KNOWN_SINCE] = str(self._disk.first_start_ms)
+        if absences := await self._fenced_absences(self.quorum(policy)):
+            metadata[MADE_DURING] = absences
         draft = Version(UNSTAMPED, VersionKind.FILE, upload_id, metadata=metadata, inline=msgspec.json.encode(stored))
         try:
             await self._committer.commit_if(key, draft, IF_ABSENT, self.own_quorum)
         except (PreconditionFailed, OutcomeUnknown):
             return  # another client has created it
+
+    async def _fenced_absences(self, quorum: QuorumPolicy) -> str:
+        """Return the value of `MADE_DURING`, once no write by an earlier ring can reach the members that are away.
+
+        Such a write first asks R owners, and fails at any that has the present ring.
+        """
+        cluster = self._cluster
+        view = cluster.view
+        if not view.away or quorum.is_available or not quorum.may_hide(self.own_quorum, view.n):
+            return ""
+        told = await cluster.ask_all(filter(cluster.is_up, view.required), LearnRing(), encode_ring_state(view.state))
+        is_fenced = all(len(one.difference(told.replies)) < quorum.at(len(one)).sources for one in view.owner_sets)
+        return " ".join(absence_ids(view.state).values()) if is_fenced else ""

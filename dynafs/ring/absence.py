@@ -51,6 +51,11 @@ def taken_in(state: RingState, node: str) -> RingState:
     return replace(state.renewed(), away={name: one for name, one in state.away.items() if name != node})
 
 
+def absence_ids(state: RingState) -> dict[str, str]:
+    """Return {member that is away: an id that lasts until it is in again}. Ids are never ordered by their times."""
+    return {node: f"{node}@{one.since_ms}" for node, one in state.away.items()}
+
+
 def with_healing(state: RingState, *, is_on: bool) -> RingState:
     """Return the state in which absent members go out and are vacated by themselves, or are not."""
     return replace(state.with_wire_7() if is_on else state.renewed(), is_healing=is_on)

@@ -48,9 +48,7 @@ class PlacementServices(HealingServices):
         self.census = Census(self.cluster, self._range_counter, clock, jobs)
         policies = self.policies = PolicySurvey(self.cluster, self.lister, self.buckets)
         puller = PartitionPull(jobs, self.cluster, store, self._merge, self._transfers, self._stream)
-        promises = PromiseSettlement(
-            self.cluster, store, self._promises, self._decider, self.records, self.buckets.quorum_of
-        )
+        promises = PromiseSettlement(self.cluster, store, self._promises, self._decider, self.records, self.buckets)
         self.rebalancer = Rebalancer(
             self.cluster,
             self.register,

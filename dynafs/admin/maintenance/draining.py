@@ -213,7 +213,7 @@ class Maintenance:
         """Return why a change could not copy all data of a ring, empty if it could."""
         cluster, serving = self._cluster, {name for name, one in reports.items() if one.is_serving}
         lack = partial(reason_of, "of the present ring,", ring.owners, serving, away=_away(reports))
-        if reason := lack(quorums.sources(ring.n)):
+        if reason := lack(quorums.unmet_sources(ring, serving)):
             if not any(one.problem for one in reports.values()):
                 at_risk = quorums.at_risk(ring, serving)
                 return f"{reason}; the others may lack objects of {named_buckets(at_risk)}" if at_risk else reason

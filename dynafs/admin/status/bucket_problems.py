@@ -74,7 +74,8 @@ def bucket_problems(survey: Survey) -> Iterator[Problem]:
 
 def needs_recovery(survey: Survey) -> bool:
     """Return whether the members that serve are known to be too few as sources of a ring change."""
-    return survey.quorums is not None and not _are_enough(survey.view, survey.serving, survey.quorums.sources)
+    rings = (survey.view.state.ring, survey.view.ring)
+    return survey.quorums is not None and any(survey.quorums.unmet_sources(one, survey.serving) for one in rings)
 
 
 def removal_of(survey: Survey, node: str) -> str:

@@ -17,19 +17,34 @@ PAGE_BUCKETS = 256
 
 class QuorumsInUse(NamedTuple):
     """The quorums of the cluster's own records and of all buckets. The numbers are those of the strong ones, and n is
-    that of the ring in question."""
+    that of the ring in question. made_without: {bucket: members that are away, and have none of its records}."""
 
     default: QuorumPolicy
     buckets: Mapping[str, QuorumPolicy]
+    made_without: Mapping[str, frozenset[str]]
 
     @property
     def policies(self) -> list[QuorumPolicy]:
         """The different strong quorums."""
         return [one for one in dict.fromkeys((self.default, *self.buckets.values())) if not one.is_available]
 
-    def sources(self, n: int) -> int:
-        """Return how many owners a pull must copy from. They also meet the majority that has made the last pull."""
-        return max(one.at(n).sources for one in self.policies)
+    def sources(self, n: int, away: frozenset[str] = frozenset()) -> int:
+        """Return how many owners a pull must copy from. They also meet the majority that has made the last pull.
+        away: owners of the partition that are away."""
+        strong = (item for item in (("", self.default), *self.buckets.items()) if not item[1].is_available)
+        return max(one.at(n).sources - len(away.intersection(self.made_without.get(name, ()))) for name, one in strong)
+
+    def sources_by_partition(self, ring: Ring) -> list[int]:
+        """Return the `sources` of each partition."""
+        away = frozenset[str]().union(*self.made_without.values())
+        needed = {some: self.sources(ring.n, some) for some in {away & owners for owners in ring.owner_sets}}
+        return [needed[away.intersection(owners)] for owners in ring.owners]
+
+    def unmet_sources(self, ring: Ring, serving: Collection[str]) -> int:
+        """Return the most `sources` of any partition for which these nodes are too few, 0 if there is none."""
+        up = frozenset(serving)
+        partitions = zip(ring.owners, self.sources_by_partition(ring), strict=True)
+        return max((needed for owners, needed in partitions if len(up.intersection(owners)) < needed), default=0)
 
     def needed(self, n: int) -> int:
         """Return the most owners that any read or write needs."""
@@ -42,8 +57,8 @@ class QuorumsInUse(NamedTuple):
 
     def at_risk(self, ring: Ring, serving: Collection[str]) -> list[str]:
         """Return the buckets in which these nodes may lack an acknowledged write."""
-        left = fewest_owners(ring.owner_sets, frozenset(serving))
-        return [name for name, one in self.buckets.items() if one.at(ring.n).sources > left]
+        left = {name: fewest_owners(ring.owner_sets, away.union(serving)) for name, away in self.made_without.items()}
+        return [name for name, one in self.buckets.items() if one.at(ring.n).sources > left[name]]
 
 
 class PolicySurvey:
@@ -77,11 +92,12 @@ class PolicySurvey:
 
     async def in_use(self) -> QuorumsInUse:
         """Return all quorums. Raises ReadQuorumLost."""
-        return QuorumsInUse(self.default, await self.by_bucket())
+        buckets = await self.by_bucket()
+        return QuorumsInUse(self.default, buckets, {name: self._buckets.made_without(name) for name in buckets})
 
     async def in_use_or_default(self) -> QuorumsInUse:
         """Return the same, or the cluster's default if buckets cannot be read: too few nodes are up for it then."""
         try:
             return await self.in_use()
         except ReadQuorumLost:
-            return QuorumsInUse(self.default, {})
+            return QuorumsInUse(self.default, {}, {})

@@ -11,9 +11,9 @@ Found by the model in `tests/model`, rule 12; the simulator replays it (`promise
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable
 
 from dynafs.background.repair.cold_rows import load_rows
+from dynafs.catalog.buckets import Buckets
 from dynafs.coordinator.decision import Decider
 from dynafs.coordinator.goal import Goal, keep
 from dynafs.coordinator.lesser_quorums import upkeep_quorum
@@ -22,7 +22,6 @@ from dynafs.errors import NotFound
 from dynafs.files import FileName
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
-from dynafs.quorum import QuorumPolicy
 from dynafs.replica.promises import PromiseBook
 from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
@@ -42,11 +41,10 @@ class PromiseSettlement:
         promises: PromiseBook,
         decider: Decider,
         records: ReplicatedRecords,
-        quorum_of: Callable[[FileName], Awaitable[QuorumPolicy]],
+        buckets: Buckets,
     ) -> None:
-        """quorum_of: returns the quorum of a file's bucket."""
         self._cluster, self._store, self._promises = cluster, store, promises
-        self._decider, self._records, self._quorum_of = decider, records, quorum_of
+        self._decider, self._records, self._buckets = decider, records, buckets
 
     async def settle(self, view: RingView) -> None:
         """Decide the files about which this node has open promises, once for each state of the ring; then others may
@@ -73,12 +71,16 @@ class PromiseSettlement:
         return newest is None or newest.stamp < self._promises.of(key)
 
     async def _decide(self, key: bytes) -> None:
+        name = FileName.from_key(key)
         try:
-            policy = await self._quorum_of(FileName.from_key(key))
+            policy = await self._buckets.quorum_of(name)
         except NotFound:
             return  # A deleted bucket: no request can reach the file any more.
         if policy.is_available:
             return
+        owners = set(self._cluster.view.readers(file_hash(key)))
+        if len(owners - self._buckets.made_without(name.file.bucket)) < policy.at(len(owners)).sources:
+            return  # Since the bucket was made, too few of these owners were in for a write to get its promises.
         policy = upkeep_quorum(self._cluster, key, policy)
         # A former owner has kept the promise but not the version. A needless new stamp is harmful on restored disks:
         # it puts an outdated version above those that they have lost.

@@ -138,7 +138,7 @@ class Rebalancer:
                 await self._request_recount()
             await self._consensus.propose(view.state.advanced())
 
-    async def _is_pulled(self, view: RingView, r_min: int, needed: int) -> bool:
+    async def _is_pulled(self, view: RingView, r_min: int, needed: list[int]) -> bool:
         """Return whether enough was pulled to switch the ring, and every new owner that is up has pulled all it can.
 
         Less would be enough, but the rest would then have to come from nodes that are no owners any more.
@@ -155,12 +155,12 @@ class Rebalancer:
         _, needed = await self._quorums(view.state)
         return await self._pulled(view, needed)
 
-    async def _quorums(self, state: RingState) -> tuple[int, int]:
+    async def _quorums(self, state: RingState) -> tuple[int, list[int]]:
         """Return the fewest owners that anyone asks in the ring that the next step counts, and the sources that a pull
-        needs."""
+        of each partition needs."""
         if state.is_recovery:
             # The policies may be unreadable, so assume the most demanding ones.
-            return 1, len(state.voters)
+            return 1, [len(state.voters)] * state.ring.partition_count
         quorums = await self._policies.in_use()
         if state.step is Step.MOVING:
             # A later pull may ask fewer owners than a read does.
@@ -170,15 +170,22 @@ class Rebalancer:
             n = state.ring.n
             fewest = majority_of(n)
         older = [one.at(n).r for one in quorums.policies if older_members(self._cluster, one.at(n))]
-        return min([fewest, *older]), quorums.sources(state.ring.n)
+        return min([fewest, *older]), quorums.sources_by_partition(state.ring)
 
-    async def _pulled(self, view: RingView, needed: int) -> dict[str, list[int]]:
+    async def _pulled(self, view: RingView, needed: list[int]) -> dict[str, list[int]]:
         """Return {new owner: partitions that it has pulled completely}, without nodes that do not answer."""
         nodes = [member.node for member in view.ring.members]
-        asked = await self._cluster.ask_all(nodes, ReadPulled(view.ring.epoch, needed))
-        for error in asked.failures.values():
-            self.job.note(error)
-        return {node: unpacked(bytes(answer.body)) for node, answer in asked.replies.items()}
+        pulled: dict[str, list[int]] = {}
+        for count in sorted(set(needed)):
+            asked = await self._cluster.ask_all(nodes, ReadPulled(view.ring.epoch, count))
+            for error in asked.failures.values():
+                self.job.note(error)
+            for node, answer in asked.replies.items():
+                done = set(unpacked(bytes(answer.body)))
+                pulled.setdefault(node, []).extend(
+                    one for one, its in enumerate(needed) if its == count and one in done
+                )
+        return pulled
 
     async def _up_to_date(self, state: RingState) -> list[str]:
         """Return the nodes that have this ring state; send it to those with an older one."""

@@ -19,6 +19,7 @@ from dynafs.sim.scenarios.absence_stage import (
     gone_out,
     make_bucket,
     returned,
+    within,
 )
 from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.stage import SMALL, Stage, expect, resume_jobs, scenario, stop_jobs
@@ -118,6 +119,10 @@ async def quorums_change_in_two_steps(stage: Stage) -> None:
 async def only_copy_is_not_rebuilt_around(stage: Stage) -> None:
     """The only copy of an object, from when W was 1, is on a member that goes out. Nothing gives it up by itself."""
     await make_bucket(stage, "demo", BucketPolicy(r=3, w=1))
+    await _go_out_with_the_only_copy(stage)
+
+
+async def _go_out_with_the_only_copy(stage: Stage) -> None:
     target = owned_by(stage.world, "demo", ABSENT)
     stop_jobs(stage, *REPAIRS)
     expect(await _put_only_at(stage, [ABSENT], "v", target), "one owner is not enough for W = 1")
@@ -128,6 +133,35 @@ async def only_copy_is_not_rebuilt_around(stage: Stage) -> None:
     await asyncio.sleep(3 * REBUILD_AFTER_S)
     await stage.client.get("n1", target)
     await returned(stage)
+
+
+async def _make_bucket_during_absence(stage: Stage) -> None:
+    stage.world.kill(ABSENT)
+    await gone_out(stage)
+    await make_bucket(stage, "demo", BucketPolicy(r=3, w=1))
+
+
+@scenario(ONE_SPARE)
+async def bucket_is_made_while_a_member_is_out(stage: Stage) -> None:
+    """The member has nothing of a later bucket with W = 1. Neither its objects nor the promises of its failed writes
+    hold up the rebuild."""
+    world = stage.world
+    await _make_bucket_during_absence(stage)
+    targets = [Target("demo", f"f{number}") for number in range(12)]
+    await asyncio.gather(*(stage.client.put("n1", one, "v", SMALL, is_swap=True) for one in targets))
+    await within(6 * REBUILD_AFTER_S, lambda: world.ring_state.ring.vacated, "a later bucket blocks the rebuild")
+    for one in targets:
+        expect(await stage.client.get("n1", one), "a read fails after the rebuild")
+    await returned(stage)
+
+
+@scenario(ONE_SPARE)
+async def member_is_out_again_with_the_only_copy(stage: Stage) -> None:
+    """A bucket with W = 1 was made during an earlier absence, which says nothing about what the member has now."""
+    await _make_bucket_during_absence(stage)
+    await returned(stage)
+    await stage.world.wait_connected()
+    await _go_out_with_the_only_copy(stage)
 
 
 @scenario(replace(WORLD, nodes=4))

@@ -148,6 +148,28 @@ async def test_giving_up_the_only_copy_takes_a_recovery_that_names_the_buckets(f
     assert not await refusals(four, "GET", "offsite")
 
 
+@pytest.mark.parametrize("change", ["leave n4", "replace n4 n5"])
+async def test_a_bucket_that_was_made_without_a_member_does_not_block_its_removal(four, change):
+    await make_filled(four, "offsite", "--w 3")
+    await lose(four, "n4")
+    for command in ("ring out n4", "mb thin --r 3 --w 1", "quorum thin --w 2"):
+        await said(four, command)
+    assert await refusals(four, "PUT", "thin")
+    assert "ring recover" not in await said(four, "status", 2)
+    # Where n4 is no owner, writes have succeeded, and any of the three may have the only copy.
+    services = four.nodes["n1"].services
+    ring = services.cluster.ring
+    assert (await services.policies.in_use()).sources_by_partition(ring) == [3 - ("n4" in one) for one in ring.owners]
+    if "n5" in change:
+        await start_n5(four)
+        change += f" --address 127.0.0.1:{four.peer_ports['n5']}"
+    await said(four, f"ring stage {change}")
+    await said(four, "ring commit --yes")
+    await wait_for_ring(four)
+    assert not await refusals(four, "GET", "offsite")
+    assert not await refusals(four, "PUT", "thin")
+
+
 @pytest.mark.parametrize("option", ["--available", "--keep-both"])
 async def test_the_plan_warns_of_available_buckets_with_one_copy(four, option):
     await said(four, f"mb thin {option} --w 1")

@@ -30,7 +30,7 @@ def _fix_at_start(self, *arguments, **options):
 
 async def _sources_by_new_ring(self, state):
     """Count the sources of a pull by the quorums of the new ring."""
-    return (await _quorums(self, state))[0], (await self._policies.in_use()).sources(state.newest.n)
+    return (await _quorums(self, state))[0], (await self._policies.in_use()).sources_by_partition(state.newest)
 
 
 async def _last_step_by_new_r(self, state):

@@ -4,6 +4,7 @@ from contextlib import suppress
 
 from dynafs.admin.status import ring_problems
 from dynafs.background.rebalance.policy_survey import QuorumsInUse
+from dynafs.catalog import buckets
 from dynafs.catalog.bucket_quorums import BucketQuorums
 from dynafs.coordinator import blind_write, commit, decision, lesser_quorums
 from dynafs.coordinator.records import ReplicatedRecords
@@ -41,14 +42,24 @@ def _settle_like_a_client(self, staying):
     return self
 
 
-def _pull_from_a_quorum(self, n):
+def _pull_from_a_quorum(self, n, away=()):
     """Let a ring change wait for as many sources as any request needs."""
     return self.needed(n)
 
 
-def _pull_from_a_majority(self, n):
+def _pull_from_a_majority(self, n, away=()):
     """Rebuild around a member that may have the only copy."""
     return majority_of(n)
+
+
+def _made_with_all(self, bucket):
+    """Wait for a member because of a bucket that was made after it went out."""
+    return frozenset()
+
+
+def _one_id_for_all_absences(state):
+    """Take a member to have nothing of a bucket that was made during an earlier absence."""
+    return {node: node for node in state.away}
 
 
 def _count_present_w(self):
@@ -94,6 +105,8 @@ QUORUM_PLANTS = {
     "promises-wait-for-the-dead": [(QuorumPolicy, "for_upkeep", _settle_like_a_client)],
     "bucket-blocks-the-rebuild": [(QuorumsInUse, "sources", _pull_from_a_quorum)],
     "only-copy-rebuilt-around": [(QuorumsInUse, "sources", _pull_from_a_majority)],
+    "later-bucket-blocks-the-rebuild": [(buckets.Buckets, "made_without", _made_with_all)],
+    "absences-taken-for-one": [(buckets, "absence_ids", _one_id_for_all_absences)],
     "earlier-w-forgotten": [(QuorumPolicy, "holders", property(_count_present_w))],
     "any-change-of-quorums": [(QuorumPolicy, "check_change", _accept_any_change)],
     "new-quorums-not-announced": [(BucketQuorums, "_announce", _tell_nobody_later)],
