@@ -1,6 +1,7 @@
 """Noncurrent versions under the background jobs: repair, the zombie sweep, recovery and lifecycle rules."""
 
 import asyncio
+import math
 
 from dynafs.files import FileName
 from dynafs.files.history.changes import Purge, SetLegalHold, SetTags
@@ -148,11 +149,18 @@ async def versions_change_after_they_are_judged(stage: Stage) -> None:
     for path in ("promoted", "replaced"):
         await client.change("n1", path, Purge(new[path]))
     await client.put("n1", "replaced", "newer")
-    resume_jobs(stage)
+    _continue_as_after_a_stall(stage)
     await asyncio.sleep(5.0)
     await _expect_versions(
         client, a=["new"], b=["new"], locked=["new", "old"], promoted=["old"], replaced=["newer", "old"]
     )
+
+
+def _continue_as_after_a_stall(stage: Stage) -> None:
+    """Let the stopped job go on with what it has listed, as a slow node does. After `resume` it would list again."""
+    for node in stage.world.nodes.values():
+        node.services.lifecycle.job.status.is_paused = False
+        node.services.lifecycle.job.run_soon(math.inf)
 
 
 async def _tag(client: VersionClient, path: str, version_id: str, **tags: str) -> None:
@@ -177,7 +185,7 @@ async def tags_change_after_they_are_judged(stage: Stage) -> None:
         await _stop_after_a_deletion(stage)
         for path in saved:
             await _tag(client, path, ids[path], deleted="false")
-        resume_jobs(stage)
+        _continue_as_after_a_stall(stage)
         await asyncio.sleep(5.0)
         await _expect_versions(client, **dict.fromkeys(due, left), **{path: ["new", "old"] for path in saved})
 
