@@ -31,7 +31,7 @@ Map:
 - Crashes, rollbacks and losses: `recovery`, `progress`, `position_file`, `lost_files`, `checkpoints`, `offline_repair`,
   `remains`.
 - Temporary files: `spool`, `sorter`.
-- System calls: `os_errors`, `failed_calls`, `listing`.
+- System calls: `os_errors`, `failed_calls`, `listing`, `open_files`.
 
 Tested by a contract suite on both disks, by crashes at every byte of a segment's tail and between all operations of a
 commit, by kill -9 of real processes, and by rebuilding the index.
