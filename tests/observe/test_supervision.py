@@ -104,12 +104,12 @@ async def test_bugs_that_nobody_awaits_are_reported(events: list[dict]) -> None:
         raise ValueError
     loop = asyncio.get_running_loop()
     loop.set_exception_handler(on_loop_failure)
-    loop.call_soon(lambda: 1 // 0)
+    loop.call_soon(lambda: 1 / 0)
     await asyncio.sleep(0.01)
     loop.set_exception_handler(None)
     assert reports(events) == [
         ("repair", "KeyError: 'k'"),
         ("round", "ValueError"),
-        ("event loop", "ZeroDivisionError: integer division or modulo by zero"),
+        ("event loop", "ZeroDivisionError: division by zero"),
     ]
     assert not work.is_full

@@ -12,7 +12,7 @@ import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import Any, get_args
+from typing import Annotated, Any, get_args, get_origin
 
 import msgspec
 import typer
@@ -48,7 +48,9 @@ def _python() -> Iterator[str]:
     api = [".".join(path.relative_to(PACKAGE).with_suffix("").parts) for path in PACKAGE.glob("api/**/[!_]*.py")]
     for module in filter(None, map(_module, (*MODULES, *api))):
         for name, value in vars(module).items():
-            is_own = getattr(value, "__module__", "").startswith(module.__name__) and not name.startswith("_")
+            # Only in older Pythons does an annotated type have the module of the type itself.
+            defined = get_args(value)[0] if get_origin(value) is Annotated else value
+            is_own = getattr(defined, "__module__", "").startswith(module.__name__) and not name.startswith("_")
             if not is_own and name not in getattr(module, "__all__", ()):
                 continue
             entry = f"python {module.__name__}.{name}"
@@ -71,7 +73,8 @@ def _class(kind: Any, entry: str) -> Iterator[str]:
     if issubclass(kind, _module("errors").DynafsError):
         yield f"{entry} has code {kind.code}"
         return
-    for name in {name for base in ours for name in vars(base) if not re.match(r"_[^_]", name)}:
+    # Python 3.14 generates a function for the annotations of each class.
+    for name in {name for base in ours for name in vars(base) if not re.match(r"_[^_]|__annotate", name)}:
         member = inspect.getattr_static(kind, name)
         if isinstance(member, property):
             yield f"{entry}.{name}"
