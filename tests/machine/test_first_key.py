@@ -62,6 +62,17 @@ async def test_status_names_earlier_credentials_until_its_command_ends_them(box,
     await until_equal([403, 200], lambda: asyncio.gather(s3_status(box.s3_port, FIRST), s3_status(box.s3_port, second)))
 
 
+@pytest.mark.parametrize("command", ["key revoke {} --yes", "key expire {} now"])
+async def test_status_does_not_advise_revoking_the_only_key_that_works(box, tmp_path, command):
+    for login in (FIRST, SECOND, FIRST):
+        await box.stop()
+        declare(box, login)
+        await box.start([tmp_path / "a"], event="node.login")
+        if login == SECOND:
+            await box.ok(*command.format(FIRST[0]).split())
+    assert "key revoke" not in (await box.run("status"))[1]
+
+
 async def test_status_accepts_a_generated_key_and_variables_that_were_removed(box, tmp_path):
     for login in (("", ""), FIRST, ("", "")):
         await box.stop()

@@ -179,7 +179,9 @@ async def _create(services: Services, managed: ManagedDirectory, wanted: Provisi
             await services.access_keys.show(wanted.key.key_id)
         except NotFound:
             await services.access_keys.store(_new_key(services, wanted.key), wanted.key.secret)
-    await _record(managed, wanted.entries)
+    # Not beside a generated key, which `_restore` would then bring back even if it has been revoked.
+    is_only_key = wanted.is_declared and wanted.generated is None
+    await _record(managed, wanted.entries + [_DECLARED] * is_only_key)
 
 
 def _new_key(services: Services, credential: Credential) -> AccessKey:
@@ -260,6 +262,8 @@ async def _review(services: Services, managed: ManagedDirectory, wanted: Provisi
         former.append(FormerKey.of(known.key, "secret" if known.key.name == FIRST_KEY_NAME else "taken"))
     elif known and (warning := weak_secret_warning(known.secret)):
         log.warning("node.weak_secret", reason=f"key {known.key.id}: {warning}")
+    if known is None or known.key.is_expired(services.clock.wall_ms()):
+        return  # an earlier key may be the only one that works
     for key_id in _earlier_ids(managed, present):
         known = await services.access_keys.find(key_id)
         if known and known.key.name == FIRST_KEY_NAME and Credential(key_id, known.secret) != wanted.generated:
