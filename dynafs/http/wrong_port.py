@@ -31,3 +31,9 @@ def way_to_s3(settings: Settings) -> str:
 def way_to_native(settings: Settings, path: str) -> dict[str, str]:
     """Return the header field for an error of the S3 API, if the path may have been meant for the native one."""
     return {NATIVE_PORT: str(split_address(settings.http.listen)[1])} if path.startswith(NATIVE_PREFIX) else {}
+
+
+def way_to_console(settings: Settings, path: str, headers: Mapping[str, str]) -> str:
+    """Return an addition to AccessDenied for a browser that looks for the console where MinIO has had it."""
+    is_lost = (path == "/" or path.startswith("/minio/")) and "text/html" in headers.get("Accept", "")
+    return f"; the console is on port {split_address(settings.http.listen)[1]} of this node" if is_lost else ""

@@ -102,9 +102,10 @@ class Authenticator:
         except RequestInvalid:
             caller = None
         if caller is None:
-            raise SignatureRefused(
-                "InvalidAccessKeyId", "The AWS Access Key Id you provided does not exist in our records."
-            )
+            message = "The AWS Access Key Id you provided does not exist in our records."
+            if key_id in ("minioadmin", "minio"):  # the defaults of MinIO, and of Bitnami's image
+                message += " There is no default user: give `dynafs minio server` MINIO_ROOT_USER and its password."
+            raise SignatureRefused("InvalidAccessKeyId", message)
         return caller
 
 

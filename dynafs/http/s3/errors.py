@@ -206,10 +206,10 @@ def _name_code(error: errors.NameInvalid) -> str:
 
 
 def error_parts(
-    error: errors.DynafsError, path: str = "", request_id: str = "", host_bucket: str = ""
+    error: errors.DynafsError, path: str = "", request_id: str = "", host_bucket: str = "", hint: str = ""
 ) -> tuple[int, dict[str, str], bytes]:
     """Return the status, the header fields and the body of the response for an error. path: of the request.
-    host_bucket: its bucket, if the host has named it."""
+    host_bucket: its bucket, if the host has named it. hint: added for a client without credentials."""
     status, code, details = refusal_of(error)
     message = _AMAZON_MESSAGES.get(code, details)
     # Clients compare the messages that are Amazon's, such as that of an expired link.
@@ -218,6 +218,8 @@ def error_parts(
             f"; the bucket {host_bucket!r} comes from the host name. If that host is the endpoint, name it in the "
             "setting s3.public_url or s3.domains"
         )
+    if isinstance(error, errors.Unauthorized) and not error.is_wrong:
+        message += hint
     fields = {"Content-Type": "application/xml"}
     body = {"Code": code, "Message": message, "Resource": path, "RequestId": request_id}
     if code in _AMAZON_MESSAGES:

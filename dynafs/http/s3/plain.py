@@ -30,7 +30,7 @@ from dynafs.http.s3.probes import PROBE_PATHS
 from dynafs.http.s3.router import S3Route, check_request, route_of
 from dynafs.http.s3.subresources.cors import Pages
 from dynafs.http.s3.unsupported import is_ignored
-from dynafs.http.wrong_port import way_to_native
+from dynafs.http.wrong_port import way_to_console, way_to_native
 from dynafs.services import Services
 
 _OF_FILES, _OF_LISTINGS = frozenset({*OVERRIDES, "x-id"}), PARAMETERS | {"list-type"}
@@ -128,7 +128,9 @@ class S3Reads:
     def refusal(self, error: DynafsError, request: Parsed, request_id: str) -> tuple[int, dict[str, str], bytes]:
         """Return status, fields and body of the response for an error."""
         parsed, path = request.parsed, request.parsed.path
-        status, fields, body = error_parts(error, path, request_id, parsed.bucket if parsed.is_virtual_hosted else "")
+        host_bucket = parsed.bucket if parsed.is_virtual_hosted else ""
+        hint = way_to_console(self._services.settings, path, parsed.headers)
+        status, fields, body = error_parts(error, path, request_id, host_bucket, hint)
         return status, fields | way_to_native(self._services.settings, path), b"" if parsed.method == "HEAD" else body
 
     def completed(self, fields: Mapping[str, str], request_id: str) -> dict[str, str]:

@@ -36,7 +36,7 @@ from dynafs.http.s3.plain_writes import S3Writes
 from dynafs.http.s3.probes import is_probe, probe_response, wait_for_start
 from dynafs.http.s3.router import S3Router, route_of
 from dynafs.http.s3.subresources.cors import Pages
-from dynafs.http.wrong_port import way_to_native
+from dynafs.http.wrong_port import way_to_console, way_to_native
 from dynafs.services import Services
 
 #: Header fields for the script of the web page that sent a request.
@@ -167,7 +167,8 @@ class S3Server:
         if request.dialect is sts.STS:
             return sts.error_response(error, request.request_id)
         path = request.raw_path.partition("?")[0]
-        status, fields, body = error_parts(error, path, request.request_id, request.get(_HOST_BUCKET, ""))
+        hint = way_to_console(self._services.settings, path, request.headers)
+        status, fields, body = error_parts(error, path, request.request_id, request.get(_HOST_BUCKET, ""), hint)
         if request.method == "HEAD" or status == HTTPStatus.NOT_MODIFIED:
             body = b""
         return web.Response(status=status, headers=fields | way_to_native(self._services.settings, path), body=body)
