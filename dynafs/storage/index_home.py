@@ -36,6 +36,7 @@ from dynafs.storage.directory import (
     sync_directory,
     write_durably,
 )
+from dynafs.storage.first_start import check_first_start
 from dynafs.storage.index.index_files import data_files
 from dynafs.storage.mounts import check_mounts
 from dynafs.storage.other_stores import check_no_other_store
@@ -122,6 +123,7 @@ def check_directories(settings: Settings) -> None:
     for home in dict.fromkeys((data, index_home_of(settings))):
         check_no_other_store(home)
         check_access(home)
+    check_first_start(data, index_home_of(settings), issues_certificate=settings.http.has_own_authority)
 
 
 def check_index_home(settings: Settings) -> None:

@@ -120,8 +120,9 @@ class Watermarks:
         level = self.level
         if level in ("hard", "reserve") or (level and is_for_others):
             disk = "index device" if self._index_used >= self._marks[level] else "disk"
+            percent = round(100 * self._marks[level], 2)
             raise StoreFull(
-                f"the {disk} has reached its {level} mark ({self._marks[level]:.0%}); free some space to write again",
+                f"the {disk} has reached its {level} mark ({percent:g}%); free some space to write again",
                 mark=level,
                 free_bytes=self._free_bytes,
             )

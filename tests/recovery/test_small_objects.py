@@ -88,7 +88,9 @@ def test_checkpoint_is_complete_at_every_step_where_two_do_not_fit(disk):  # noq
         DataDirectory(disk / "data", "cluster", "n1", "a") as directory,
         closing(RocksIndex(directory.index_path, 1 << 20, 1 << 20)) as index,
     ):
-        writer = CheckpointWriter(directory, index.checkpoint, StorageSettings())
+        writer = CheckpointWriter(
+            directory, index.checkpoint, StorageSettings(soft_mark=1, hard_mark=1, reserve_mark=1)
+        )
         write(index, rows)
         list(writer.take(1000))
         write(index, deleted := dict.fromkeys(list(rows)[::4], b"deleted"))

@@ -17,7 +17,7 @@ from dynafs.storage.directory import DataDirectory
 from dynafs.system import SystemClock
 from tests.support.store_rows import StoreRows
 
-SETTINGS = StorageSettings(segment_size_bytes_max=1 << 20)
+SETTINGS = StorageSettings(segment_size_bytes_max=1 << 20, soft_mark=1.0, hard_mark=1.0, reserve_mark=1.0)
 
 
 class StoreBox(ABC):

@@ -7,6 +7,7 @@ import re
 import shutil
 import signal
 import sys
+import tempfile
 import threading
 import time
 from collections.abc import Iterator
@@ -15,6 +16,7 @@ from pathlib import Path
 import aiohttp
 
 from dynafs.cli.nodes.dev_settings import PEER_PORT_OFFSET, S3_PORT_OFFSET, prepare, s3_port
+from dynafs.cli.nodes.shared_disks import options_if_crowded
 from tests.support import patience
 from tests.support.commands import ROOT, ForkedProcess, start_command
 from tests.support.ports import free_port
@@ -90,12 +92,16 @@ class ProcessCluster:
         """Start processes without waiting for them. source: the checkout whose code they run."""
         _end_like_ctrl_c()
         for name in names or self.names:
+            # The machine's own disk may be nearly full. Early releases have no --set.
+            fits_marks = source == ROOT and b"_mark" not in self.configs[name].read_bytes()
+            marks = options_if_crowded(Path(tempfile.gettempdir())) if fits_marks else []
             with self.log(name).open("ab") as log:
                 self.processes[name] = await start_command(
                     "serve",
                     "--config",
                     self.configs[name],
                     *TLS.arguments(),
+                    *marks,
                     stdout=log,
                     stderr=log,
                     variables=self._variables | self.environment.get(name, {}),

@@ -18,6 +18,7 @@ from dynafs.cli.nodes.dev_certificate import certificate_files
 from dynafs.cli.nodes.dev_s3 import s3_lines
 from dynafs.cli.nodes.dev_settings import add_websites, prepare, prepare_newcomer
 from dynafs.cli.nodes.interpreter import own_command, own_environment
+from dynafs.cli.nodes.shared_disks import options_if_crowded
 from dynafs.cli.terminal import err, out
 
 READY_TIMEOUT_S = 60.0
@@ -50,6 +51,8 @@ async def _run(paths: dict[int, Path], port: int, data: Path, done: Sequence[str
     loop = asyncio.get_running_loop()
     for one in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(one, stopped.set)
+    if marks := options_if_crowded(data):
+        err.say(f"the disk is nearly full, so the nodes get higher watermarks: {shlex.join(marks)}")
     processes = {number: await _start(path, data / f"n{number}.log") for number, path in paths.items()}
     watchers = [asyncio.create_task(_watch(number, one, stopped, data)) for number, one in processes.items()]
     try:
@@ -90,14 +93,14 @@ def _examples(url: str, authority: Path | None, *, has_token: bool) -> list[str]
 
 
 def _serve_command(data: Path, number: int) -> str:
-    return shlex.join(["dynafs", "serve", "--config", str(data / f"n{number}.toml")])
+    return shlex.join(["dynafs", "serve", "--config", str(data / f"n{number}.toml"), *options_if_crowded(data)])
 
 
 async def _start(config: Path, log: Path) -> asyncio.subprocess.Process:
     log_fd = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
     try:
         return await asyncio.create_subprocess_exec(
-            *own_command("serve", "--config", str(config)),
+            *own_command("serve", "--config", str(config), *options_if_crowded(config)),
             env=own_environment(),
             stdin=asyncio.subprocess.DEVNULL,
             stdout=log_fd,

@@ -4,6 +4,7 @@
 cluster share; its private key is not stored, so that nothing else can be signed with it by anyone who trusts it.
 """
 
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import NamedTuple
@@ -13,6 +14,7 @@ from cryptography import x509
 from dynafs.certificates.authority import LOOPBACK_HOSTS, issue, new_authority
 from dynafs.config.path_checks import exists
 from dynafs.storage.directory import write_durably
+from dynafs.storage.first_start import check_absent
 
 #: A certificate that ends sooner is replaced when the cluster starts.
 LEAST_LIFETIME = timedelta(days=30)
@@ -34,7 +36,7 @@ def certificate_files(data: Path) -> CertificateFiles:
 def prepare_certificate(data: Path, now: datetime | None = None) -> CertificateFiles:
     """Return the files of a valid certificate; make one if there is none. Raises OSError."""
     files, now = certificate_files(data), now or datetime.now(UTC)
-    if all(exists(file) for file in files) and _lasts(files.certificate, now):
+    if _lasts(files, now):
         return files
     authority = new_authority()
     server = issue(authority, LOOPBACK_HOSTS, now)
@@ -44,10 +46,22 @@ def prepare_certificate(data: Path, now: datetime | None = None) -> CertificateF
     return files
 
 
-def _lasts(path: Path, now: datetime) -> bool:
-    """Return whether a file has a certificate that is valid now, and for long enough."""
+def check_certificate(data: Path, *, had_tls: bool) -> None:
+    """Raise StoreRefused if `prepare_certificate` would replace somebody's files. had_tls: at the previous start."""
+    files = certificate_files(data)
+    is_ours = had_tls  # that start may have been interrupted before it wrote the certificate
+    with suppress(FileNotFoundError, ValueError):
+        is_ours = "dynafs" in x509.load_pem_x509_certificate(files.certificate.read_bytes()).issuer.rfc4514_string()
+    if not (is_ours or _lasts(files, datetime.now(UTC))):
+        check_absent(data, *(file.name for file in files))
+
+
+def _lasts(files: CertificateFiles, now: datetime) -> bool:
+    """Return whether all files exist, with a certificate that is valid now, and for long enough."""
+    if not all(map(exists, files)):
+        return False
     try:
-        certificate = x509.load_pem_x509_certificate(path.read_bytes())
+        certificate = x509.load_pem_x509_certificate(files.certificate.read_bytes())
     except ValueError:
         return False
     return certificate.not_valid_before_utc <= now < certificate.not_valid_after_utc - LEAST_LIFETIME

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import msgspec
 
-from dynafs.cli.nodes.dev_certificate import certificate_files, prepare_certificate
+from dynafs.cli.nodes.dev_certificate import certificate_files, check_certificate, prepare_certificate
 from dynafs.cli.nodes.own_ports import bind_error
 from dynafs.config.path_checks import exists
 from dynafs.config.user_files import read_text
@@ -15,6 +15,7 @@ from dynafs.errors import ConfigError
 from dynafs.errors.counts import counted
 from dynafs.ring.names import PORT_MAX, excerpt
 from dynafs.storage.directory import PRIVATE_DIRECTORY, is_in_use, write_durably
+from dynafs.storage.first_start import check_absent, check_first_start
 
 #: Peers listen this far above their node's HTTP port.
 PEER_PORT_OFFSET = 500
@@ -55,10 +56,12 @@ def prepare(
 ) -> list[Path]:
     """Write one settings file per node below `data`, for a new cluster or with new ports; return their paths.
 
-    Raises ConfigError before anything is written, so that a cluster that already runs there keeps its settings.
+    Raises ConfigError or StoreRefused before anything is written, so that a running cluster keeps its settings.
     """
     plan_path = data / "dev.json"
     _check_path(data)
+    if has_tls:
+        check_certificate(data, had_tls=exists(plan_path) and read_plan(data).has_tls)
     if exists(plan_path):
         plan = read_plan(data)
         if plan.nodes != nodes:
@@ -69,6 +72,7 @@ def prepare(
         plan = msgspec.structs.replace(plan, port=port, shared_port=shared_port, has_tls=has_tls)
     else:
         plan = DevPlan(nodes, port, secrets.token_hex(32), zone="", shared_port=shared_port, has_tls=has_tls)
+        _check_new(plan.numbers, data)
     if has_s3:
         plan = msgspec.structs.replace(plan, s3_secret=plan.s3_secret or secrets.token_hex(20))
     numbers = plan.numbers
@@ -135,6 +139,13 @@ def _check_unused(numbers: Iterable[int], data: Path) -> None:
         raise ConfigError([f"--data: {', '.join(running)} of {data} is already running; stop it or use another --data"])
 
 
+def _check_new(numbers: Iterable[int], data: Path) -> None:
+    """Raise StoreRefused if new nodes would replace somebody's files."""
+    for number in numbers:
+        check_absent(data, f"n{number}.toml", f"n{number}.new")
+        check_first_start(data / f"n{number}")
+
+
 def ports_of(number: int, plan: DevPlan) -> tuple[int, ...]:
     """Return the ports of a node: for HTTP, for peers, and for S3 if it has that."""
     ports = plan.port + number - 1, plan.port + PEER_PORT_OFFSET + number
@@ -169,9 +180,9 @@ def prepare_newcomer(data: Path) -> tuple[int, DevPlan, Path]:
     _check_ports(plan)
     number = plan.nodes + plan.added
     _check_free(ports_of(number, plan))
-    path = _write_settings(plan, number, data)
+    _check_new([number], data)
     _keep(plan, plan_path)
-    return number, plan, path
+    return number, plan, _write_settings(plan, number, data)
 
 
 def node_settings(plan: DevPlan, number: int, data: Path) -> str:

@@ -19,7 +19,7 @@ from dynafs.config.secret_files import is_exposed
 from dynafs.config.user_files import read_text, user_path
 from dynafs.errors import JoinRefused
 from dynafs.peers.joining import redeem, unreachable
-from dynafs.storage.directory import CA_KEY_FILE, KEY_FILE, KEY_SIZE_BYTES, read_node_key, write_durably
+from dynafs.storage.directory import KEY_FILE, KEY_SIZE_BYTES, read_node_key, write_durably
 from dynafs.wire.identity import Identity
 from dynafs.wire.join import Grant, JoinToken, NewcomerExchange, token_key
 
@@ -84,7 +84,7 @@ class Enrollment:
         managed.write(SECRET_FILE, grant.secret)
         if grant.http_token:
             managed.write(TOKEN_FILE, grant.http_token)
-        write_durably(managed.data / CA_KEY_FILE, grant.authority)
+        managed.adopt_authority(grant.authority)
         managed.write_json(JOIN_FILE, token.id)
         (managed.path / ACCESS_KEY_FILE).unlink(missing_ok=True)  # of an interrupted start as a founder
         managed.keep(

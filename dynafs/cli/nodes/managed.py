@@ -21,11 +21,12 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from dynafs.config.endpoint import MANAGED_FOLDER
+from dynafs.config.endpoint import CA_FILE, MANAGED_FOLDER
 from dynafs.config.overrides import Tables, merged
 from dynafs.config.path_checks import exists
 from dynafs.errors import StoreRefused
-from dynafs.storage.directory import IDENTITY_FILE, is_in_use, make_durably, write_durably
+from dynafs.storage.directory import CA_KEY_FILE, IDENTITY_FILE, is_in_use, make_durably, write_durably
+from dynafs.storage.first_start import check_absent
 
 KEPT_FILE, SECRET_FILE, TOKEN_FILE = "settings.json", "cluster-secret", "http-token"
 ACCESS_KEY_FILE, PROVISIONED_FILE = "access-key", "provisioned.json"
@@ -68,6 +69,13 @@ class ManagedDirectory:
     def keep(self, tables: Tables) -> None:
         """Remember these settings in addition."""
         self.write_json(KEPT_FILE, merged(self.kept(), tables))
+
+    def adopt_authority(self, pem: bytes) -> None:
+        """Store the cluster's CA, unless that would replace the files of another CA in a new directory."""
+        for path in () if self.has_data or self.kept() else (self.data / CA_KEY_FILE, self.data / CA_FILE):
+            if exists(path) and path.read_bytes() not in pem:
+                check_absent(self.data, path.name)
+        write_durably(self.data / CA_KEY_FILE, pem)
 
     def read_json(self, name: str, kind: type[T]) -> T | None:
         """Return the contents of a file, None if it does not exist."""

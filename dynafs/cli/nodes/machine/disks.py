@@ -18,6 +18,7 @@ from dynafs.errors import ConfigError, StoreRefused
 from dynafs.membership.stored_ring import read_ring_file
 from dynafs.ring.transition import RingState
 from dynafs.storage.directory import INIT_FILE, SETTINGS_FILE, name_in
+from dynafs.storage.first_start import check_first_start
 from dynafs.storage.mounts import check_mounts
 from dynafs.storage.other_stores import check_no_other_store
 
@@ -49,6 +50,7 @@ def look_at(path: Path, storage: StorageSettings) -> Finding:
     """Return what a directory holds. Changes nothing. Raises StoreRefused, OSError."""
     check_mounts(path, storage)
     check_no_other_store(path)
+    check_first_start(path)
     node = name_in(path) or ManagedDirectory(path).kept().get("node", {}).get("name", "")
     existing = next(one for one in (path, *path.parents) if exists(one))
     device = existing.stat().st_dev
@@ -69,7 +71,7 @@ def devices_of(path: Path) -> frozenset[str]:
     device = path.stat().st_dev
     found = _whole_disks(f"{os.major(device)}:{os.minor(device)}")
     # Each subvolume or dataset has a device number of its own, which names no disk.
-    _, kind, source, _ = mount_of(path)
+    _, kind, source, *_ = mount_of(path)
     if kind == "zfs":
         found.add(f"zfs {source.partition('/')[0]}")
     elif kind == "btrfs":

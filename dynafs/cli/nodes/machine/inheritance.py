@@ -21,7 +21,7 @@ from dynafs.cli.nodes.seat import Seat
 from dynafs.config.defaults import own_address
 from dynafs.config.overrides import Tables, merged
 from dynafs.config.path_checks import exists, lexists
-from dynafs.storage.directory import CA_KEY_FILE, KEY_FILE, KEY_SIZE_BYTES, read_node_key, write_durably
+from dynafs.storage.directory import KEY_FILE, KEY_SIZE_BYTES, read_node_key, write_durably
 from dynafs.wire.identity import Identity
 
 
@@ -51,7 +51,7 @@ class Inheritance(NamedTuple):
             managed.write_json(MACHINE_FILE, seat)
             for name, text in self.files.items():
                 managed.write(name, text)
-            write_durably(data / CA_KEY_FILE, self.authority)
+            managed.adopt_authority(self.authority)
             managed.write_json(KEPT_FILE, merged(self.kept, {"node": {"name": seat.node}}))
 
 

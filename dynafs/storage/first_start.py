@@ -1,0 +1,44 @@
+"""A first start refuses an existing entry that it would replace."""
+
+import glob
+import os
+from contextlib import suppress
+from pathlib import Path
+
+from dynafs.config.path_checks import is_dir
+from dynafs.errors import DynafsError, StoreRefused
+from dynafs.storage import directory
+from dynafs.wire.ring import decode_ring_state
+
+#: Patterns of what a node overwrites or deletes. It makes none before its identity, so an interrupted start resumes.
+_REPLACED = (
+    *(directory.RING_FILE, "ring.new", directory.POSITION_FILE, directory.BALLAST_FILE, directory.MOVING_FILE),
+    *(directory.SNAPSHOT_FOLDER, directory.INDEX_DRAFT, "checkpoints/draft", "checkpoints/????????T*Z-*"),
+)
+
+
+def check_first_start(data: Path, index_home: Path | None = None, *, issues_certificate: bool = False) -> None:
+    """Raise StoreRefused if a new node would replace somebody's files. Changes nothing. Raises OSError."""
+    if not _was_used(data):
+        check_absent(data, *_REPLACED, *[directory.CERTIFICATE_FILE] * issues_certificate)
+        if index_home and not _was_used(index_home):
+            check_absent(index_home, *_REPLACED)
+
+
+def check_absent(folder: Path, *patterns: str) -> None:
+    """Raise StoreRefused if anything but an empty folder matches one of the patterns. Raises OSError."""
+    found = [folder / name for one in patterns for name in glob.glob(one, root_dir=folder)]  # noqa: PTH207
+    if taken := ", ".join(str(path) for path in found if not is_dir(path) or any(path.iterdir())):
+        raise StoreRefused(f"dynafs would replace {taken}; move that away, or choose an empty directory")
+
+
+def _was_used(home: Path) -> bool:
+    """Return whether a node has used a directory, even if its identity has been removed since."""
+    signs = ([directory.IDENTITY_FILE], [directory.OWNER_FILE], [directory.LOCK_FILE, directory.KEY_FILE])
+    if any(all(os.path.lexists(home / name) for name in names) for names in signs):
+        return True
+    # A running node may write its ring to a disk that has just been emptied.
+    with suppress(DynafsError, OSError):
+        decode_ring_state((home / directory.RING_FILE).read_bytes())
+        return True
+    return False
