@@ -14,16 +14,25 @@ KINDS_THAT_FORWARD = ("fuse.", "9p", "virtiofs")
 
 
 class Mount(NamedTuple):
-    """kind, source: empty if unknown. options: of this mount, whatever has become of its file system since."""
+    """kind, source: empty if unknown. options: of this mount, whatever has become of its file system since.
+    root: the folder of the file system that is mounted."""
 
     point: Path
     kind: str = ""
     source: str = ""
     options: tuple[str, ...] = ()
+    root: str = "/"
 
 
 def mount_of(path: Path) -> Mount:
     """Return the mount that a path is on, or would be created on."""
+    mounts = all_mounts()
+    real = Path(os.path.realpath(path))
+    return next((mounts[one] for one in (real, *real.parents) if one in mounts), Mount(real))
+
+
+def all_mounts() -> dict[Path, Mount]:
+    """Return the mounts of this process by their mount points."""
     mounts = {}
     with suppress(OSError):
         for line in os.fsdecode(MOUNTS.read_bytes()).split("\n")[:-1]:
@@ -31,6 +40,5 @@ def mount_of(path: Path) -> Mount:
             fields = before.split(" ")
             point = Path(re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), fields[4]))
             kind, source, *_ = rest.split(" ")
-            mounts[point] = Mount(point, kind, source, tuple(fields[5].split(",")))
-    real = Path(os.path.realpath(path))
-    return next((mounts[one] for one in (real, *real.parents) if one in mounts), Mount(real))
+            mounts[point] = Mount(point, kind, source, tuple(fields[5].split(",")), fields[3])
+    return mounts

@@ -9,11 +9,12 @@ import socket
 import ssl
 import subprocess
 import sys
-from contextlib import asynccontextmanager
-from pathlib import Path
+from contextlib import asynccontextmanager, closing
 
 import aiohttp
+import boto3
 import pytest
+from botocore.exceptions import ClientError
 
 from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from tests.cli.in_process import dynafs
@@ -85,7 +86,7 @@ async def test_it_has_minios_defaults_and_gives_an_ordinary_store(server):
             "checkpoints": 200,
             "node-modules": 200,
             "logs": 200,
-            "notes": 404,
+            "notes": 200,
         }.items():
             assert await s3_status(server.port, FIRST, "GET", f"/{bucket}") == status
         assert await s3_status(server.port, FIRST, "PUT", "/photos/a", host="minio.localhost", data=b"water") == 200
@@ -183,7 +184,9 @@ async def test_files_as_containers_get_them(server, tmp_path):
         ("{data}", root(("app", "hush")), "MINIO_ROOT_PASSWORD: use 8 to 128"),
         ("{data}", {"MINIO_ACCESS_KEY": "app", "MINIO_SECRET_KEY_FILE": "none"}, "none cannot be read"),
         ("{data}", {"MINIO_CONFIG_ENV_FILE": "none"}, "none cannot be read"),
-        ("{data} --certs-dir {data}/typo", {}, "S3 would be plain HTTP"),
+        ("{data}", {"MINIO_BROWSER": "off # no console"}, "MINIO_BROWSER: use on or off"),
+        ("{data}", {"MINIO_API_ROOT_ACCESS": "of"}, "MINIO_API_ROOT_ACCESS: use on or off"),
+        ("{data} --certs-dir {data}/public.crt", {}, "S3 would be plain HTTP"),
         ("{data} --certs-dir {data}", {}, "needs both public.crt and private.key"),
         ("{data} --address 9000", {}, "use HOST:PORT or :PORT"),
         ("http://minio{{1...4}}/data", {}, "dynafs join-token"),
@@ -241,6 +244,63 @@ async def test_without_the_browser_the_console_is_on_loopback(server, value):
         assert json.loads(await server.command("credentials", "--json"))["DYNAFS_URL"].startswith("http://127.0.0.1:")
 
 
+@pytest.mark.parametrize("option", ["-S", "--certs-dir"])
+async def test_a_missing_folder_of_certificates_means_plain_http(server, tmp_path, option):
+    async with server.running(option, f"{tmp_path}/minio/certs/", **root(FIRST)):
+        assert await server.statuses(FIRST) == [200]
+    assert "does not exist, so it gives no certificate" in server.log.read_text()
+
+
+async def test_folders_with_placeholders_become_buckets(server):
+    for folder in ("media/avatars", "kept"):
+        (server.data / folder).mkdir(parents=True)
+    (server.data / "kept/.gitkeep").touch()
+    async with server.running(**root(FIRST)):
+        assert [await s3_status(server.port, FIRST, "PUT", path) for path in ("/media/a", "/kept/a")] == [200, 200]
+
+
+async def test_the_console_answers_minios_health_checks(server):
+    async with server.running():
+        for probe in ("live", "ready", "cluster"):
+            async with aiohttp.request("GET", f"http://127.0.0.1:{server.console}/minio/health/{probe}") as response:
+                assert response.status == 200
+
+
+@pytest.mark.parametrize("login", [("minioadmin", "minioadmin"), ("minio", "miniosecret")])
+async def test_a_client_with_a_default_user_is_told_the_variable(server, login):
+    session = boto3.Session(*login, region_name="us-east-1")
+    with closing(session.client("s3", endpoint_url=f"http://127.0.0.1:{server.port}")) as s3:
+        async with server.running():
+            for call in (s3.list_buckets, lambda: s3.put_object(Bucket="photos", Key="a")):
+                with pytest.raises(ClientError, match=r"InvalidAccessKeyId.*MINIO_ROOT_USER"):
+                    await asyncio.to_thread(call)
+
+
+@pytest.mark.parametrize("path", ["/", "/minio/login"])
+async def test_a_browser_at_the_s3_port_is_told_the_port_of_the_console(server, path):
+    url = f"http://127.0.0.1:{server.port}{path}"
+    async with server.running(), aiohttp.request("GET", url, headers={"Accept": "text/html"}) as response:
+        assert response.status == 403
+        assert f"the console is on port {server.console}" in await response.text()
+
+
+async def test_a_comment_behind_a_value_is_pointed_out(server, tmp_path):
+    (tmp_path / "env").write_text("MINIO_ROOT_USER=app\nMINIO_ROOT_PASSWORD=hush-hush # old\nMINIO_BROWSER=on # yes")
+    async with server.running(MINIO_CONFIG_ENV_FILE=str(tmp_path / "env")):
+        assert await server.statuses(("app", "hush-hush # old")) == [200]
+    assert re.search("MINIO_ROOT_PASSWORD in .* no comment", server.log.read_text())
+    assert "hush" not in server.log.read_text()
+
+
+async def test_the_generated_key_replaces_one_of_its_name_that_serve_was_given(server):
+    given = {"DYNAFS_ACCESS_KEY_ID": "admin", "DYNAFS_SECRET_ACCESS_KEY": FIRST[1]}
+    async with serving(server.log, "serve", "--data", server.data, **port_variables(), **given):
+        pass
+    async with server.running():
+        secret = json.loads(await server.command("credentials", "--json"))["AWS_SECRET_ACCESS_KEY"]
+        assert await server.statuses(("admin", secret), ("admin", FIRST[1])) == [200, 403]
+
+
 async def test_server_without_minio_only_names_it():
     process = await start_command("server", "/data", stdout=PIPE, stderr=PIPE)
     assert (b"dynafs minio server" in (await process.communicate())[1], process.returncode) == (True, 2)
@@ -250,10 +310,17 @@ def test_the_recipe_for_pytest_works_for_several_workers(tmp_path):
     conftest, test = re.findall(r"```python\n(.*?)```", RECIPE, re.DOTALL)
     (tmp_path / "conftest.py").write_text(conftest)
     (tmp_path / "test_it.py").write_text(test)
-    environment = MARKS | {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", "HOME": str(tmp_path)}
+    environment = MARKS | {"PATH": "", "HOME": str(tmp_path)}
     words = [sys.executable, "-m", "pytest", "-n2", "--dist=each", f"--basetemp={tmp_path}/temporary"]
     done = subprocess.run(words, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
     assert "2 passed" in done.stdout, done.stdout + done.stderr
+
+
+def test_the_recipe_for_pytest_shows_why_its_server_has_ended(tmp_path):
+    (tmp_path / "test_it.py").write_text("".join(re.findall(r"```python\n(.*?)```", RECIPE, re.DOTALL)))
+    words = [sys.executable, "-m", "pytest", f"--basetemp={tmp_path}/temporary"]
+    done = subprocess.run(words, cwd=tmp_path, env={"MINIO_WORM": "on"}, capture_output=True, text=True, check=False)
+    assert "dynafs object-lock" in done.stdout
 
 
 def test_the_recipe_for_a_ci_job_has_its_bucket_and_the_usual_ports(tmp_path):

@@ -21,6 +21,8 @@ REPLACEMENTS = {
     "MINIO_SERVER_URL": "DYNAFS_S3_PUBLIC_URL",
     "MINIO_API_CORS_ALLOW_ORIGIN": "DYNAFS_S3_ALLOWED_ORIGINS",
 }
+#: Internal: how `dynafs minio server` tells its nodes of a volume that their data misses.
+UNUSED_VOLUME_VARIABLE = "_DYNAFS_UNUSED_VOLUME"
 
 
 def minio_warnings(environment: Mapping[str, str]) -> list[str]:

@@ -12,6 +12,7 @@ from pathlib import Path
 import uvloop
 
 from dynafs.cli.nodes.errors import message_with_cure
+from dynafs.cli.nodes.habits import UNUSED_VOLUME_VARIABLE
 from dynafs.cli.nodes.installed import InstalledVersion
 from dynafs.cli.nodes.interpreter import own_command, own_environment
 from dynafs.cli.nodes.launch import Launch
@@ -33,6 +34,7 @@ from dynafs.config.endpoint import endpoint_of
 from dynafs.errors import ConfigError, DynafsError
 from dynafs.membership.gossip import route_logs
 from dynafs.observe.events import configure_logs, get_logger
+from dynafs.observe.failures import LASTING, count_failure
 from dynafs.observe.lossy_stream import ignore_stderr_failures
 from dynafs.observe.service_manager import is_supervised
 from dynafs.runtime import serve as serve_node
@@ -132,6 +134,9 @@ def _is_provisioning(managed: ManagedDirectory) -> bool:
 
 async def _welcome(managed: ManagedDirectory, services: Services, *, is_new: bool) -> None:
     """Create the first key and buckets, then show how to log in. is_new: this is the directory's first start."""
+    if volume := os.environ.get(UNUSED_VOLUME_VARIABLE):
+        cure = f"stop the container, copy {managed.data} into that volume, and mount it at {managed.data}"
+        count_failure(f"use the volume {volume}", f"its data is in {managed.data}", LASTING, cure)
     try:
         await provision(services, managed, provisions_of(managed, os.environ))
     except (DynafsError, OSError) as error:

@@ -122,6 +122,8 @@ def check_move(engine: Engine) -> None:
 
 CHECKS: Mapping[str, Callable[[Engine], None]] = {
     **{file: partial(check_file, file) for file in ("usual", "folders", "domain", "tls", "bare")},
+    # Bitnami's scripts choose the directory and make the buckets, so MinIO's own program cannot run this file.
+    "bitnami": partial(_check_on, file="bitnami", store=DYNAFS),
     "move": check_move,
 }
 

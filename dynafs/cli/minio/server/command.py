@@ -65,7 +65,7 @@ def server(
     """Run `dynafs serve` with MinIO's command line, variables and defaults.
 
     Unlike `dynafs serve`, it serves plain HTTP on all addresses and to pages of any origin. MINIO_ROOT_USER and
-    MINIO_ROOT_PASSWORD are the administrator, and changing them revokes the earlier pair. Empty folders become buckets.
+    MINIO_ROOT_PASSWORD are the administrator, and changing them revokes the earlier pair. Folders become buckets.
     """
     with loading_modules():
         from dynafs.cli.minio.server.translator import Options, translate  # noqa: PLC0415

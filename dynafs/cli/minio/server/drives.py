@@ -13,13 +13,16 @@ from dynafs.cli.nodes.habits import folders_in
 from dynafs.cli.nodes.machine.disks import DiskCalls
 from dynafs.cli.nodes.managed import ManagedDirectory
 from dynafs.cli.nodes.provisioning import BUCKETS_VARIABLE
+from dynafs.cli.nodes.shared_disks import high_marks
 from dynafs.config.defaults import MACHINE_NODES_MAX
+from dynafs.config.loading import read_tables
 from dynafs.config.path_checks import exists
 from dynafs.config.user_files import user_path
-from dynafs.errors import StoreRefused
+from dynafs.errors import DynafsError, StoreRefused
 from dynafs.files.name import check_bucket
 from dynafs.ring.names import excerpt
-from dynafs.storage.directory import is_ours
+from dynafs.storage.directory import SETTINGS_FILE, is_ours
+from dynafs.storage.first_start import check_first_start
 from dynafs.storage.other_stores import check_no_other_store
 
 _RANGE = re.compile(r"\{([0-9]{1,6})\.\.\.([0-9]{1,6})\}")
@@ -57,9 +60,10 @@ def _expanded(word: str) -> Iterator[str]:
 
 
 class _Contents(NamedTuple):
-    """folders: see `folders_in`. is_new: no node has used the directory."""
+    """folders: see `folders_in`. is_new: no node has used the directory. marks: empty if its settings have one."""
 
     folders: dict[str, bool]
+    marks: dict[str, float]
     is_new: bool = False
     refusal: StoreRefused | None = None
 
@@ -68,7 +72,7 @@ def _contents_of(directories: Sequence[Path]) -> dict[Path, _Contents]:
     """Leave out disks that fail or hang: `serve` starts without them, or says why it cannot."""
     found, calls = {}, DiskCalls()
     for data in directories:
-        with suppress(StoreRefused, OSError):
+        with suppress(DynafsError, OSError):
             found[data] = calls.run(data, partial(_look_into, data))
     return found
 
@@ -76,15 +80,27 @@ def _contents_of(directories: Sequence[Path]) -> dict[Path, _Contents]:
 def _look_into(data: Path) -> _Contents:
     try:
         check_no_other_store(data)
+        check_first_start(data)
     except StoreRefused as refusal:
-        return _Contents({}, refusal=refusal)
+        return _Contents({}, {}, refusal=refusal)
     managed = ManagedDirectory(data)
-    return _Contents(folders_in(data), is_new=not (managed.has_data or exists(managed.path)))
+    storage = read_tables(data / SETTINGS_FILE).get("storage") if exists(data / SETTINGS_FILE) else None
+    marks = high_marks(data)
+    if isinstance(storage, dict) and storage.keys() & marks.keys():
+        marks = {}
+    return _Contents(folders_in(data), marks, is_new=not (managed.has_data or exists(managed.path)))
 
 
-def translate_buckets(found: Translation, directories: Sequence[Path]) -> list[Path]:
-    """Declare a bucket for each empty folder. Return those folders that have to go, because a node needs their name.
-    Raises StoreRefused for another store's data."""
+def translate_drives(found: Translation, directories: Sequence[Path]) -> list[Path]:
+    """Raise the watermarks, and declare a bucket for each folder. Return those folders that have to go, because a node
+    needs their name. Raises StoreRefused for another store's data, and for files that a node would replace."""
+    drives = _contents_of(directories)
+    marks = min((one.marks for one in drives.values()), key=lambda marks: sum(marks.values()), default={})
+    variables = {f"DYNAFS_STORAGE_{name.upper()}": str(share) for name, share in marks.items()}
+    # All or none, so that they stay in ascending order.
+    if not any(map(found.own, variables)):
+        for variable, share in variables.items():
+            found.set("the size of the disk", variable, share)
     sources, in_the_way = dict[str, str](), []
     for entry in found.take("MINIO_DEFAULT_BUCKETS").replace(",", " ").replace(";", " ").split():
         bucket, _, policy = entry.partition(":")
@@ -92,15 +108,16 @@ def translate_buckets(found: Translation, directories: Sequence[Path]) -> list[P
         sources[bucket] = "MINIO_DEFAULT_BUCKETS"
         if policy not in ("", "none"):
             found.ignore(f"the policy in {excerpt(entry)}", "the bucket is private; `mc anonymous set` opens it")
-    for data, contents in _contents_of(directories).items():
+    for data, contents in drives.items():
         if contents.refusal is not None:
             raise contents.refusal
         for name, is_empty in contents.folders.items():
             if is_empty and (contents.is_new or not is_ours(name)):
-                sources[name] = "empty folders"
+                sources[name] = "folders"
                 in_the_way += [data / name] if is_ours(name) else []
             elif not is_ours(name):
-                found.ignore(f"the folder {data / name}", "its files are no objects; `dynafs put -r` uploads them")
+                sources[name] = "folders"
+                found.ignore(f"the files in {data / name}", "they are not objects; `dynafs put -r` uploads them")
             elif contents.is_new:
                 found.problems.add(str(data / name), "a node keeps its own files under this name; move yours away")
     if sources:

@@ -5,13 +5,13 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from dynafs.cli.minio.server.translation import Translation
-from dynafs.cli.minio.server.variables import OFF
+from dynafs.cli.minio.server.variables import is_turned_off
 from dynafs.cli.nodes.habits import REPLACEMENTS
 from dynafs.cli.nodes.own_ports import bind_error
 from dynafs.config import joined, split_address
 from dynafs.config.defaults import GOSSIP_PORT, LOOPBACK, PEER_PORT
 from dynafs.config.interfaces import EVERY_HOST
-from dynafs.config.path_checks import is_dir
+from dynafs.config.path_checks import is_dir, lexists
 from dynafs.config.secret_files import is_exposed
 from dynafs.config.user_files import user_path
 from dynafs.ring.names import excerpt, is_address
@@ -47,7 +47,7 @@ def translate_addresses(found: Translation, address: str, console: str, node_cou
     if not found.own(_HTTP):
         consoles = [MINIO_PORT + 1] * is_usual + [block + CONSOLE_IN_BLOCK for block in blocks]
         found.default(_HTTP, _first_free(host, consoles, range(node_count + (node_count > 1))))
-    if found.take("MINIO_BROWSER").lower() in OFF and is_address(found.own(_HTTP)):
+    if is_turned_off(found, "MINIO_BROWSER") and is_address(found.own(_HTTP)):
         # The commands need this port, too.
         found.set("MINIO_BROWSER", _HTTP, joined(LOOPBACK, split_address(found.own(_HTTP))[1]))
     for option, chosen in (("--address", found.own(_S3)), ("--console-address", found.own(_HTTP))):
@@ -81,7 +81,10 @@ def translate_certificate(found: Translation, chosen: Path | None) -> None:
     source, folder = "--certs-dir" if chosen else USUAL_CERTIFICATES, (chosen or user_path(USUAL_CERTIFICATES))
     certificate, key = folder.absolute() / CERTIFICATE, folder.absolute() / KEY
     is_readable = os.access(folder, os.R_OK | os.X_OK) and is_dir(folder)
-    if (chosen or os.path.lexists(folder)) and not is_readable:
+    is_missing = not (lexists(folder) if chosen else os.path.lexists(folder))
+    if chosen and is_missing:
+        found.ignore(source, f"{folder} does not exist, so it gives no certificate for HTTPS")
+    if not (is_missing or is_readable):
         found.problems.add(source, f"{folder} is no folder that this user can read; without it, S3 would be plain HTTP")
     elif os.path.lexists(certificate) != os.path.lexists(key):
         found.problems.add(source, f"{folder} needs both {CERTIFICATE} and {KEY}; without them, S3 would be plain HTTP")

@@ -5,10 +5,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from dynafs.cli.minio.server.credentials import apply_image_defaults, translate_credentials
-from dynafs.cli.minio.server.drives import directories_of, translate_buckets
+from dynafs.cli.minio.server.drives import directories_of, translate_drives
 from dynafs.cli.minio.server.network import translate_addresses, translate_certificate, translate_names
 from dynafs.cli.minio.server.translation import Translation
 from dynafs.cli.minio.server.variables import judge_the_rest, read_variable_file
+from dynafs.cli.minio.server.volumes import follow_volume
 from dynafs.cli.nodes.login import login_command
 from dynafs.cli.nodes.provisioning import ID_VARIABLE
 
@@ -28,12 +29,12 @@ def translate(options: Options, environment: Mapping[str, str]) -> tuple[Transla
     found = Translation(environment)
     apply_image_defaults(found)
     read_variable_file(found)
-    directories = directories_of(found, options.drives)
+    directories = follow_volume(found, directories_of(found, options.drives))
     translate_credentials(found)
     translate_addresses(found, options.address, options.console_address, len(directories))
     translate_certificate(found, options.certificates)
     translate_names(found)
-    in_the_way = translate_buckets(found, directories)
+    in_the_way = translate_drives(found, directories)
     if options.is_json:
         found.set("--json", "DYNAFS_LOG_FORMAT", "json")
     judge_the_rest(found)

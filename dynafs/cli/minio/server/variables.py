@@ -20,7 +20,6 @@ REFUSED = {
     "STORAGE_CLASS_.*": "set DYNAFS_COPIES for replicas, or run `dynafs ring stage code 4+2` for parity",
     "CERT_PASSWD": "give the node a private key without a password",
     "CONFIG": "dynafs does not read this file; use the command line and variables",
-    "API_ROOT_ACCESS": "start with `dynafs serve`, and revoke the first key with `dynafs key revoke`",
 }
 #: Likewise, for those that can be ignored.
 IGNORED = {
@@ -34,6 +33,7 @@ IGNORED = {
     ".*": "dynafs has no equivalent, or the name is misspelled",
 }
 OFF = ("off", "false", "no", "0", "disabled")
+_ON = re.compile(r"""["']?(on|t|true|yes|1|enabled?)["']?\s*(#.*)?""", re.IGNORECASE)
 #: Kubernetes defines these for each service whose name begins with minio.
 _OF_SERVICES = re.compile(r".*_(SERVICE_(HOST|PORT.*)|PORT|PORT_[0-9]+_(TCP|UDP).*)")
 _ASSIGNMENT = re.compile(r"""(?:export\s+)?(\w+)\s*=\s*(?:"(.*)"|'(.*)'|(.*))""")
@@ -57,16 +57,29 @@ def read_variable_file(found: Translation) -> None:
                 found.ignore(f"{name} in {file}", "only MinIO's variables are read from this file")
             elif value := "".join(values):
                 found.left[name] = value
+                if re.search(r"\s#", values[-1]):
+                    found.translated.append(f"{name} in {file} -> the rest of its line; # starts no comment there")
         elif line and not line.startswith("#"):
             found.problems.add(source, f"line {number} of {file} is not NAME=VALUE")
 
 
+def is_turned_off(found: Translation, name: str) -> bool:
+    """Take a switch that is on by default. An unknown value is refused, since it was probably meant as off."""
+    value = found.take(name).lower() or "on"
+    if value not in OFF and not _ON.fullmatch(value):
+        found.problems.add(name, "use on or off, with nothing after it")
+    return value in OFF
+
+
 def judge_the_rest(found: Translation) -> None:
     """Refuse or list each variable that nothing has taken. Their values may be secrets, and are never shown."""
+    if is_turned_off(found, "MINIO_API_ROOT_ACCESS"):
+        advice = "start with `dynafs serve`, and revoke the first key with `dynafs key revoke`"
+        found.problems.add("MINIO_API_ROOT_ACCESS", f"cannot be ignored safely; {advice}")
     for name, value in sorted(found.left.items()):
         if _OF_SERVICES.fullmatch(name):
             continue
-        if (advice := _first_match(REFUSED, name)) and _protects(name, value):
+        if (advice := _first_match(REFUSED, name)) and value.lower() not in (*OFF, "ec:0"):
             found.problems.add(name, f"cannot be ignored safely; {advice}")
         else:
             found.ignore(name, "it protects nothing with this value" if advice else _first_match(IGNORED, name))
@@ -74,8 +87,3 @@ def judge_the_rest(found: Translation) -> None:
 
 def _first_match(table: dict[str, str], name: str) -> str:
     return next((text for pattern, text in table.items() if re.fullmatch(f"MINIO_({pattern})", name, re.DOTALL)), "")
-
-
-def _protects(name: str, value: str) -> bool:
-    is_off = value.lower() in OFF or value == "EC:0"
-    return is_off if name == "MINIO_API_ROOT_ACCESS" else not is_off
