@@ -5,6 +5,8 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
+from cryptography import x509
+
 from dynafs.config.path_checks import is_dir
 from dynafs.errors import DynafsError, StoreRefused
 from dynafs.storage import directory
@@ -20,7 +22,9 @@ _REPLACED = (
 def check_first_start(data: Path, index_home: Path | None = None, *, issues_certificate: bool = False) -> None:
     """Raise StoreRefused if a new node would replace somebody's files. Changes nothing. Raises OSError."""
     if not _was_used(data):
-        check_absent(data, *_REPLACED, *[directory.CERTIFICATE_FILE] * issues_certificate)
+        check_absent(data, *_REPLACED)
+        if issues_certificate and not is_our_certificate(data / directory.CERTIFICATE_FILE):
+            check_absent(data, directory.CERTIFICATE_FILE)
         if index_home and not _was_used(index_home):
             check_absent(index_home, *_REPLACED)
 
@@ -30,6 +34,13 @@ def check_absent(folder: Path, *patterns: str) -> None:
     found = [folder / name for one in patterns for name in glob.glob(one, root_dir=folder)]  # noqa: PTH207
     if taken := ", ".join(str(path) for path in found if not is_dir(path) or any(path.iterdir())):
         raise StoreRefused(f"dynafs would replace {taken}; move that away, or choose an empty directory")
+
+
+def is_our_certificate(path: Path, *, default: bool = False) -> bool:
+    """Return whether dynafs has issued the certificate in a file; `default` if there is none. Raises OSError."""
+    with suppress(FileNotFoundError, ValueError):
+        return "CN=dynafs " in x509.load_pem_x509_certificate(path.read_bytes()).issuer.rfc4514_string()
+    return default
 
 
 def _was_used(home: Path) -> bool:

@@ -4,7 +4,6 @@
 cluster share; its private key is not stored, so that nothing else can be signed with it by anyone who trusts it.
 """
 
-from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import NamedTuple
@@ -14,7 +13,7 @@ from cryptography import x509
 from dynafs.certificates.authority import LOOPBACK_HOSTS, issue, new_authority
 from dynafs.config.path_checks import exists
 from dynafs.storage.directory import write_durably
-from dynafs.storage.first_start import check_absent
+from dynafs.storage.first_start import check_absent, is_our_certificate
 
 #: A certificate that ends sooner is replaced when the cluster starts.
 LEAST_LIFETIME = timedelta(days=30)
@@ -49,9 +48,8 @@ def prepare_certificate(data: Path, now: datetime | None = None) -> CertificateF
 def check_certificate(data: Path, *, had_tls: bool) -> None:
     """Raise StoreRefused if `prepare_certificate` would replace somebody's files. had_tls: at the previous start."""
     files = certificate_files(data)
-    is_ours = had_tls  # that start may have been interrupted before it wrote the certificate
-    with suppress(FileNotFoundError, ValueError):
-        is_ours = "dynafs" in x509.load_pem_x509_certificate(files.certificate.read_bytes()).issuer.rfc4514_string()
+    # That start may have been interrupted before it wrote the certificate.
+    is_ours = is_our_certificate(files.certificate, default=had_tls)
     if not (is_ours or _lasts(files, datetime.now(UTC))):
         check_absent(data, *(file.name for file in files))
 

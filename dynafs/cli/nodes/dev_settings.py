@@ -142,7 +142,7 @@ def _check_unused(numbers: Iterable[int], data: Path) -> None:
 def _check_new(numbers: Iterable[int], data: Path) -> None:
     """Raise StoreRefused if new nodes would replace somebody's files."""
     for number in numbers:
-        check_absent(data, f"n{number}.toml", f"n{number}.new")
+        check_absent(data, f"n{number}.toml")
         check_first_start(data / f"n{number}")
 
 
