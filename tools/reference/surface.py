@@ -73,8 +73,8 @@ def _class(kind: Any, entry: str) -> Iterator[str]:
     if issubclass(kind, _module("errors").DynafsError):
         yield f"{entry} has code {kind.code}"
         return
-    # Python 3.14 generates a function for the annotations of each class.
-    for name in {name for base in ours for name in vars(base) if not re.match(r"_[^_]|__annotate", name)}:
+    # Only newer Pythons generate `__annotate_func__` and `__replace__`.
+    for name in {name for base in ours for name in vars(base) if not re.match(r"_[^_]|__annotate|__replace__", name)}:
         member = inspect.getattr_static(kind, name)
         if isinstance(member, property):
             yield f"{entry}.{name}"
