@@ -311,7 +311,7 @@ class Node:
         await self._close("prompt", "http")
         if hasattr(self, "listener"):
             timeouts = self.settings.timeouts
-            await self.services.committer.finish(min(timeouts.shutdown_s, self.limits.forwarding_s))
+            await self.services.commit_service.finish(min(timeouts.shutdown_s, self.limits.forwarding_s))
             await self.listener.dismiss_callers(min(timeouts.shutdown_s, timeouts.ping_timeout_s))
         await self._close("own_address", "_finder", "listener", "services", "webhooks", "pool")
         await self._close("ring_file", "store")

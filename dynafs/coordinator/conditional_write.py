@@ -19,6 +19,7 @@ from dynafs.coordinator.decision import Decider
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.coordinator.goal import Goal
 from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.coordinator.summary import Summary
 from dynafs.errors import NotFound, Overloaded, ReadQuorumLost, WriteQuorumLost
 from dynafs.files import FileName
 from dynafs.files.version import Version
@@ -60,18 +61,33 @@ class Turns:
 
 
 class ConditionalWriter:
-    """Writes files that this node owns, if a condition holds."""
+    """Writes files if a condition holds."""
 
     def __init__(self, reader: ReplicatedRecords, store: Store, decider: Decider, timeout_s: float) -> None:
         """timeout_s: how long a write waits for its turn."""
         self._reader, self._store, self._decider, self._timeout_s = reader, store, decider, timeout_s
         self._turns = WeakValueDictionary[bytes, Turns]()
 
-    async def write(self, key: bytes, draft: Version, condition: WriteCondition, policy: QuorumPolicy) -> Receipt:
-        """Make the draft the newest version if the condition holds. Raises what `Committer.commit_if` does."""
+    async def write(
+        self,
+        key: bytes,
+        draft: Version,
+        condition: WriteCondition,
+        policy: QuorumPolicy,
+        summary: Summary | None = None,
+    ) -> Receipt:
+        """Make the draft the newest version if the condition holds. Raises what `Committer.commit_if` does.
+
+        summary: stands in for the replica of a node that has none. Such a node gives up when it meets other writes.
+        """
         turns, started_s = self._turns.setdefault(key, Turns()), asyncio.get_running_loop().time()
         async with turns.take(self._timeout_s):
-            return await self._write(key, draft, condition, policy, turns, started_s)
+            return await self._write(key, draft, condition, policy, turns, started_s, summary)
+
+    def is_writing(self, key: bytes) -> bool:
+        """Return whether a conditional write of the file is under way at this node."""
+        turns = self._turns.get(key)
+        return turns is not None and turns.lock.locked()
 
     async def _write(
         self,
@@ -81,6 +97,7 @@ class ConditionalWriter:
         policy: QuorumPolicy,
         turns: Turns,
         started_s: float,
+        summary: Summary | None,
     ) -> Receipt:
         def judge(newest: Version | None) -> Version | None:
             has_work = draft.is_file or (newest is not None and newest.is_file)
@@ -89,12 +106,14 @@ class ConditionalWriter:
         if turns.answers(started_s):
             newest = turns.found
         else:
-            newest = stored_record(self._store.latest_record(key)).newest
+            newest = (summary or stored_record(self._store.latest_record(key))).newest
             if judge(newest) is None:
                 newest = await self._read(key, policy, turns)
         if judge(newest) is not None:
             since_s = asyncio.get_running_loop().time()
-            decision = await self._decider.decide(Goal(key, policy, judge))
+            goal = Goal(key, policy, judge)
+            goal.gives_up = summary is not None
+            decision = await self._decider.decide(goal)
             newest = decision.record.newest
             turns.note(newest, since_s)
             if decision.is_written and newest is not None:

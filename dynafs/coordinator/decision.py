@@ -71,13 +71,16 @@ class Decider:
 
     def __init__(self, cluster: Cluster, stamps: StampSource, clock: Clock, promises: PromiseBook) -> None:
         """promises: of this node."""
-        self._cluster, self._stamps, self._clock, self._promises = cluster, stamps, clock, promises
+        self._cluster, self._stamps, self._clock, self.promises = cluster, stamps, clock, promises
         self._latencies = PeerLatency(cluster.loop.time)
 
-    def is_contended(self, key: bytes, newest: Version | None) -> bool:
-        """Return whether a decision about this file, which this node owns, is under way, or another node made one a
-        short time ago. newest: this node's version."""
-        promised, since = self._promises.of(key), hybrid_time(self._clock.wall_ms() - CONTENDED_MS)
+    def is_contended(self, promised: Stamp, newest: Version | None) -> bool:
+        """Return whether a decision about an object is under way, or another node made one a short time ago.
+
+        promised: the latest promise about the object, by this node's replica or by a summary.
+        newest: its newest version, from the same source.
+        """
+        since = hybrid_time(self._clock.wall_ms() - CONTENDED_MS)
         if promised.time > since and (newest is None or newest.stamp < promised):
             return True
         decided = () if newest is None or newest.lineage is None else (newest.stamp, *newest.lineage.below)
@@ -131,7 +134,7 @@ class Decider:
     def _exceed_future_promise(self, goal: Goal) -> None:
         """A fresh stamp is to lift this node's promise. The other owners may not have one that a wrong clock has asked
         for, and waiting does not pass it."""
-        if (promised := self._promises.of(goal.key).time) >= self._stamps.highest_time():
+        if (promised := self.promises.of(goal.key).time) >= self._stamps.highest_time():
             goal.exceed(promised)
 
     async def _give_way(self, key: bytes, deadline_s: float) -> None:
@@ -140,7 +143,7 @@ class Decider:
         Two owners compete while the changes of a file move from one to the other, as in a restart. The one with a
         steady stream would keep interrupting the last change of the other, until its outcome is unknown.
         """
-        promised, loop = self._promises.of(key), self._cluster.loop
+        promised, loop = self.promises.of(key), self._cluster.loop
         if promised.actor in ("", self._stamps.actor):
             return
         round_s = min(filter(None, map(self._latencies.recent_s, self._cluster.owners(file_hash(key)))), default=0.0)
@@ -149,7 +152,7 @@ class Decider:
         deadline_s = min(deadline_s, loop.time() + wait_ms / 1000)
         while loop.time() < deadline_s:
             is_recent = promised.time > hybrid_time(self._clock.wall_ms() - wait_ms)
-            if not is_recent or self._promises.is_used(key, promised):
+            if not is_recent or self.promises.is_used(key, promised):
                 return
             await asyncio.sleep(GIVE_WAY_PAUSE_S)
 

@@ -1,4 +1,7 @@
-"""Forwarding of commits: a gateway that owns no copy of a file sends the version to an owner, which commits it."""
+"""Forwarding: a node that cannot coordinate a write itself sends it to one owner, which commits it.
+
+The next owner gets the write only if the previous one has certainly not begun it. Otherwise it could take effect twice.
+"""
 
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
@@ -7,6 +10,7 @@ from typing import NamedTuple
 import msgspec
 
 from dynafs.causality import Context, Stamp
+from dynafs.coordinator.owner_probe import OwnerProbe
 from dynafs.coordinator.ring_retry import VIEWS_MAX
 from dynafs.errors import (
     BucketClosing,
@@ -29,6 +33,7 @@ from dynafs.errors import (
     RetentionInvalid,
     RingBehind,
     RingOutdated,
+    StoreError,
     TooManyActors,
     TooManySiblings,
     VersionIsMarker,
@@ -99,14 +104,16 @@ class CommitRequest(NamedTuple):
 
 
 class ChangeRequest(NamedTuple):
-    """A change of a file in a versioned bucket. decide_here: applies it at this node, if it is the owner to ask.
-    try_here: applies it at this node unless other changes are in the way; None leaves it to the preferred owner."""
+    """A change of a file in a versioned bucket. decide_here: applies it at this node, if it is the owner to ask."""
 
     key: bytes
     change: HeadChange
     policy: QuorumPolicy
     decide_here: Callable[[], Awaitable[Receipt]]
-    try_here: Callable[[], Awaitable[Receipt]] | None = None
+
+
+#: Coordinates a write at this node. Returns None if it has written nothing, and leaves the write to an owner.
+TryHere = Callable[[], Awaitable[Receipt | None]]
 
 
 def coordinators(cluster: Cluster, place: bytes, policy: QuorumPolicy) -> Sequence[str]:
@@ -119,15 +126,24 @@ def coordinators(cluster: Cluster, place: bytes, policy: QuorumPolicy) -> Sequen
 class CommitForwarder:
     """Sends commits to the nodes that may carry them out."""
 
-    def __init__(self, cluster: Cluster, clock: Clock) -> None:
-        self._cluster, self._clock = cluster, clock
+    def __init__(self, cluster: Cluster, clock: Clock, probe: OwnerProbe) -> None:
+        self._cluster = cluster
+        self._clock = clock
+        self._probe = probe
 
-    async def forward(self, commit: CommitRequest | ChangeRequest, failures: dict[str, str]) -> Receipt:
+    async def forward(
+        self, commit: CommitRequest | ChangeRequest, failures: dict[str, str], try_here: TryHere | None = None
+    ) -> Receipt:
         """Send a commit to the first coordinator that takes it. When nodes reject it as sent by an old ring, fetch
         theirs and try again.
 
-        failures: {node: error code} of nodes that cannot commit. Raises WriteQuorumLost, TooManySiblings.
+        failures: {node: error code} of nodes that cannot commit.
+        try_here: is tried first.
+
+        Raises WriteQuorumLost, TooManySiblings.
         """
+        if try_here is not None and (receipt := await self._try_here(try_here)) is not None:
+            return receipt
         for _ in range(VIEWS_MAX):
             view, rejected = self._cluster.view, dict(failures)
             receipt, is_open = await self._try_each(commit, rejected)
@@ -153,9 +169,9 @@ class CommitForwarder:
             node for node in coordinators(self._cluster, file_hash(commit.key), commit.policy) if node not in failures
         ]
         untried = self._cluster.by_commit_preference(untried)
-        if self._cluster.me in untried[1:] and (receipt := await self._try_here(commit)) is not None:
-            return receipt, False
-        for node in untried:
+        while untried:
+            node = await self._probe.choose(commit.key, untried)
+            untried.remove(node)
             try:
                 return await self._send(node, commit), False
             except (ClockSkewed, WriteQuorumLost) as error:
@@ -174,17 +190,17 @@ class CommitForwarder:
                     return None, True
         return None, False
 
-    async def _try_here(self, commit: CommitRequest | ChangeRequest) -> Receipt | None:
-        """Decide a change at this node, which saves a round trip. Returns None if nothing was written, and the
-        preferred owner may do better: other changes were in the way, or this node's clock or links are at fault."""
-        if not isinstance(commit, ChangeRequest) or commit.try_here is None:
-            return None
+    async def _try_here(self, try_here: TryHere) -> Receipt | None:
+        """Coordinate a write at this node. Returns None if nothing was written, and an owner may do better: other
+        writes were in the way, or this node's clock, disk or links are at fault."""
+        # Idempotent retries assume that a commit ends in bounded time.
+        deadline_s = self._cluster.loop.time() + self._cluster.timeout_s
         try:
-            return await commit.try_here()
-        except (ClockSkewed, WriteQuorumLost) as error:
-            if _is_passed_on(commit, error) or (isinstance(error, WriteQuorumLost) and error.outcome == "not_written"):
-                return None
-            raise
+            return await try_here()
+        except (ClockSkewed, StoreError, WriteQuorumLost) as error:
+            if may_be_written(error) or self._cluster.loop.time() > deadline_s:
+                raise
+            return None
 
     async def _send(self, node: str, commit: CommitRequest | ChangeRequest) -> Receipt:
         if isinstance(commit, ChangeRequest) and node == self._cluster.me:

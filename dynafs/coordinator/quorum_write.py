@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from dynafs.coordinator.copies import StoreRequest, can_recall, send_copy
-from dynafs.coordinator.rounds import promise_in
+from dynafs.coordinator.rounds import SLOW_S, is_split, promise_in
 from dynafs.errors import (
     ChunkMismatch,
     ClockSkewed,
@@ -124,6 +124,21 @@ class QuorumWriter:
         else:
             self.fold.add_ack(node)
         self._check()
+        if self.fold.failed and self._is_worth_a_new_attempt():
+            self._cluster.loop.call_later(SLOW_S + 2 * self._cluster.longest_round_trip_s(), self._end_without_late)
+
+    def _is_worth_a_new_attempt(self) -> bool:
+        """Return whether the write has met a promise, and the owners that have answered suffice to decide it.
+
+        A write in one round waits for the others, because a decision could not always tell whether it took effect.
+        """
+        if self.decided.done() or self._uncounted or not isinstance(self._request, StoreRecord):
+            return False
+        return bool(self._request.ring_version) and not self._request.is_newest and is_split(self.fold)
+
+    def _end_without_late(self) -> None:
+        if not self.decided.done():
+            self.expire()
 
     def _fail(self, node: str, code: str) -> None:
         self.fold.add_failure(node, code)

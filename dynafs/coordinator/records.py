@@ -54,7 +54,7 @@ class ReplicatedRecords:
     """Reads file records at a quorum, and repairs owners that have an old one."""
 
     def __init__(self, cluster: Cluster, latency: HedgeDelay, throttle: Throttle, decider: Decider) -> None:
-        self._cluster, self._latency, self._throttle, self._decider = cluster, latency, throttle, decider
+        self._cluster, self.latency, self._throttle, self._decider = cluster, latency, throttle, decider
         self.repairs = BoundedTasks("repair of records", REPAIRS_MAX)
 
     async def read(self, key: bytes, policy: QuorumPolicy) -> Record:
@@ -91,7 +91,7 @@ class ReplicatedRecords:
                     self._throttle.add("read", cluster.loop.time() - started_s)
                 return record, record.context if wall_ms else None
         elif may_read_fast(cluster, quorum := policy.at(view.n)):
-            fast = FastRead(cluster, key, quorum.readers, self._latency.hedge_s)
+            fast = FastRead(cluster, key, quorum.readers, self.latency.hedge_s)
             record = await fast.read_record(wall_ms)
             if record is not None:
                 self._note_latency(started_s)
@@ -100,7 +100,7 @@ class ReplicatedRecords:
 
     def _note_latency(self, started_s: float) -> None:
         took_s = self._cluster.loop.time() - started_s
-        self._latency.add(took_s)
+        self.latency.add(took_s)
         # A job that deletes would otherwise give way to its own reads.
         if (wave := WAVE.get()) is None or not wave.is_open:
             self._throttle.add("read", took_s)
@@ -116,7 +116,7 @@ class ReplicatedRecords:
     ) -> Record:
         """Read by one view of the ring. started_s: loop time at which the client's read started. fast: a fast read
         that had no result. attempts: how often to read while newer versions arrive or owners go down."""
-        fold = await QuorumReader(self._cluster, ReadGoal(key, policy), view, self._latency.hedge_s, fast).run()
+        fold = await QuorumReader(self._cluster, ReadGoal(key, policy), view, self.latency.hedge_s, fast).run()
         self._note_latency(started_s)
         while nodes := fold.wanted_records():
             await self._fetch_whole(fold, key, nodes)
@@ -171,17 +171,17 @@ class ReplicatedRecords:
         """
         started_s, fast, context = self._cluster.loop.time(), None, None
         if has_one_owner_set(self._cluster, policy):
-            fast = FastRead(self._cluster, key, policy.at(self._cluster.view.n).readers, self._latency.hedge_s)
+            fast = FastRead(self._cluster, key, policy.at(self._cluster.view.n).readers, self.latency.hedge_s)
             context = await fast.read_context(wall_ms)
         if context is None:
             context = await with_current_ring(self._cluster, partial(self._read_context_by, key, policy, wall_ms, fast))
-        self._latency.add(self._cluster.loop.time() - started_s)
+        self.latency.add(self._cluster.loop.time() - started_s)
         return context
 
     async def _read_context_by(
         self, key: bytes, policy: QuorumPolicy, wall_ms: int, fast: FastRead | None, view: RingView
     ) -> dict[str, int]:
-        reader = QuorumReader(self._cluster, ReadGoal(key, policy, wall_ms), view, self._latency.hedge_s, fast)
+        reader = QuorumReader(self._cluster, ReadGoal(key, policy, wall_ms), view, self.latency.hedge_s, fast)
         await reader.run()
         context: dict[str, int] = {}
         for one in reader.contexts:

@@ -4,7 +4,7 @@ import asyncio
 from functools import partial
 from typing import Generic
 
-from dynafs.errors import PeerRefused, Promised, failure_code
+from dynafs.errors import PeerRefused, PeerTimeout, Promised, failure_code
 from dynafs.jobs.tasks import note_failure
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.stragglers import has_replied
@@ -25,7 +25,7 @@ class SparingRound(Generic[R]):
 
     Only as many are asked as have to promise, since each promise costs a write to its disk; all of them when one
     refuses, fails or is slow, when it is unknown which are quick, while the ring changes, and in a retry, so that the
-    competitor learns of it.
+    competitor learns of it. A round that has met another write's promise ends without the owners that are late.
     """
 
     def __init__(
@@ -49,6 +49,8 @@ class SparingRound(Generic[R]):
         self._decided: asyncio.Future[None] = cluster.loop.create_future()
         self.replies: dict[str, Answer[R]] = {}
         self.errors: dict[str, BaseException] = {}
+        #: {node that has yet to reply: loop time of its request}
+        self._sent_s: dict[str, float] = {}
 
     async def run(self) -> None:
         """Return at the fold's verdict. `replies` and `errors` are complete then; whatever comes later is ignored."""
@@ -60,6 +62,11 @@ class SparingRound(Generic[R]):
             timer.cancel()
 
     def _ask_all(self) -> None:
+        # A frozen node gives no sample for seconds, during which every round would begin with it.
+        for node, sent_s in self._sent_s.items():
+            waited_s = self._cluster.loop.time() - sent_s
+            if node != self._cluster.me and waited_s > (self._latencies.recent_s(node) or 0.0):
+                self._latencies.add(node, waited_s)
         self._is_sparing = False
         self._ask()
 
@@ -69,12 +76,13 @@ class SparingRound(Generic[R]):
         count = max(fold.w - len(fold.acked) - under_way, 0) if self._is_sparing else len(self._unasked)
         asked, self._unasked = self._unasked[:count], self._unasked[count:]
         for node in asked:
-            on_reply = partial(self._on_reply, node, self._cluster.loop.time())
-            self._cluster.call(node, self._request, self._body).add_done_callback(on_reply)
+            self._sent_s[node] = self._cluster.loop.time()
+            self._cluster.call(node, self._request, self._body).add_done_callback(partial(self._on_reply, node))
 
-    def _on_reply(self, node: str, sent_s: float, future: "asyncio.Future[Answer[R]]") -> None:
+    def _on_reply(self, node: str, future: "asyncio.Future[Answer[R]]") -> None:
+        took_s = self._cluster.loop.time() - self._sent_s.pop(node)
         if node != self._cluster.me and has_replied(future):
-            self._latencies.add(node, self._cluster.loop.time() - sent_s)
+            self._latencies.add(node, took_s)
         if self._decided.done():
             note_failure(future)
             return
@@ -88,8 +96,25 @@ class SparingRound(Generic[R]):
             self.fold.add_failure(node, failure_code(error))
         if self.fold.verdict is not Verdict.PENDING:
             self._decided.set_result(None)
-        else:
-            self._ask()
+            return
+        self._ask()
+        if self.errors and is_split(self.fold):
+            self._cluster.loop.call_later(SLOW_S + took_s, self._end_without_late)
+
+    def _end_without_late(self) -> None:
+        if not self._decided.done():
+            for node in self.fold.waiting:
+                self.fold.add_failure(node, PeerTimeout.code)
+            self._decided.set_result(None)
+
+
+def is_split(fold: WriteFold) -> bool:
+    """Return whether a quorum has answered, but some of it has promised a later stamp to another write.
+
+    The other owners could still decide the round. A new attempt needs none of them, so it does not wait long.
+    """
+    refusals = list(fold.failed.values()).count(Promised.code)
+    return refusals > 0 and len(fold.acked) + refusals >= fold.w
 
 
 async def pause_before(attempt: int, took_s: float, clock: Clock) -> None:

@@ -29,8 +29,10 @@ from dynafs.wire.messages.message import Question, Stored
 from dynafs.wire.messages.records import (
     ConfirmRecords,
     PrepareRecord,
+    ProbeCommit,
     PullRecords,
     ReadRecord,
+    ReadSummary,
     ReapRecords,
     StoreRecord,
     StoreWrites,
@@ -94,6 +96,8 @@ class DiskGate:
             case StoreRecord():
                 # The coordinator has loaded the record, and relies on its own node taking the write at once.
                 return None if peer == self._me else self._store.load_record(request.key)
+            case ReadSummary() | ProbeCommit():
+                return self._store.load_record(request.key)
             case StatChunks() | ConfirmReferences():
                 return self._store.load_chunks(checked_ids(request.chunk_ids), request.upload_id)
             case ConfirmRecords() | PrepareRecords() | CompareRecords() | ReapRecords():

@@ -38,12 +38,14 @@ from dynafs.wire.messages.records import (
     ConfirmRecords,
     PrepareRecord,
     ReadRecord,
+    ReadSummary,
     RecordReply,
     ReplaceRecord,
     ScannedRecords,
     ScanRecords,
     StoreRecord,
     StoreWrites,
+    SummaryReply,
 )
 from dynafs.wire.messages.trees import CompareRecords, Differing
 from dynafs.wire.records import decode_record, encode_context, encode_record, record_digest, without_inline
@@ -101,6 +103,7 @@ class RecordService:
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handlers for record requests."""
         dispatcher.register(ReadRecord, self.read)
+        dispatcher.register(ReadSummary, lambda _, request, _body: self.summarize(request))
         dispatcher.register(StoreRecord, self.store)
         dispatcher.register(ReplaceRecord, self.replace)
         dispatcher.register(ConfirmRecords, lambda _, request, body: self.confirm(request, bytes(body)))
@@ -123,6 +126,19 @@ class RecordService:
         if request.context_in_body and not request.whole and len(data) > CONTEXT_IN_HEAD_SIZE_BYTES_MAX:
             return Answer(RecordReply(record_digest(data), context_in_body=True), encode_context(context))
         return Answer(RecordReply(record_digest(data), dict(context)), data if request.whole else b"")
+
+    def summarize(self, request: ReadSummary) -> Answer[SummaryReply]:
+        """Return a record without its contents, and the latest promise about it. Raises like `read`."""
+        self._stamps.check(hybrid_time(request.wall_ms))
+        self._fence.check_held(request.key)
+        self._fence.check(request.ring_version)
+        reply = SummaryReply(self._promises.of(request.key))
+        data = self._store.read_record(request.key)
+        if not data:
+            return Answer(reply)
+        record = stored_record(data)
+        versions = tuple(msgspec.structs.replace(one, inline=None, manifest=None) for one in record.versions)
+        return Answer(reply, encode_record(Record(record.context, versions)))
 
     def confirm(self, request: ConfirmRecords, body: bytes) -> Answer[Differing]:
         """Return which records differ from the digests in the body. Raises RequestInvalid, and like `read`."""

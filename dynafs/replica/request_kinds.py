@@ -13,6 +13,7 @@ from dynafs.wire.messages.records import (
     CountHints,
     PrepareRecord,
     ReadRecord,
+    ReadSummary,
     ScanRecords,
     StoreRecord,
     StoreWrites,
@@ -38,7 +39,7 @@ UNAFFECTED = (
 )
 _CONFIRMING = StoreRecord | StoreChunk | StatChunks | ScanRecords | CompareRecords | StoreWrites
 COMMITS = CommitVersion | CommitIf | CommitChange
-READS = ReadRecord | PrepareRecord | PrepareRecords | ListRecords | ListRanges | ReadRows | ConfirmRecords
+READS = ReadRecord | ReadSummary | PrepareRecord | PrepareRecords | ListRecords | ListRanges | ReadRows | ConfirmRecords
 #: Requests that are combined with an earlier reply of this node into a quorum.
 QUORUM = READS | StoreRecord | StoreWrites
 

@@ -44,6 +44,7 @@ log = get_logger()
 JUMP_MS = 1000.0
 #: Hybrid times that differ only in these bits are in one span: 17 minutes.
 SPAN_BITS = COUNTER_BITS + 20
+PROBE_FACT = "disk_probe"
 AHEAD_SUFFIX = "~ahead"
 REWINDS_FACT, SPAN_FACT = "clock_rewinds", "clock_ceiling:"
 
@@ -141,6 +142,14 @@ class StampSource:
         if self._present.hybrid.needs_ceiling(now_ms) and self._rewinding is None:
             self._present.raise_ceiling(now_ms, above)
         return stamp
+
+    async def probe_disk(self) -> None:
+        """If the next stamps need a higher ceiling, return only when the disk has stored a write. Raises StoreError.
+
+        The ceiling itself stays, because it must not follow a wall clock that nobody has checked.
+        """
+        if self._present.hybrid.needs_ceiling(self._clock.wall_ms()):
+            await self._store.put_fact(PROBE_FACT, b"1")
 
     async def _floor(self) -> int:
         """Return the hybrid time that this node has reached, if its clock alone went back: no other node would

@@ -187,7 +187,7 @@ class OperationServices(PlacementServices):
     def _compose_reclaim(self) -> None:
         """Create what frees deleted data without its grace."""
         cluster, store, collector, compactor = self.cluster, self._store, self.collector, self.compactor
-        confirmation = Confirmation(cluster, self.files.pins, self.references, self.committer.drain)
+        confirmation = Confirmation(cluster, self.files.pins, self.references, self.commit_service.drain)
         self.reclaimer = Reclaimer(cluster, store, confirmation, collector, compactor, self.jobs)
         self.reclaims = ReclaimControl(cluster, self.reclaimer)
         self.backlogs = BacklogWatch(

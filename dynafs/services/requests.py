@@ -46,6 +46,7 @@ from dynafs.coordinator.backdated_delete import BackdatedDeleter
 from dynafs.coordinator.blind_write import BlindWriter
 from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.coordinator.commit import Committer
+from dynafs.coordinator.commit_service import CommitService
 from dynafs.coordinator.decision import Decider
 from dynafs.coordinator.history.clocks import OwnerClocks
 from dynafs.coordinator.history.head_goal import HeadServices
@@ -83,7 +84,7 @@ class RequestServices(GroundServices):
         self._compose_contents()
         self._compose_uploads()
         self._compose_switch()
-        self._serve(self.committer, self.bucket_writes)
+        self._serve(self.commit_service, self.bucket_writes)
         self.register.observe(self.bucket_writes.on_ring_learned)
 
     def _compose_records(self) -> None:
@@ -98,6 +99,7 @@ class RequestServices(GroundServices):
         self.chunks = ReplicatedChunks(self.cluster, store, stragglers, HedgeDelay(hedge_min_s))
         self.lister = ListingReader(self.cluster, self.records, limits.listing_rows_max)
         self.committer = self._make_committer()
+        self.commit_service = CommitService(self.cluster, self.committer, self.stamps)
         self._sealer = SecretSealer(cluster.secret, [cluster.secret_previous] if cluster.secret_previous else [])
         self.context_tokens = ContextTokens(token_key(cluster.secret, cluster.id))
         self.disk.note_start(clock.wall_ms())

@@ -32,7 +32,7 @@ from dynafs.wire.noise import Cipher, Noise
 #: Of the messages this node sends. Raised when nodes before it would not understand new ones; such messages declare the
 #: first version that has them (`Message.since`). Fields may be appended to messages at any time: nodes without them
 #: ignore them, nodes that miss them take their default.
-WIRE_VERSION = 10
+WIRE_VERSION = 11
 #: Versions that work together, so that nodes can be updated one after another.
 VERSIONS_APART_MAX = 5
 UPGRADE_IN_STEPS = "upgrade through a release in between, or stop all nodes first (see the upgrade notes)"

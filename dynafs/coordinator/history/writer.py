@@ -1,4 +1,4 @@
-"""Changes of versioned files at the owner that decides them."""
+"""Changes of versioned files at the node that decides them."""
 
 import asyncio
 from collections.abc import Iterator
@@ -15,6 +15,7 @@ from dynafs.coordinator.forwarding import Receipt
 from dynafs.coordinator.goal import CommitDecision
 from dynafs.coordinator.history.head_goal import HeadGoal, HeadServices
 from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.coordinator.summary import Summary
 from dynafs.errors import (
     DynafsError,
     LockNotEnabled,
@@ -45,9 +46,20 @@ class HistoryWriter:
         self._turns = WeakValueDictionary[bytes, Turns]()
 
     async def write(
-        self, key: bytes, change: HeadChange, policy: QuorumPolicy, gate: CommitGate, *, gives_up: bool = False
+        self,
+        key: bytes,
+        change: HeadChange,
+        policy: QuorumPolicy,
+        gate: CommitGate,
+        summary: Summary | None = None,
+        *,
+        gives_up: bool = False,
     ) -> Receipt:
-        """Apply a change to a file that this node owns. gives_up: see `Goal`. Raises what `Committer.change` does."""
+        """Apply a change to a file. Raises what `Committer.change` does.
+
+        summary: stands in for the replica of a node that has none.
+        gives_up: see `Goal`.
+        """
         name = FileName.from_key(key)
         async with self._turns.setdefault(key, Turns()).take(self._services.timeout_s) as turns:
             with await gate.enter(key) as versioning:
@@ -55,7 +67,8 @@ class HistoryWriter:
                     if isinstance(change, Add) and change.draft.history is not None:
                         raise LockNotEnabled(name.bucket)
                     raise Overloaded(f"bucket {name.bucket} was replaced by an unversioned one")
-                await self._refuse_early(name, change, policy)
+                likely = (summary or stored_record(self._store.latest_record(key))).newest
+                await self._refuse_early(name, likely, change, policy)
                 receipt = await self._write(name, change, policy, versioning, turns, gives_up=gives_up)
             if receipt.others:
                 await self._finish_batch(name, policy, turns, receipt)
@@ -75,10 +88,12 @@ class HistoryWriter:
         async with self._turns.setdefault(key, Turns()).take(self._services.timeout_s) as turns:
             await self._finish_note(FileName.from_key(key), policy, turns)
 
-    async def _refuse_early(self, name: FileName, change: HeadChange, policy: QuorumPolicy) -> None:
-        """Refuse a change after a read if the local head rules it out: a promise costs writes to disks."""
+    async def _refuse_early(
+        self, name: FileName, likely: Version | None, change: HeadChange, policy: QuorumPolicy
+    ) -> None:
+        """Refuse a change after a read if the likely head rules it out: a promise costs writes to disks."""
         with suppress(NotFound, PreconditionFailed):
-            target_id(name, stored_record(self._store.latest_record(name.key)).newest, change)
+            target_id(name, likely, change)
             return
         try:
             target_id(name, (await self._reader.read_durable(name.key, policy)).newest, change)

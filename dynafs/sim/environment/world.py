@@ -177,7 +177,7 @@ class SimNode:
         """Do for other nodes what `Node.stop` does before the process ends."""
         timeouts = self.services.settings.timeouts
         await self.services.maintenance.finish(timeouts.drain_s)
-        await self.services.committer.finish(self.services.cluster.limits.forwarding_s)
+        await self.services.commit_service.finish(self.services.cluster.limits.forwarding_s)
         await self.peers.dismiss_callers(timeouts.ping_timeout_s)
 
     def replace_disk(self) -> None:

@@ -62,10 +62,12 @@ from dynafs.wire.messages.records import (
     CountHints,
     HintCounts,
     PrepareRecord,
+    ProbeCommit,
     PulledRecords,
     PullRecords,
     ReadClock,
     ReadRecord,
+    ReadSummary,
     ReapRecords,
     RecordReply,
     ReplaceRecord,
@@ -73,6 +75,7 @@ from dynafs.wire.messages.records import (
     ScanRecords,
     StoreRecord,
     StoreWrites,
+    SummaryReply,
 )
 from dynafs.wire.messages.references import FoundReferences, ReferenceRequest, ScannedManifests, Standing
 from dynafs.wire.messages.ring import (
@@ -115,6 +118,8 @@ Request = (
     | ConfirmRecords
     | StoreWrites
     | ReplaceRecord
+    | ReadSummary
+    | ProbeCommit
     | CommitVersion
     | PrepareRecord
     | PrepareRecords
@@ -161,6 +166,7 @@ Reply = (
     | RowsReply
     | FileCounts
     | CommitReply
+    | SummaryReply
     | PreparedRecords
     | ClockReply
     | KnownPauses

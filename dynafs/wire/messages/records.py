@@ -40,6 +40,22 @@ class ReadRecord(Question[RecordReply], frozen=True):
     context_in_body: bool = False
 
 
+class SummaryReply(Message, frozen=True):
+    """Body: the record without inline contents and manifests, empty if there is none. promised: the latest promise."""
+
+    promised: Stamp
+
+
+class ReadSummary(Question[SummaryReply], frozen=True):
+    """Read what a node without a replica needs to coordinate a write. The fields are as in ReadRecord."""
+
+    since: ClassVar[int] = 11
+
+    key: bytes
+    wall_ms: int
+    ring_version: int
+
+
 class StoreRecord(Question[Stored], frozen=True):
     """Merge the record in the body into the local one, durably.
 
@@ -151,6 +167,14 @@ class CommitChange(Question[CommitReply], frozen=True):
     n: Count
     asked_r: Count
     asked_w: Count
+
+
+class ProbeCommit(Question[Stored], frozen=True):
+    """Reply as soon as a commit of this object could begin without waiting for the disk."""
+
+    since: ClassVar[int] = 11
+
+    key: bytes
 
 
 class ClockReply(Message, frozen=True):

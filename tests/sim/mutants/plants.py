@@ -18,6 +18,7 @@ from dynafs.causality import Context, Stamp
 from dynafs.causality.version_set import join
 from dynafs.coordinator.chunk_reads import ChunkBytes, HedgedChunkRead
 from dynafs.coordinator.commit import Committer
+from dynafs.coordinator.commit_service import CommitService
 from dynafs.coordinator.quorum_write import QuorumWriter
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import DynafsError
@@ -130,7 +131,7 @@ def _allow_always(self: Fence | RingRegister, *_: object) -> None:
     """Let a node with an empty disk answer that nothing exists."""
 
 
-async def _commit_again(self: Committer, request: CommitVersion, body: bytes) -> Answer[Any]:
+async def _commit_again(self: CommitService, request: CommitVersion, body: bytes) -> Answer[Any]:
     """Commit again each time the request arrives."""
     return await self._serve(request, body)
 
@@ -269,7 +270,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
         (Fence, "check_all_held", _allow_always),
         (RingRegister, "check_reliable", _allow_always),
     ],
-    "commit-repeated": [(Committer, "serve", _commit_again)],
+    "commit-repeated": [(CommitService, "serve", _commit_again)],
     "collected-on-silence": [
         (UploadLookup, "_ask", _count_silence_as_unused),
         (GarbageCollector, "_answerable", lambda _, due: due),

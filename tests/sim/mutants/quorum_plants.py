@@ -6,7 +6,7 @@ from dynafs.admin.status import ring_problems
 from dynafs.background.rebalance.policy_survey import QuorumsInUse
 from dynafs.catalog import buckets
 from dynafs.catalog.bucket_quorums import BucketQuorums
-from dynafs.coordinator import blind_write, commit, decision, lesser_quorums
+from dynafs.coordinator import available_write, blind_write, decision, lesser_quorums
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import NotSafe
 from dynafs.quorum import QuorumPolicy, majority_of
@@ -95,7 +95,7 @@ def _offer_anyway(cluster, place, policy):
 QUORUM_PLANTS = {
     "swap-offered-without-w": [(decision, "promises_needed", _promise_by_readers)],
     "write-offered-without-w": [(blind_write, "check_quorum_is_up", _offer_anyway)],
-    "sloppy-write-offered-without-w": [(commit, "check_quorum_is_up", _offer_anyway)],
+    "sloppy-write-offered-without-w": [(available_write, "check_quorum_is_up", _offer_anyway)],
     "retry-refused-by-a-majority": [(ReplicatedRecords, "read_durable", _confirm_by_a_read)],
     "minority-read": [(QuorumPolicy, "readers", property(_ask_r_owners, QuorumPolicy.readers.__set__))],
     "read-waits-for-w": [(QuorumPolicy, "for_reads", property(_wait_for_w))],

@@ -4,7 +4,7 @@ import asyncio
 
 from dynafs.admin.survey.node_status import StatusSurvey
 from dynafs.coordinator.blind_write import BlindWriter
-from dynafs.coordinator.commit import Committer
+from dynafs.coordinator.commit_service import CommitService
 from dynafs.coordinator.decision import Decider
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.sim.environment.peers import SimPeers
@@ -16,12 +16,12 @@ async def _skip(*_: object) -> None:
     """Go on at once."""
 
 
-async def _only_refuse(self: Committer, timeout_s: float) -> None:
+async def _only_refuse(self: CommitService, timeout_s: float) -> None:
     """Stop without waiting for the commits of gateways."""
     self._is_stopping = True
 
 
-async def _only_wait(self: Committer, timeout_s: float) -> None:
+async def _only_wait(self: CommitService, timeout_s: float) -> None:
     """Take further commits while waiting for the earlier ones."""
     if self._serving:
         await asyncio.wait(self._serving, timeout=timeout_s)
@@ -39,8 +39,8 @@ def _never_busy(self, held):
 
 RESTART_PLANTS = {
     "busy-file-in-one-round": [(BlindWriter, "_is_busy", _never_busy)],
-    "commits-cut-off": [(Committer, "finish", _only_refuse)],
-    "commits-taken-while-stopping": [(Committer, "finish", _only_wait)],
+    "commits-cut-off": [(CommitService, "finish", _only_refuse)],
+    "commits-taken-while-stopping": [(CommitService, "finish", _only_wait)],
     "callers-not-dismissed": [(SimPeers, "dismiss_callers", _skip)],
     "ready-before-reached": [(StatusSurvey, "wait_reached", _skip)],
     "competitor-interrupted": [(Decider, "_give_way", _skip)],

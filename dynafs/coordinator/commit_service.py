@@ -1,0 +1,126 @@
+"""An owner's side of forwarding: it coordinates the commits that other nodes send to it, each at most once."""
+
+import asyncio
+from collections import OrderedDict
+
+from dynafs.coordinator.commit import Committer
+from dynafs.coordinator.forwarding import (
+    answer_of,
+    answer_of_batch,
+)
+from dynafs.errors import (
+    OutcomeUnknown,
+    RingBehind,
+    RingOutdated,
+)
+from dynafs.files.history.changes import HeadChange, PurgeMany
+from dynafs.jobs.tasks import note_failure
+from dynafs.membership.cluster import Cluster
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer
+from dynafs.quorum import QuorumPolicy
+from dynafs.replica.stamps import StampSource
+from dynafs.ring import file_hash
+from dynafs.wire.messages.message import Stored
+from dynafs.wire.messages.records import CommitChange, CommitIf, CommitReply, CommitVersion, ProbeCommit
+from dynafs.wire.records import decode_change, decode_version
+
+#: Recent forwarded commits, kept to detect repeated requests.
+SERVED_MAX = 4096
+
+
+class CommitService:
+    """Answers forwarded commits, and the probes that come before them."""
+
+    def __init__(self, cluster: Cluster, committer: Committer, stamps: StampSource) -> None:
+        self._cluster = cluster
+        self._committer = committer
+        self._stamps = stamps
+        #: {commit id: the commit, None if its reply is dropped}, oldest first
+        self._served: OrderedDict[bytes, asyncio.Task[Answer[CommitReply]] | None] = OrderedDict()
+        #: commits for gateways that are in flight
+        self._serving: dict[asyncio.Task[Answer[CommitReply]], None] = {}
+        self._is_stopping = False
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Register the handlers for commits that gateways forward."""
+        dispatcher.register(CommitVersion, lambda _, request, body: self.serve(request, bytes(body)))
+        dispatcher.register(CommitChange, lambda _, request, body: self.serve(request, bytes(body)))
+        dispatcher.register(CommitIf, lambda _, request, body: self.serve(request, bytes(body)))
+        dispatcher.register(ProbeCommit, lambda *_: self._answer_probe())
+
+    async def _answer_probe(self) -> Answer[Stored]:
+        """Answer once a commit would not wait for this node's disk. The disk gate has loaded the object's record."""
+        await self._stamps.probe_disk()
+        return Answer(Stored())
+
+    async def serve(self, request: CommitVersion | CommitIf | CommitChange, body: bytes) -> Answer[CommitReply]:
+        """Commit for a gateway. A repeated request gets the reply of the first one."""
+        task = self._served.get(request.commit_id)
+        if task is None:
+            if request.commit_id in self._served:
+                raise OutcomeUnknown
+            if self._is_stopping:
+                # With this error, gateways of all versions try the next owner.
+                raise RingBehind("this node is stopping")
+            task = asyncio.create_task(self._serve(request, body))
+            self._serving[task] = None
+            task.add_done_callback(self._on_served)
+            if request.commit_id:
+                self._served[request.commit_id] = task
+                if len(self._served) > SERVED_MAX:
+                    self._served.popitem(last=False)
+        return await asyncio.shield(task)
+
+    def _on_served(self, task: "asyncio.Task[Answer[CommitReply]]") -> None:
+        del self._serving[task]
+        note_failure(task)
+
+    async def drain(self) -> None:
+        """Return when the commits that are in flight now have ended."""
+        if self._serving:
+            await asyncio.wait(list(self._serving))
+        await self._committer.gate.drain(None)
+
+    async def finish(self, timeout_s: float) -> None:
+        """Before this node stops: refuse further commits of gateways, and wait for those in flight. A gateway cannot
+        repeat a commit elsewhere unless it knows that it was not started."""
+        self._is_stopping = True
+        if self._serving:
+            await asyncio.wait(self._serving, timeout=timeout_s)
+
+    async def _serve(self, request: CommitVersion | CommitIf | CommitChange, body: bytes) -> Answer[CommitReply]:
+        is_available = isinstance(request, CommitVersion) and request.is_available
+        n = request.n or self._cluster.view.n
+        policy = QuorumPolicy(n, request.r, request.w, is_available, request.asked_r, request.asked_w)
+        policy.check()
+        place = file_hash(request.key)
+        if self._cluster.me not in (
+            self._cluster.possible_holders(place) if policy.is_available else self._cluster.owners(place)
+        ):
+            current = self._cluster.view.version
+            raise (RingOutdated if request.ring_version < current else RingBehind)(
+                f"this node does not own the object by ring version {current}", version=current
+            )
+        if isinstance(request, CommitChange):
+            return await self._serve_change(request, decode_change(body), policy)
+        key, draft = request.key, decode_version(body)
+        if isinstance(request, CommitIf):
+            receipt = await self._committer.commit_if(key, draft, request.condition, policy, is_forwarded=True)
+        else:
+            receipt = await self._committer.commit(key, draft, policy, seen=request.seen, is_forwarded=True)
+        return answer_of(receipt)
+
+    async def _serve_change(
+        self, request: CommitChange, change: HeadChange, policy: QuorumPolicy
+    ) -> Answer[CommitReply]:
+        if not isinstance(change, PurgeMany):
+            return answer_of(await self._committer.change_here(request.key, change, policy))
+        self._cluster.loop.call_later(self._cluster.limits.forwarding_s, self._drop_reply, request.commit_id)
+        with self._committer.bulk.sharing(len(change.purges)):
+            return answer_of_batch(await self._committer.change_here(request.key, change, policy))
+
+    def _drop_reply(self, commit_id: bytes) -> None:
+        """Free a large reply that its gateway no longer waits for."""
+        if commit_id in self._served:
+            self._served[commit_id] = None

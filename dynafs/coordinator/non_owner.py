@@ -1,0 +1,141 @@
+"""Writes that a node coordinates although it has no replica of the object.
+
+Problem: a write that is forwarded to an owner depends on that one node. If it freezes, the write may have begun there,
+and so it cannot be repeated elsewhere.
+
+Rule: the node that receives a write asks the owners itself, and goes on when a quorum has answered. It first reads a
+summary from R owners, which takes the place of a replica of its own. The rest is what an owner does in two rounds.
+
+Every method returns None if it has written nothing and an owner should take the write (`forwarding`).
+
+Tested by `sim/scenarios/non_owners.py` with planted bugs. `docs/internals/coordinators.md` has the argument.
+"""
+
+from collections.abc import Awaitable
+from contextlib import suppress
+
+from dynafs.causality import Context
+from dynafs.coordinator.available_write import AvailableWriter
+from dynafs.coordinator.blind_write import BlindWriter
+from dynafs.coordinator.commit_gate import CommitGate
+from dynafs.coordinator.conditional_write import ConditionalWriter
+from dynafs.coordinator.decision import Decider
+from dynafs.coordinator.forwarding import CommitRequest, Receipt
+from dynafs.coordinator.history.writer import HistoryWriter
+from dynafs.coordinator.summary import Summary, read_summary
+from dynafs.errors import BucketStateInvalid
+from dynafs.files.history.changes import HeadChange, PurgeMany
+from dynafs.files.version import Version
+from dynafs.jobs.throttle import Throttle
+from dynafs.membership.cluster import Cluster
+from dynafs.quorum import QuorumPolicy
+from dynafs.replica.remade_buckets import node_actor
+from dynafs.replica.stamps import StampSource
+from dynafs.wire.messages.records import ReadSummary
+
+#: The entries of a record's context at which only owners may add another. An entry stays as long as the record.
+CONTEXT_ENTRIES_MAX = 32
+
+
+class NonOwnerWriter:
+    """Coordinates writes of objects that this node does not own."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        stamps: StampSource,
+        gate: CommitGate,
+        throttle: Throttle,
+        decider: Decider,
+        blind: BlindWriter,
+        available: AvailableWriter,
+        conditional: ConditionalWriter,
+        history: HistoryWriter,
+    ) -> None:
+        self._cluster = cluster
+        self._stamps = stamps
+        self._gate = gate
+        self._throttle = throttle
+        self._decider = decider
+        self._blind = blind
+        self._available = available
+        self._conditional = conditional
+        self._history = history
+
+    @property
+    def may_coordinate(self) -> bool:
+        """Whether this node may coordinate such writes now.
+
+        It must be a member, because the steps that wait for commits in flight ask only members. With a single replica,
+        a write depends on its owner in any case, and forwarding is cheaper.
+        """
+        cluster = self._cluster
+        view = cluster.view
+        if view.n == 1 or not view.is_stable:
+            return False
+        return cluster.knows_announcements and cluster.all_support(ReadSummary, unknown="new")
+
+    async def write(self, commit: CommitRequest, context: Awaitable[Context] | Context | None) -> Receipt | None:
+        """Store a blind or conditional write in an unversioned bucket. Raises what `Committer.commit_if` does.
+
+        context: if a delete has just read it with `Committer.read_to_replace`, no summary is needed.
+        """
+        if not self.may_coordinate or self._needs_replica(commit.draft):
+            return None
+        if isinstance(context, dict) and self._stamps.is_checked:
+            summary = Summary(context)
+        else:
+            summary = await self._read(commit.key, commit.policy)
+        if summary.has_history or not self._has_room(summary.context):
+            return None
+        if commit.policy.is_available:
+            return await self._available.write(commit, summary.context)
+        with await self._gate.enter(commit.key) as versioning:
+            if versioning.is_versioned:
+                return None
+            return await self._write_strong(commit, summary)
+
+    async def _write_strong(self, commit: CommitRequest, summary: Summary) -> Receipt | None:
+        if not self._stamps.is_checked:
+            return None  # the clock has jumped since the owners checked it
+        if commit.condition is None:
+            started_s = self._cluster.loop.time()
+            receipt = await self._blind.write(commit, summary.context)
+            self._throttle.add("write", self._cluster.loop.time() - started_s)
+            return receipt
+        if self._is_contended(commit.key, summary):
+            return None
+        with suppress(BucketStateInvalid):  # the object has versions after all, and nothing was written
+            return await self._conditional.write(commit.key, commit.draft, commit.condition, commit.policy, summary)
+        return None
+
+    async def change(self, key: bytes, change: HeadChange, policy: QuorumPolicy) -> Receipt | None:
+        """Change an object in a versioned bucket. Raises what `Committer.change` does."""
+        # Only an owner can remove many versions in shared rounds, because these compare its records with the others'.
+        if not self.may_coordinate or isinstance(change, PurgeMany):
+            return None
+        summary = await self._read(key, policy)
+        if self._is_contended(key, summary) or not self._has_room(summary.context):
+            return None
+        return await self._history.write(key, change, policy, self._gate, summary, gives_up=True)
+
+    async def _read(self, key: bytes, policy: QuorumPolicy) -> Summary:
+        offset_ms = self._stamps.offset_ms
+        summary = await read_summary(self._cluster, key, policy, self._stamps.wall_ms())
+        if not policy.is_available:
+            self._stamps.note_checked(offset_ms)
+        return summary
+
+    def _needs_replica(self, draft: Version) -> bool:
+        """Return whether a write keeps siblings. Its context covers all earlier writes of its node, so that node must
+        have them at hand, or they would be lost."""
+        return draft.keeps_both
+
+    def _has_room(self, context: Context) -> bool:
+        """Return whether a context has an entry for this node, or may get one."""
+        return len(context) < CONTEXT_ENTRIES_MAX or self._stamps.actor in map(node_actor, context)
+
+    def _is_contended(self, key: bytes, summary: Summary) -> bool:
+        """Return whether a decision about an object is likely to meet others, and should queue at an owner."""
+        is_running_here = self._conditional.is_writing(key) or self._history.is_changing(key)
+        return is_running_here or self._decider.is_contended(summary.promised, summary.newest)

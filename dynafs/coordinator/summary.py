@@ -1,0 +1,63 @@
+"""Summaries: what a node without a replica must know of an object's record before it can coordinate a write."""
+
+from collections.abc import Iterable
+from typing import NamedTuple, Self
+
+from dynafs.causality import Context, Stamp
+from dynafs.causality.version_set import join
+from dynafs.coordinator.rounds import SparingRound
+from dynafs.errors import WriteQuorumLost
+from dynafs.files.version import Record, Version
+from dynafs.membership.cluster import Cluster
+from dynafs.ports import Answer
+from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
+from dynafs.replica.promises import NONE
+from dynafs.ring import file_hash
+from dynafs.wire.messages.records import ReadSummary, SummaryReply
+from dynafs.wire.records import decode_record
+
+
+class Summary(NamedTuple):
+    """The state of an object at a read quorum. It tells a coordinator what an owner sees in its own replica.
+
+    context: the joined version vectors, which a new version must exceed.
+    newest: the version with the greatest stamp, without its contents. It may not have reached a write quorum.
+    has_history: whether any of these owners holds a version that was written under versioning.
+    promised: the greatest stamp that any of them has promised to a conditional or versioned write.
+    """
+
+    context: Context
+    newest: Version | None = None
+    has_history: bool = False
+    promised: Stamp = NONE
+
+    @classmethod
+    def of(cls, replies: Iterable[Answer[SummaryReply]]) -> Self:
+        """Combine the replies of owners. Raises RemoteProtocolError."""
+        context: Context = {}
+        versions: list[Version] = []
+        promised = NONE
+        for reply in replies:
+            promised = max(promised, reply.message.promised)
+            if reply.body:
+                record = decode_record(reply.body)
+                context = join(context, record.context)
+                versions += record.versions
+        if not versions:
+            return cls(context, promised=promised)
+        return cls(context, Record.of(context, versions).newest, any(one.has_history for one in versions), promised)
+
+
+async def read_summary(cluster: Cluster, key: bytes, policy: QuorumPolicy, wall_ms: int) -> Summary:
+    """Ask R owners for the state of an object. Raises WriteQuorumLost with the outcome "not_written".
+
+    wall_ms: the clock that will stamp the write. An owner refuses if it is far ahead of its own.
+    """
+    view = cluster.view
+    owners = view.readers(file_hash(key))
+    fold = WriteFold(policy.at(len(owners)).readers, owners)
+    asked = SparingRound(cluster, ReadSummary(key, wall_ms, view.version), fold, cluster.latencies)
+    await asked.run()
+    if fold.verdict is not Verdict.MET:
+        raise WriteQuorumLost(fold.w, fold.acked, fold.failed, "not_written")
+    return Summary.of(asked.replies.values())
