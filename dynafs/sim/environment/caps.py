@@ -14,7 +14,7 @@ from contextlib import contextmanager
 PACKAGES = tuple(f"dynafs.{name}." for name in ("admin", "background", "catalog", "jobs", "replica"))
 PACKAGES += ("dynafs.coordinator.batch_delete", "dynafs.coordinator.blind_write", "dynafs.events.")
 PACKAGES += ("dynafs.storage.commit_lane",)
-PACKAGES += ("dynafs.coordinator.bulk.",)
+PACKAGES += ("dynafs.coordinator.bulk.", "dynafs.coordinator.non_owner")
 PACKAGES += (
     "dynafs.contents.chunker",
     "dynafs.contents.open_chunk",

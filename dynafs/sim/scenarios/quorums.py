@@ -182,14 +182,15 @@ async def clock_scramble(stage: Stage) -> None:
     expect(await stage.get("n3", "f") and stage.last("f") == "right", "the file cannot be read")
 
 
-@scenario(WorldOptions(nodes=5, network=NetworkConditions(repeated=0.5, late=0.1, late_s=8.0)))
+@scenario(WorldOptions(nodes=5, founders=4, network=NetworkConditions(repeated=0.5, late=0.1, late_s=8.0)))
 async def duplicate_and_late_messages(stage: Stage) -> None:
     """Half of all messages arrive twice, and a tenth of them seconds late.
 
     No write happens twice, and no old value returns.
     """
     for number in range(15):
-        gateway = stage.gateway("f")
+        # The node outside the ring forwards its writes, and the member coordinates them.
+        gateway = "n5" if number % 3 else stage.gateway("f")
         if number % 4 == 3:
             await stage.client.delete(gateway, Target("demo", "f"))
         else:

@@ -12,8 +12,10 @@ from dynafs.ring import file_hash
 from dynafs.services import Services
 from dynafs.sim.client import ConnectionFailed, SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
+from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.conditions import SMALL_WORLD, restart_some, trouble
 from dynafs.sim.scenarios.stage import Stage, expect, scenario
+from dynafs.wire.messages.records import CommitVersion
 
 #: Errors after which the client sends the same request again.
 TEMPORARY = (TimeoutError, ConnectionFailed, RequestUnderWay, QuorumError, Overloaded, ClockSkewed)
@@ -70,20 +72,29 @@ async def repeated_writes(stage: Stage) -> None:
     await asyncio.gather(restart_some(stage, rng, loses_disk=False), *map(work, range(3)))
 
 
-@scenario(WorldOptions(nodes=5, partitions=8))
+@scenario(WorldOptions(nodes=6, founders=5, partitions=8))
 async def first_attempt_arrives_last(stage: Stage) -> None:
     """A gateway forwards a write, which takes seven seconds to arrive. Meanwhile the client repeats it through another
     node, and a second client replaces the file. The first attempt must not bring back what was replaced."""
     rng, world = random.Random(f"{stage.world.options.seed} repeats"), stage.world  # noqa: S311
-    (first, second, _), gateway = stage.owners("f"), stage.gateway("f")
+    first, second, _ = stage.owners("f")
+    gateway = "n6"
     expect(await stage.put(second, "f", "old"), "a write is refused though nothing is wrong")
     requests = (RequestKey.of("client", f"{number}") for number in range(1000))
     request = next(one for one in requests if first not in world.owners(file_hash(FileName.of_outcome(one.id).key)))
     conditions = world.network.conditions
     conditions.jitter_s = 0.0
-    world.network.slow[gateway, first] = 7.0 / conditions.delay_s
+    commit = Obstacle(stage, "holds", lambda _, one: isinstance(one, CommitVersion))
+
+    async def slow_down_after_the_probe() -> None:
+        await commit.met()
+        world.network.slow[gateway, first] = 7.0 / conditions.delay_s
+        commit.lift()
+
+    slowing = asyncio.create_task(slow_down_after_the_probe())
     client = PersistentClient(stage, "persistent", rng, [second])
     expect(await client.put(gateway, Target("demo", "f"), "new", 30, request=request), "a repeated write has no result")
+    await slowing
     await asyncio.sleep(0.1)
     expect(await stage.put(second, "f", "newer"), "a write is refused though nothing is wrong")
     await asyncio.sleep(10.0)

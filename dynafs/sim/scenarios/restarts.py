@@ -31,7 +31,7 @@ async def planned_restarts(stage: Stage) -> None:
 
 @scenario(FIVE_NODES)
 async def planned_restarts_of_five_nodes(stage: Stage) -> None:
-    """As before, but plain writes are forwarded, too."""
+    """As before, but some writes arrive at nodes without a replica."""
     await _Restarts(stage).run()
 
 
@@ -42,7 +42,7 @@ async def planned_restarts_under_one_busy_file(stage: Stage) -> None:
     await _Restarts(stage).run(busy_clients=6)
 
 
-@scenario(FIVE_NODES)
+@scenario(WorldOptions(nodes=4, founders=3, partitions=8, has_busy_files=True))
 async def stop_during_a_slow_commit(stage: Stage) -> None:
     """An owner stops while a forwarded commit takes seconds there. It finishes that one, and leaves the next write to
     another owner."""

@@ -1,0 +1,92 @@
+"""Bugs in writes that a node without a replica coordinates or forwards."""
+
+from contextlib import nullcontext
+
+from dynafs.coordinator import forwarding, non_owner, quorum_write, rounds, summary
+from dynafs.coordinator.commit_gate import CommitGate
+from dynafs.coordinator.history.head_goal import HeadGoal
+from dynafs.coordinator.non_owner import NonOwnerWriter
+from dynafs.coordinator.owner_probe import OwnerProbe
+from dynafs.quorum import QuorumPolicy
+from dynafs.replica.actors import ActorNames
+from dynafs.replica.stamps import StampSource
+from dynafs.wire.messages.records import ReadSummary
+
+_init = NonOwnerWriter.__init__
+
+
+def _never(*_):
+    return False
+
+
+def _always(*_):
+    return True
+
+
+async def _ask_one_owner(cluster, key, policy, wall_ms):
+    """Take one owner's word for what a write must exceed."""
+    return await summary.read_summary(cluster, key, QuorumPolicy(3, 1, 3, is_exact=True), wall_ms)
+
+
+async def _overlook_versions(cluster, key, policy, wall_ms):
+    """Trust this node's settings of the bucket, whatever the owners hold."""
+    return (await summary.read_summary(cluster, key, policy, wall_ms))._replace(has_history=False)
+
+
+def _without_ring_version(key, wall_ms, ring_version):
+    """Let nodes answer that no longer own the object."""
+    return ReadSummary(key, wall_ms, 0)
+
+
+def _without_clock(key, wall_ms, ring_version):
+    """Stamp by a clock that no owner has checked."""
+    return ReadSummary(key, 0, ring_version)
+
+
+class _UntrackedGate:
+    def __init__(self, gate: CommitGate):
+        self._gate = gate
+
+    async def enter(self, key):
+        with await self._gate.enter(key) as versioning:
+            return nullcontext(versioning)
+
+
+def _commit_outside_the_gate(self, *parts):
+    """Read the bucket's settings, but do not count the commit as in flight."""
+    _init(self, *parts)
+    self._gate = _UntrackedGate(self._gate)
+
+
+def _keep_own_name(self, key, stamp, held, *, is_owner):
+    """Stamp a sibling like an owner, which has all of its earlier writes."""
+    return stamp
+
+
+async def _choose_first(self, key, nodes):
+    """Forward to the preferred owner as long as it counts as up."""
+    return nodes[0]
+
+
+async def _skip_disk(self):
+    """Answer a probe although the commit will wait for the disk."""
+
+
+NON_OWNER_PLANTS = {
+    "every-write-forwarded": [(NonOwnerWriter, "may_coordinate", property(_never))],
+    "outsider-coordinates": [(NonOwnerWriter, "may_coordinate", property(_always))],
+    "summary-of-one-owner": [(non_owner, "read_summary", _ask_one_owner)],
+    "summary-hides-versions": [(non_owner, "read_summary", _overlook_versions)],
+    "summary-of-former-owners": [(summary, "ReadSummary", _without_ring_version)],
+    "summary-skips-the-clock": [(summary, "ReadSummary", _without_clock)],
+    "switch-misses-a-non-owner": [(NonOwnerWriter, "__init__", _commit_outside_the_gate)],
+    "deletion-misses-a-non-owner": [(NonOwnerWriter, "__init__", _commit_outside_the_gate)],
+    "non-owners-compete": [(NonOwnerWriter, "_is_contended", _never), (HeadGoal, "gives_up", property(_never, _never))],
+    "context-unbounded": [(NonOwnerWriter, "_has_room", _always)],
+    "siblings-without-a-replica": [(NonOwnerWriter, "_needs_replica", _never), (ActorNames, "name", _keep_own_name)],
+    "begun-write-forwarded": [(forwarding, "may_be_written", _never)],
+    "forwarded-without-a-probe": [(OwnerProbe, "choose", _choose_first)],
+    "probe-skips-the-disk": [(StampSource, "probe_disk", _skip_disk)],
+    "split-promises-wait": [(rounds, "is_split", _never)],
+    "split-acks-wait": [(quorum_write, "is_split", _never)],
+}
