@@ -5,7 +5,7 @@ owners is down, slow or faulty. There is no leader.
 
 Rule (strong mode): the node that receives a client's request coordinates it. A PUT cuts the body into chunks, stores
 each at W of its owners, and then commits the record: read the context from R owners, stamp the version above it, store
-it at W. Only an owner commits; any other node forwards the finished version to one. A GET merges the records of R
+it at W. It needs no replica for that (`non_owner`), and forwards only a few writes. A GET merges the records of R
 owners, and before it replies, makes sure that W owners have the result, or a majority if that is less. Chunks are
 immutable and named by their hash, so any verified copy will do.
 

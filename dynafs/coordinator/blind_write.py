@@ -62,7 +62,7 @@ _decided = metrics.write_rounds.labels("more")
 
 
 class BlindWriter:
-    """Stores blind writes of strong buckets. Its node owns the files."""
+    """Stores blind writes of strong buckets. Only an owner may write in one round."""
 
     def __init__(
         self, cluster: Cluster, store: Store, stamps: StampSource, decider: Decider, *, may_skip_read: bool

@@ -120,7 +120,7 @@ async def test_flag_of_wire_version_10_keeps_0_6_out_of_the_cluster_and_its_dire
         await services.upgrade.require(feature)
 
     await restart(cluster, "n3", 10)
-    await until(lambda: peers.is_up("n3") and peers.membership.wire_version("n3") == 10)
+    await until(lambda: peers.is_up("n3") and peers.membership.wire_version("n3") >= 10)
     await services.upgrade.require(feature)
     assert {json.loads((cluster.path / name / "dynafs.json").read_text())["format"] for name in cluster.nodes} == {8}
     with capture_logs() as logs:
