@@ -112,7 +112,7 @@ class BucketDeleter:
         except DynafsError:
             await self._reopen(bucket, closed)
             raise
-        self._buckets.drop(bucket)
+        self._buckets.drop_for_deletion(bucket)
         log.info("bucket.deleted", bucket=bucket)
 
     async def _replace(

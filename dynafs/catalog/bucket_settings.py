@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
 from dynafs.catalog.buckets import Buckets
-from dynafs.catalog.expiring_cache import ExpiringCache
+from dynafs.catalog.expiring_cache import EXPIRED, ExpiringCache
 from dynafs.catalog.rule_dates import RuleDates
 from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.coordinator.records import ReplicatedRecords
@@ -72,6 +72,7 @@ class BucketSettings:
         self._buckets, self._records, self._committer, self._clock = buckets, records, committer, clock
         self._policy, self.rule_dates = policy, rule_dates
         self._cache = ExpiringCache[_Known](clock)
+        buckets.on_deletion.append(self._cache.note_change)
         #: called with a bucket whose settings this node may have changed
         self.observers: list[Callable[[str], None]] = []
 
@@ -189,8 +190,9 @@ class BucketSettings:
     async def _fetch(self, bucket: str) -> _Known:
         expiry = self._cache.begin_read(LIFETIME_S)
         self._cache.remove(bucket)
-        known = _Known(await self.read(bucket))
-        self._cache.keep(bucket, known, expiry())
+        version = await self._version(bucket)
+        known = _Known(version.metadata)
+        self._cache.keep(bucket, known, EXPIRED if self._buckets.state_of(version).is_closing else expiry())
         return known
 
     def _drop(self, bucket: str) -> None:

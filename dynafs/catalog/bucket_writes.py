@@ -84,7 +84,7 @@ class BucketWrites:
 
     async def _close(self, bucket: str) -> Answer[Stored]:
         """Make later requests read the bucket's state, and wait for those that may have read it before."""
-        self.buckets.drop(bucket)
+        self.buckets.drop_for_deletion(bucket)
         try:
             # The peer waits for the reply twice as long.
             async with asyncio.timeout(self._cluster.limits.handler_s):

@@ -11,7 +11,7 @@ Raising the number of copies rewrites no record: a policy keeps the n for which 
 """
 
 from collections import OrderedDict
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import lru_cache
 from types import MappingProxyType
@@ -150,6 +150,8 @@ class Buckets:
         self._making = SharedTasks[StoredPolicy]()
         #: calls of `drop`; a read that began before one may return an old state, which must not be cached
         self.drops = 0
+        #: drop what others have cached of a bucket that is being deleted
+        self.on_deletion: list[Callable[[str], None]] = []
 
     @property
     def default(self) -> BucketPolicy:
@@ -289,6 +291,12 @@ class Buckets:
         self.drops += 1
         self._known.pop(bucket, None)
         self._making.drop(bucket)
+
+    def drop_for_deletion(self, bucket: str) -> None:
+        """Drop a bucket from all caches, including those whose entries otherwise expire with time."""
+        self.drop(bucket)
+        for drop in self.on_deletion:
+            drop(bucket)
 
     def drop_all(self) -> None:
         """Drop what is cached of all buckets."""

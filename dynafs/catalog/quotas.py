@@ -89,6 +89,7 @@ class Quotas:
         self._uploads = uploads
         #: until a quota has been seen to count uploads, nobody looks up the bucket of a part
         self._checks_parts = False
+        buckets.on_deletion.append(self.drop)
 
     async def find(self, bucket: str) -> Quota:
         """Return a bucket's quota, up to `QUOTA_LIFETIME_S` old."""

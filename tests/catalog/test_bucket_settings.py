@@ -35,3 +35,17 @@ async def test_changes_at_the_same_time_keep_each_other(cluster, monkeypatch: py
         await services[0].bucket_settings.change("b", "n1-0", f'"{"x" * 10_000}"')
     with pytest.raises(NotFound):
         await services[0].bucket_settings.change("none", "n1-0", "1")
+
+
+async def test_no_node_keeps_the_settings_of_a_deleted_bucket(cluster, session, own_bucket) -> None:
+    """Not even one that reads them during the deletion."""
+    url = f"{cluster.url('n1')}/v1/buckets/{own_bucket}"
+    assert (await session.put(url, json={})).ok
+    caches = [node.services.bucket_settings for node in cluster.nodes.values()]
+    deletion = asyncio.ensure_future(session.delete(url))
+    while not deletion.done():
+        await asyncio.gather(*(one.shown(own_bucket) for one in caches))
+    assert deletion.result().ok
+    for one in caches:
+        with pytest.raises(NotFound):
+            await one.find(own_bucket)

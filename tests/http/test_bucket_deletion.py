@@ -100,3 +100,13 @@ async def test_deleted_bucket_is_gone_at_a_node_outside_the_ring(make_cluster, s
         async with session.delete(url) as response:
             assert response.status == 204
     assert await refusal(session, "GET", cluster.file_url("demo", "n4")) == (404, "not_found")
+
+
+async def test_a_quota_ends_with_its_bucket_on_every_node(cluster, own_bucket, session) -> None:
+    url = f"{cluster.url('n1')}/v1/buckets/{own_bucket}"
+    files = [f"{cluster.url(node)}/v1/files/{own_bucket}/a" for node in cluster.nodes]
+    assert (await session.put(url, json={})).ok
+    assert (await session.put(f"{url}/quota", json={"size_bytes_max": 1})).ok
+    assert {(await session.put(one, data=b"abc")).status for one in files} == {403}
+    assert (await session.delete(url)).ok
+    assert {(await session.put(one, data=b"abc")).status for one in files} == {201}
