@@ -127,13 +127,15 @@ async def test_slashes_of_a_copy_source_may_be_encoded(two_buckets, source):
     [
         ("content-type=Minio.DataModel.Args.PresignedPutObjectArgs", ["image/png"], "image/png"),
         ("content-type=Minio.DataModel.Args.PresignedPutObjectArgs", [], "binary/octet-stream"),
-        ("Content-Type=%5Bobject%20Object%5D", ["image/png"], "image/png"),
-        ("content-type=", ["image/png"], "image/png"),
+        ("Content-Type=png", ["text/html"], "png"),
+        ("Content-Type=%5Bobject%20Object%5D", ["text/html"], "[object Object]"),
+        ("content-type=", ["text/html"], "binary/octet-stream"),
+        ("content-type=Minio.DataModel.Args&Content-Type=image%2Fpng", ["text/html"], "image/png"),
         ("content-type=undefined&Content-Type=image%2Fpng", ["text/html"], "image/png"),
         ("content-type=text%2Fplain%3B%20charset%3Dutf-8", ["text/html"], "text/plain; charset=utf-8"),
     ],
 )
-async def test_only_a_media_type_in_a_link_is_the_content_type(two_buckets, query, header, stored):
+async def test_the_holder_of_a_link_cannot_change_its_content_type(two_buckets, query, header, stored):
     server, s3 = two_buckets
     link = signed("v4-query", "PUT", f"/aaa/k?{query}", body=b"new")
     assert (await link.with_header("Content-Type", *header).send(server.url)).status == 200

@@ -75,8 +75,6 @@ _LINK_SIGNATURE = re.compile("&X-Amz-Signature=([0-9a-f]{64})(?=&|\\Z)")
 _SINGLE_VALUED = PARAMETERS | {"uploadId", "list-type"}
 _CONTENT_HEADERS = ("content-type", "content-md5")
 _CHECKSUM_PREFIXES = ("x-amz-checksum-", "x-amz-sdk-checksum-")
-#: How a media type begins (RFC 9110 section 8.3.1).
-_MEDIA_TYPE = re.compile(f"{TOKEN.pattern}/{TOKEN.pattern}")
 
 
 class Scheme(IntEnum):
@@ -245,6 +243,7 @@ def _split_query(pairs: Sequence[tuple[str, str]], scheme: Scheme) -> tuple[dict
     signing: dict[str, str] = {}
     fields: dict[str, str] = {}
     hoisted: dict[str, str] = {}
+    odd_types: list[str] = []
     for name, value in pairs:
         if name in _SIGNING:
             is_ambiguous = signing.setdefault(name, value) != value
@@ -254,13 +253,18 @@ def _split_query(pairs: Sequence[tuple[str, str]], scheme: Scheme) -> tuple[dict
                 raise S3Error("InvalidArgument", f"{name[:100]!r}: use a valid header name, and a printable value")
             # The signers of version 2 leave out Unicode spaces at the ends, too.
             text = value.strip() if scheme is Scheme.V2_QUERY else value.strip(" \t")
-            if lower == "content-type" and scheme in _LINKS and not _MEDIA_TYPE.match(text):
-                continue  # MinIO's library for .NET puts the name of a class there
+            if lower == "content-type" and scheme in _LINKS and "/" not in text:
+                if not text.startswith("Minio.DataModel."):  # MinIO's library for .NET puts the name of a class there
+                    odd_types.append(text)
+                continue
             is_ambiguous = hoisted.setdefault(lower, text) != text
         else:
             is_ambiguous = fields.setdefault(name, value) != value and name in _SINGLE_VALUED
         if is_ambiguous:
             raise S3Error("InvalidArgument", f"the query has two values for {name[:100]}")
+    # A value that is no media type yields to another signed one, but never to what the holder of the link chooses.
+    if odd_types and "content-type" not in signing.get("X-Amz-SignedHeaders", "").split(";"):
+        hoisted.setdefault("content-type", min(odd_types))
     fields.pop("", None)
     return fields, hoisted
 
