@@ -16,12 +16,15 @@ const PARTS_MAX = 10_000;
 /** @param {File} file @returns {boolean} whether its upload goes on after the page was closed */
 export const isResumable = (file) => file.size > PART_SIZE_BYTES;
 
+/** @param {File} file @returns {string} the browser's guess, with UTF-8 for text that declares no encoding itself */
+const typeOf = ({ type }) => (/^text\/(?!html|xml)/.test(type) ? `${type}; charset=utf-8` : type);
+
 /** Send a file; resolve when it is stored. Throws ApiError, or AbortError when it is cancelled. @param {Sending} sending */
 export async function sendFile(sending) {
   const { bucket, path, file } = sending;
   if (isResumable(file)) return sendInParts(sending);
   const headers = conditions(sending);
-  return withRetries(() => put(fileUrl(bucket, path), file, sending.signal, sending.onprogress, headers), sending.signal);
+  return withRetries(() => put(fileUrl(bucket, path), file.slice(0, file.size, typeOf(file)), sending.signal, sending.onprogress, headers), sending.signal);
 }
 
 /** @param {Sending} sending @returns {Record<string, string>} with the key, a second attempt does not find the file of the first */
@@ -61,7 +64,7 @@ async function beginOrResume({ bucket, path, file, isNew, signal }) {
       if (!hasStatus(error, 403, 404)) throw error;
     }
   }
-  const json = { bucket, path, content_type: file.type || undefined };
+  const json = { bucket, path, content_type: typeOf(file) || undefined };
   const upload = await withRetries(() => call("POST", "/v1/uploads", { json, signal }), signal);
   remember(upload.id, bucket, path, file, isNew);
   return upload;

@@ -1,0 +1,27 @@
+"""Content types that are guessed from names."""
+
+import subprocess
+import sys
+
+COMMON = {
+    "a.txt": "text/plain; charset=utf-8",
+    "a.CSV": "text/csv; charset=utf-8",
+    "a.md": "text/markdown; charset=utf-8",
+    "a.js": "text/javascript; charset=utf-8",
+    "a.html": "text/html",
+    "a.xml": "application/xml",
+    "a.webp": "image/webp",
+    "a.flac": "audio/flac",
+    "a.woff2": "font/woff2",
+    "a.docx": "application/vnd.openxmlformats-officedocument.wordprocessingml.document",
+}
+
+
+def test_common_types_need_no_table_on_the_machine():
+    program = (
+        "import mimetypes, sys; mimetypes.knownfiles.clear()\n"
+        "from dynafs.files.content_type import guess_content_type\n"
+        "for name in sys.argv[1:]: print(guess_content_type(name))"
+    )
+    printed = subprocess.check_output([sys.executable, "-c", program, *COMMON], text=True)
+    assert printed.splitlines() == [*COMMON.values()]
