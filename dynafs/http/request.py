@@ -4,12 +4,10 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from aiohttp import EMPTY_PAYLOAD, HttpVersion10, HttpVersion11, web
-from multidict import CIMultiDict
 
 from dynafs.aiohttp_internals import RequestInternals
-from dynafs.api.headers import REQUEST_ID
 from dynafs.errors import DynafsError
-from dynafs.http.common_fields import COMMON_HEADERS, DEFAULT_CONTENT_SECURITY_POLICY, completed
+from dynafs.http.common_fields import completed
 from dynafs.http.dialect import NATIVE
 from dynafs.http.fields import items_of
 from dynafs.http.recording.record import Delivery
@@ -23,7 +21,6 @@ if TYPE_CHECKING:
 
     from dynafs.http.connections.connection import ClientConnection
 
-_COMMON: CIMultiDict[str] = CIMultiDict(COMMON_HEADERS)
 #: aiohttp's name for the method of a request that its parser refused.
 _UNPARSED_METHOD = "UNKNOWN"
 
@@ -114,8 +111,6 @@ class ClientRequest(RequestInternals, web.BaseRequest):
 
     def complete_headers(self, response: web.StreamResponse) -> None:
         """Add the headers that every response has."""
-        headers = response.headers
-        headers.update(_COMMON)
-        headers[REQUEST_ID] = self.request_id
-        if "Content-Security-Policy" not in headers:
-            headers["Content-Security-Policy"] = DEFAULT_CONTENT_SECURITY_POLICY
+        response.headers.pop("Server", None)  # aiohttp's own
+        for name, value in self.completed(response.headers).items():
+            response.headers.setdefault(name, value)

@@ -1,5 +1,6 @@
 """Responses: JSON, and the header fields and JSON of versions."""
 
+import re
 from collections.abc import MutableMapping
 from email.utils import formatdate
 from functools import lru_cache
@@ -22,7 +23,10 @@ EVENT_STREAM = "text/event-stream"
 CONTENT_SECURITY_POLICY = (
     "sandbox; default-src 'none'; style-src 'unsafe-inline'; img-src data:; media-src data:; frame-ancestors 'none'"
 )
-SANDBOX_FIELDS = {"X-Content-Type-Options": "nosniff", "Content-Security-Policy": CONTENT_SECURITY_POLICY}
+#: A browser's player fetches the file again, for which it needs its origin. Scripts stay forbidden.
+_PLAYER_POLICY = "sandbox allow-same-origin; default-src 'none'; media-src 'self'; frame-ancestors 'none'"
+#: Neither XML nor a list of types, of which a browser would take the last.
+_PLAYABLE = re.compile(r"((audio|video)/[\w.-]+|application/ogg)\s*(;[^/]*)?", re.IGNORECASE)
 #: What describes the bytes of a body.
 BODY_FIELDS = ("Content-Type", "Content-Encoding", "Content-Language")
 
@@ -39,6 +43,13 @@ def http_date(unix_s: int) -> str:
     return formatdate(unix_s, usegmt=True)
 
 
+@lru_cache(maxsize=256)
+def sandbox_fields(content_type: str) -> dict[str, str]:
+    """Return the header fields with which a browser shows a stored file, but runs nothing of it."""
+    policy = _PLAYER_POLICY if _PLAYABLE.fullmatch(content_type) else CONTENT_SECURITY_POLICY
+    return {"X-Content-Type-Options": "nosniff", "Content-Security-Policy": policy}
+
+
 def version_headers(version: Version, now_s: float) -> dict[str, str]:
     """Return the headers that describe a stored file. now_s: Unix seconds; no file was changed later than that (RFC
     9110 section 8.8.2.1), even when the clock of the node that stamped it is ahead."""
@@ -50,8 +61,7 @@ def version_headers(version: Version, now_s: float) -> dict[str, str]:
         # Without it browsers guess how long a copy stays fresh, and show what was replaced. Metadata may differ.
         "Cache-Control": "no-cache",
         VERSION: version.client_stamp,
-        "X-Content-Type-Options": "nosniff",
-        "Content-Security-Policy": CONTENT_SECURITY_POLICY,
+        **sandbox_fields(version.content_type),
     }
     if version.history is not None:
         headers[VERSION_ID] = version.version_id
@@ -83,7 +93,9 @@ def version_id_field(version: Version) -> dict[str, str]:
 
 def not_modified_fields(headers: dict[str, str]) -> dict[str, str]:
     """Return the headers of a 304: those of the 200, without those that describe a body (RFC 9110 section 15.4.5)."""
-    return {name: value for name, value in headers.items() if name not in BODY_FIELDS}
+    # With `s3.sandbox`, the policy follows from the type, and it replaces the one in the browser's cache.
+    kept = "Content-Type" if _PLAYABLE.fullmatch(headers.get("Content-Type", "")) else ""
+    return {name: value for name, value in headers.items() if name not in BODY_FIELDS or name == kept}
 
 
 def not_modified_response(headers: dict[str, str]) -> web.Response:

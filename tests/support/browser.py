@@ -63,6 +63,8 @@ async def open_chromium(program: str) -> AsyncIterator[Browser]:
     async with async_playwright() as playwright:
         # A container has no user namespaces for the sandbox, and little shared memory.
         options = ["--no-sandbox", "--disable-dev-shm-usage"]
+        # Under this name, loopback is treated like any host without TLS.
+        options.append("--host-resolver-rules=MAP node.test 127.0.0.1")
         browser = await playwright.chromium.launch(executable_path=program, args=options)
         try:
             yield browser

@@ -48,6 +48,8 @@ class Caller(msgspec.Struct, frozen=True):
     key: AccessKey
     secret: str
     is_known: bool = True
+    #: its credential is a signed URL
+    has_link: bool = False
 
     @property
     def has_own_key(self) -> bool:
@@ -247,7 +249,7 @@ class Callers:
         if caller is None or not claim.is_valid(caller.secret, method, unquote(path), fields):
             message = "the URL was not signed for this request, or its key was revoked"
             raise await self.explained(Unauthorized(message, is_wrong=True), [claim.key_id])
-        return caller
+        return Caller(caller.key, caller.secret, has_link=True)
 
     async def _of_session(self, session: CookieSession) -> Caller | None:
         """Return the caller of a session; None for one that ended, so that the console asks for a key."""

@@ -12,7 +12,7 @@ from dynafs.http.forwarded import forwarded_part
 #: No host name is longer (RFC 1035 section 2.3.4); with a port and brackets this is ample.
 AUTHORITY_SIZE_MAX = 300
 DEFAULT_PORTS = {"http": 80, "https": 443}
-
+_FOREIGN_SITES = ("cross-site", "same-site")
 
 #: What a page runs, or is drawn by (Fetch standard, request destination). The console's own come from /ui/.
 RUN_BY_PAGES = frozenset({
@@ -101,6 +101,14 @@ class Gatekeeper:
             # address proves that no domain was involved, and browsers never leave the header out.
             raise OriginRefused(f"unknown host {host[:200]!r}; add it to http.allowed_hosts")
 
+    def admits_embedding(self, method: str, query: str, headers: Mapping[str, str]) -> bool:
+        """Return whether another site's page asks for media, and may pass without `check` if its cookies are ignored:
+        it then gets only what is public, or what its URL was signed for."""
+        is_media = method == "GET" and headers.get("Sec-Fetch-Dest") in ("audio", "image", "video")
+        is_foreign = headers.get("Sec-Fetch-Site") in _FOREIGN_SITES
+        is_limited = "Authorization" not in headers and (self._needs_key or "signature=" in query)
+        return is_media and is_foreign and is_limited
+
     def _is_own_page(self, origin: str, host: str | None, headers: Mapping[str, str]) -> bool:
         # A foreign page cannot send X-Forwarded-Host: its preflight is refused. Without a token, only Host is checked
         # against the node's names, so only Host counts.
@@ -124,7 +132,7 @@ def _is_same_origin(origin: str, host: str) -> bool:
 
 def _refuse_foreign_site(site: str, method: str, headers: Mapping[str, str]) -> None:
     """Raise OriginRefused for requests that another site's page makes a browser send, except for opening a link."""
-    if site not in ("cross-site", "same-site"):
+    if site not in _FOREIGN_SITES:
         return
     is_navigation = headers.get("Sec-Fetch-Mode") == "navigate" and headers.get("Sec-Fetch-Dest") == "document"
     if method != "GET" or not is_navigation:

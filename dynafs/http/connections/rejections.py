@@ -13,7 +13,7 @@ from dynafs.config import HttpSettings
 from dynafs.errors import DynafsError, HeadersTooLarge, RequestMalformed, TargetTooLong
 from dynafs.errors.tracebacks import drop_tracebacks
 from dynafs.http.access.proxies import Peer
-from dynafs.http.common_fields import COMMON_HEADERS, DEFAULT_CONTENT_SECURITY_POLICY
+from dynafs.http.common_fields import COMMON_HEADERS
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.dialect import Dialect
 from dynafs.http.recording.redaction import LOGGED_SIZE_MAX, redacted
@@ -45,7 +45,6 @@ class Rejections(NamedTuple):
         fields = {
             **own_fields,
             **COMMON_HEADERS,
-            "Content-Security-Policy": DEFAULT_CONTENT_SECURITY_POLICY,
             REQUEST_ID: self.requests.add_rejection(self.dialect, peer, status, error),
             "Date": formatdate(usegmt=True),
             "Content-Length": str(len(body)),

@@ -1,6 +1,8 @@
 """Files: storing, reading and deleting one."""
 
+import re
 import time
+from urllib.parse import quote
 
 import msgspec
 from aiohttp import web
@@ -8,12 +10,12 @@ from aiohttp import web
 from dynafs.access import Action
 from dynafs.admission.reservation import Client
 from dynafs.api.headers import CONTEXT, SESSION, VERSION
-from dynafs.errors import NotFound, RequestInvalid
+from dynafs.errors import DynafsError, NotFound, RequestInvalid
 from dynafs.events.event import FindActor
 from dynafs.files import FileName, Record, Version
 from dynafs.gateway import BodyInfo, QuorumOverride, Write, Written
 from dynafs.http.access.audit import subject_of
-from dynafs.http.access.callers import share_of
+from dynafs.http.access.callers import Caller, share_of
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.download import Sender
@@ -37,6 +39,10 @@ from dynafs.http.routing.route import Call
 from dynafs.http.upload_headers import content_type_of
 from dynafs.services import Services
 from dynafs.wire.session_token import SessionToken
+
+#: Types that other sites may embed: media, which are often stored without a type. No browser runs them as a script.
+_EMBEDDABLE = ("image/", "audio/", "video/", "application/ogg", "application/octet-stream", "binary/octet-stream")
+_FOLDER = re.compile(r"(/v1/files/[\w.-]+)/([!-~]*/)?")
 
 
 class FileRoutes:
@@ -99,16 +105,20 @@ class FileRoutes:
         version, conditions = _chosen(name, record, query.version), conditions_of(request.headers)
         if conditions is not None and request.method == "HEAD":
             conditions = conditions._replace(ranges=None)  # RFC 9110 section 14.2
-        return await self._sender.respond(request, name, version, self._fields(name, record, version), conditions)
+        fields = self._fields(name, record, version, call.caller)
+        return await self._sender.respond(request, name, version, fields, conditions)
 
-    async def get_plain(self, name: FileName) -> tuple[dict[str, str], Version] | None:
+    async def get_plain(self, name: FileName, caller: Caller) -> tuple[dict[str, str], Version] | None:
         """Return a file's newest version, and the fields of a response with all of it; None if it has siblings."""
         record = await self._services.gateway.stat(name)
         versions = record.files
-        return None if len(versions) > 1 else (self._fields(name, record, versions[0]), versions[0])
+        return None if len(versions) > 1 else (self._fields(name, record, versions[0], caller), versions[0])
 
-    def _fields(self, name: FileName, record: Record, version: Version) -> dict[str, str]:
+    def _fields(self, name: FileName, record: Record, version: Version, caller: Caller) -> dict[str, str]:
         fields = version_headers(version, time.time()) | owners_header(self._services, name)
+        # Without TLS, browsers do not say which site asks. So what a cookie or an open node admits never gets this.
+        if (caller.has_link or not caller.is_known) and version.content_type.lower().startswith(_EMBEDDABLE):
+            fields["Cross-Origin-Resource-Policy"] = "cross-origin"
         if version.keeps_both:
             fields[CONTEXT] = self._services.context_tokens.issue(name.key, record)
         return fields
@@ -137,6 +147,15 @@ class FileRoutes:
                 **session_field(session, name, version.stamp, is_available=written.is_available),
             },
         )
+
+
+def with_listing(error: DynafsError, method: str, target: str) -> DynafsError:
+    """Return the error of a request. If that has tried to read a folder as an object, the error names the listing."""
+    is_no_object = error.evidence.get("what") == "file" or error.evidence.get("field") == "path"
+    if is_no_object and method == "GET" and (folder := _FOLDER.fullmatch(target.partition("?")[0])):
+        query = f"?prefix={quote(folder[2], safe='/%')}" if folder[2] else ""
+        error.message += f"; the listing is at {folder[1]}{query}"
+    return error
 
 
 def _chosen(name: FileName, record: Record, text: str | None) -> Version:

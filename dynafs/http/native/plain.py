@@ -20,7 +20,7 @@ from dynafs.http.dialect import NATIVE
 from dynafs.http.errors import error_parts
 from dynafs.http.exchange import Exchange
 from dynafs.http.fields import conditions_of
-from dynafs.http.native.files import FileRoutes
+from dynafs.http.native.files import FileRoutes, with_listing
 from dynafs.http.native.permissions import access_of
 from dynafs.http.plain.direct_connection import Respond
 from dynafs.http.plain.header_section import head_size_bytes_max
@@ -78,21 +78,23 @@ class NativeReads:
             await turn
         if self._services.authorizer.is_granted(caller.key, Action.GET_FILE, name.bucket, name.path):
             try:
-                found = await self._routes.get_plain(name)
+                found = await self._routes.get_plain(name, caller)
             except NotFound as error:
                 if limit_of(caller.key):
                     access = access_of(self._services, caller, record.peer, read.headers)
                     await access.check_absence(error, Action.GET_FILE, name.bucket, name.path)
                 raise
         else:
-            found = await self._get_checked(access_of(self._services, caller, record.peer, read.headers), name)
+            found = await self._get_checked(access_of(self._services, caller, record.peer, read.headers), name, caller)
         preconditions = conditions_of(read.headers) if read.has_preconditions else None
         return None if found is None else FoundFile(name, found[1], found[0], caller, preconditions)
 
-    async def _get_checked(self, access: Access, name: FileName) -> tuple[dict[str, str], Version] | None:
+    async def _get_checked(
+        self, access: Access, name: FileName, caller: Caller
+    ) -> tuple[dict[str, str], Version] | None:
         await access.require(Action.GET_FILE, name.bucket, name.path)
         try:
-            found = await self._routes.get_plain(name)
+            found = await self._routes.get_plain(name, caller)
         except NotFound as error:
             await access.check_absence(error, Action.GET_FILE, name.bucket, name.path)
             raise
@@ -102,7 +104,7 @@ class NativeReads:
 
     def refusal(self, error: DynafsError, read: PlainRead, request_id: str) -> tuple[int, dict[str, str], bytes]:  # noqa: ARG002  of `PlainApi`
         """Return status, fields and body of the response for an error."""
-        return error_parts(error)
+        return error_parts(with_listing(error, read.method, read.path))
 
     completed = staticmethod(completed)
 

@@ -120,7 +120,8 @@ class Router:
         """Return the target, the query and the body of a call."""
         check_fields(request, takes_conditions=operation.takes_conditions)
         target = operation.route.target(rest)
-        parameters = operation.query.parse(query)
+        is_download = operation.route.path == _OBJECT_PATH and request.method in ("GET", "HEAD")
+        parameters = operation.query.parse(query, skips_unknown=is_download and "Authorization" not in request.headers)
         takes = operation.route.takes
         body = await self._body(request, takes) if isinstance(takes, JsonBody) else None
         if body is not None:

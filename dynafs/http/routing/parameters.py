@@ -1,6 +1,7 @@
 """Parameters of a request: names in the path, the query, and the context token."""
 
 from collections.abc import Callable, Hashable, Mapping
+from difflib import get_close_matches
 from functools import cache, partial
 from typing import Any, Generic, TypeVar, cast
 from urllib.parse import parse_qsl, unquote_to_bytes
@@ -60,15 +61,17 @@ class QueryParser(Generic[Q]):
         self._default = None if self._required else kind()
         self._is_ignored = is_read and not fields
 
-    def parse(self, raw: str) -> Q:
+    def parse(self, raw: str, *, skips_unknown: bool = False) -> Q:
         """Return the parameters of a query string. Raises RequestInvalid for a parameter that is unknown, repeated,
-        missing or out of range."""
+        missing or out of range. skips_unknown: ignore cache busters and the like, but no misspelled parameter."""
         if (not raw or self._is_ignored) and self._default is not None:
             return self._default
         found: dict[str, object] = {}
         for name, text in query_pairs(raw):
             parser = self._parsers.get(name)
             if parser is None:
+                if skips_unknown and not get_close_matches(name[:100].lower(), self._parsers, cutoff=0.8):
+                    continue
                 known = ", ".join(self._parsers) or "none"
                 raise RequestInvalid(name, f"unknown query parameter; known here: {known}")
             if name in found:

@@ -14,7 +14,7 @@ from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.plain.whole_files import FoundFile
 from dynafs.http.recording.record import RequestRecord, Subject
 from dynafs.http.request import OBJECTS
-from dynafs.http.responses import SANDBOX_FIELDS
+from dynafs.http.responses import sandbox_fields
 from dynafs.http.s3.authentication import Authenticator
 from dynafs.http.s3.call import S3Head, checksums_of, read_conditions_of, wants_checksum
 from dynafs.http.s3.errors import S3, error_parts
@@ -143,4 +143,4 @@ class SandboxedS3Reads(S3Reads):
 
     def completed(self, fields: Mapping[str, str], request_id: str) -> dict[str, str]:
         """Return the fields of a response with those that all of them have."""
-        return completed(fields, request_id) | SANDBOX_FIELDS
+        return completed(fields, request_id) | sandbox_fields(fields.get("Content-Type", ""))

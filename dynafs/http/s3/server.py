@@ -21,7 +21,7 @@ from dynafs.http.fields import check_transfer_coding
 from dynafs.http.plain.direct_connection import DirectConnection, Respond
 from dynafs.http.plain.whole_files import WholeFiles
 from dynafs.http.request import OBJECTS, ClientRequest
-from dynafs.http.responses import SANDBOX_FIELDS
+from dynafs.http.responses import sandbox_fields
 from dynafs.http.s3 import sts
 from dynafs.http.s3.authentication import Authenticator
 from dynafs.http.s3.call import S3Call
@@ -66,16 +66,13 @@ class _Request(ClientRequest):
         """Return the header fields of a response with those that every response of this API has."""
         return completed(fields, self.request_id) | (self.get(PAGE_FIELDS, {}) if "Origin" in self.headers else {})
 
-    def complete_headers(self, response: web.StreamResponse) -> None:
-        response.headers.update(self.completed({}))
-
 
 class _SandboxedRequest(_Request):
     """A request to a node with `s3.sandbox`."""
 
     def completed(self, fields: Mapping[str, str]) -> dict[str, str]:
         """Return the header fields of a response with those that every response of this API has."""
-        return super().completed(fields) | SANDBOX_FIELDS
+        return super().completed(fields) | sandbox_fields(fields.get("Content-Type", ""))
 
 
 class S3Server:

@@ -52,9 +52,6 @@ class _SiteRequest(ClientRequest):
     def completed(self, fields: Mapping[str, str]) -> dict[str, str]:
         return {**fields, "Server": "dynafs", REQUEST_ID: self.request_id, **self.get(PAGE_FIELDS, {})}
 
-    def complete_headers(self, response: web.StreamResponse) -> None:
-        response.headers.update(self.completed({}))
-
 
 class WebsiteServer:
     """Listens for the visitors of all sites."""
