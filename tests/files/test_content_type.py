@@ -3,6 +3,10 @@
 import subprocess
 import sys
 
+import pytest
+
+pytestmark = pytest.mark.everyday
+
 COMMON = {
     "a.txt": "text/plain; charset=utf-8",
     "a.CSV": "text/csv; charset=utf-8",

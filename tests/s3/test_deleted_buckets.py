@@ -1,6 +1,10 @@
 """What nodes have cached of a bucket ends with it."""
 
+import pytest
+
 from tests.s3.conftest import refusal
+
+pytestmark = pytest.mark.everyday
 
 
 async def test_a_deleted_bucket_has_no_location(own):

@@ -3,6 +3,8 @@
 import pytest
 from botocore.exceptions import ClientError
 
+pytestmark = pytest.mark.everyday
+
 
 @pytest.mark.parametrize(
     ("operation", "arguments", "message", "detail"),
