@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Let clients race through three real nodes that are killed, stopped and cut off meanwhile.
+"""Let clients race through real nodes that are killed, stopped and cut off meanwhile.
 
     tools/dev stress races [--races 1000] [--clients 64] [--increments 10000] [--writers 16] [--histories 200]
-                           [--seed S] [--keep DIR] [--calm]
+                           [--nodes 5] [--seed S] [--keep DIR] [--calm]
 
 locks       clients create the same file if it is absent: one of them gets it, and all agree whose it is. Every fourth
             sends an Idempotency-Key, and repeats its request until it gets a result.
@@ -191,7 +191,7 @@ async def race_to_write(racers: Racers, histories: int) -> None:
 async def run(path: Path, chosen: argparse.Namespace) -> None:
     """Run all races on one cluster."""
     timeouts = {"request_s": REQUEST_S}
-    cluster = WatchedCluster(path, 3, healing=QUICK_HEALING, timeouts=timeouts)
+    cluster = WatchedCluster(path, chosen.nodes, healing=QUICK_HEALING, timeouts=timeouts)
     trouble, timeout = Trouble(cluster, chosen.seed), aiohttp.ClientTimeout(total=CLIENT_S)
     await trouble.connect()
     async with aiohttp.ClientSession(timeout=timeout, connector=aiohttp.TCPConnector(limit=0)) as session:
@@ -229,6 +229,7 @@ def main() -> None:
     ):
         parser.add_argument(f"--{name}", type=int, default=default)
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(2**32))
+    parser.add_argument("--nodes", type=int, default=5, help="beyond three, some have no replica of an object")
     parser.add_argument("--keep", type=Path, help="leave data and logs in this directory")
     parser.add_argument("--calm", action="store_true", help="break no nodes")
     chosen = parser.parse_args()
