@@ -33,6 +33,7 @@ from dynafs.peers import PeerListener, PeerPool
 from dynafs.peers.announced_limits import AnnouncedLimits
 from dynafs.peers.asking import ask_at
 from dynafs.peers.credentials import Credentials, Judge
+from dynafs.peers.duplicates import STARTED_TWICE, Duplicates
 from dynafs.ports import Answer
 from dynafs.ring import Member, Ring, place
 from dynafs.ring.machines import Location
@@ -146,6 +147,9 @@ class Node:
         self.keys.judge(name, identity.key, has_secret=True)
         credentials = self._credentials(self._ring_digest, identity, self.keys.judge)
         credentials.announced = AnnouncedLimits(self.limits)
+        credentials.name_process(settings.peer_address or settings.peer_listen)
+        self._duplicates = Duplicates(settings.timeouts)
+        credentials.admit = self._duplicates.admit
         self.pool = PeerPool(credentials, {}, settings.timeouts, clock, settings.limits.peer_calls_max)
         generation = directory.identity.generation
         self.services = Services(settings, self._ground(generation, caller))
@@ -241,6 +245,7 @@ class Node:
             self._finder.on_members,
             failed_assertions=self.failed_assertions.found,
             detours=self.pool.detours,
+            duplicates=self._duplicates.refusals,
             unreached=self.pool.unreached,
             directories=Directories(Path(node.data_dir), index_home_of(self.settings), self.settings.audit.path),
             remains=Remains(Path(self.settings.node.data_dir), index_home_of(self.settings)),
@@ -295,8 +300,10 @@ class Node:
             self.gossip.change_salt(state.keys.gossip_salt)
 
     def _on_key_refused(self, peer: Hello, refusal: Refusal) -> None:
+        if STARTED_TWICE in refusal.reason:
+            self._duplicates.note_refusal(self.settings.node.name, refusal.reason)
         # A node that this one would refuse, such as an expelled one, must not be able to stop it.
-        if not self.keys.problem(peer.node, peer.key):
+        elif not self.keys.problem(peer.node, peer.key):
             self.services.register.note_refusal(peer.node, refusal.ring_version, refusal.reason)
 
     def _client_address(self) -> str:

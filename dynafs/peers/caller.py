@@ -93,8 +93,9 @@ class CallerConnection(FramedConnection):
         self.send_handshake(self._handshake.on_message(message))
         if self._handshake.session is not None:
             self.seal(self._handshake.session)
-        if self._handshake.is_done:
+        if self._handshake.is_done and self._handshake.theirs is not None:
             self._credentials.check(self._handshake)
+            self._credentials.admit(self._handshake.theirs, self)
             self.become_proved(self.wire_version, self._limits.queue_s, self._link.outgoing.join(self, self._lane))
             if (announced := self._credentials.announced) is not None:
                 # The listener closes a silent connection by its own settings.

@@ -8,6 +8,7 @@ import msgspec
 from dynafs.config import PeerSettings
 from dynafs.errors import RemoteProtocolError
 from dynafs.peers.announced_limits import AnnouncedLimits
+from dynafs.peers.connection import FramedConnection
 from dynafs.ports import Clock
 from dynafs.wire import features
 from dynafs.wire.handshake import CallerHandshake, Hello, ListenerHandshake
@@ -45,12 +46,18 @@ class Credentials:
         self.on_key_refused: Callable[[Hello, Refusal], None] = lambda *_: None
         #: called with every peer that this node accepts, even if that peer then refuses this node
         self.on_accepted: Callable[[Hello], None] = lambda _: None
+        #: called with every new connection that has passed `check`; raises RemoteProtocolError to refuse it
+        self.admit: Callable[[Hello, FramedConnection], None] = lambda *_: None
         #: None for a caller that does no work that others would have to wait for
         self.announced: AnnouncedLimits | None = None
         #: handshakes whose limits were taken; a later check of an old connection must not bring them back
         self._learned: WeakSet[Handshake] = WeakSet()
         #: {callee: index of the secret to try next}, 0 for others
         self._next: dict[str, int] = {}
+
+    def name_process(self, address: str) -> None:
+        """Let peers tell this process from others of the same node. A long address is cut to fit the first frame."""
+        self.me = msgspec.structs.replace(self.me, process=self._clock.random_bytes(8), address=address[:100])
 
     def calling(self, callee: str, lane: str) -> CallerHandshake:
         """Return the handshake of a connection to be opened. callee: the node expected there, empty for any."""

@@ -120,8 +120,9 @@ class ListenerConnection(FramedConnection):
         replies = handshake.on_message(message)
         if handshake.session is not None:
             self.seal(handshake.session)
-        if handshake.is_done:
+        if handshake.is_done and handshake.theirs is not None:
             listener.credentials.check(handshake)
+            listener.credentials.admit(handshake.theirs, self)
         self.send_handshake(replies)
         if handshake.is_done and handshake.theirs is not None:
             self.peer, self.wire_version = handshake.theirs.node, handshake.wire_version

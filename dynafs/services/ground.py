@@ -66,6 +66,7 @@ class Ground(NamedTuple):
     unreached: Callable[[], Mapping[str, Mapping[str, str]]] = dict
     remains: Remains | None = None
     directories: Directories | None = None
+    duplicates: Callable[[], Sequence[str]] = tuple
 
 
 class _PeerService(Protocol):

@@ -72,7 +72,8 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
     listener as this side sees them, when both are loopback addresses, else empty. key: by which this side signs the
     handshake, empty if it has no identity. ring_version: of a caller, 0 if it does not say.
     later_version, real_version: see ANNOUNCED_VERSION_MAX; 0 except while encoded. limits: of this node and a few
-    others (see `peers.announced_limits`), empty if it does not say.
+    others (see `peers.announced_limits`), empty if it does not say. process: random at each start of a node; empty from
+    commands and earlier releases. address: the node's own, only for messages (see `peers.duplicates`).
     """
 
     wire_version: int
@@ -87,6 +88,8 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
     later_version: int = 0
     limits: tuple[NodeLimits, ...] = ()
     real_version: int = 0
+    process: bytes = b""
+    address: str = ""
 
 
 class SessionCiphers(NamedTuple):

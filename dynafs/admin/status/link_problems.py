@@ -7,6 +7,7 @@ from dynafs.admin.survey.node_health import Survey
 from dynafs.api.operating.status import Problem
 
 NAMED_ADDRESSES_MAX = 3
+STOP_DUPLICATE = "stop the refused process; or, to keep it, stop the other, and restart the refused one"
 
 
 def dialled(survey: Survey, nodes: Collection[str]) -> str:
