@@ -8,6 +8,7 @@ from dynafs.errors import PolicyRefused
 
 #: As a request's r or w: every owner, whatever the number of copies.
 ALL_OWNERS = 1000
+_AVAILABLE = "; a bucket made with `dynafs mb --available` allows less, but its reads can be stale"
 
 
 def majority_of(n: int) -> int:
@@ -131,7 +132,7 @@ class QuorumPolicy:
             raise PolicyRefused(
                 "r,w",
                 f"r={self.r} and w={self.w} do not overlap on {self.n} replicas, so a read could miss a confirmed "
-                f"write; r + w must be above {self.n}",
+                f"write; r + w must be above {self.n}{_AVAILABLE}",
                 n=self.n,
                 r=self.r,
                 w=self.w,
@@ -172,8 +173,8 @@ class QuorumPolicy:
         for name, value, chosen, least in (("r", r, self.r, now.r), ("w", w, self.w, now.w)):
             # Numbers that were valid before n was raised stay valid, as lower bounds.
             if value is not None and not min(chosen, least) <= value <= now.n:
-                is_low_read = name == "r" and 0 < value < least
-                fewer = "; a read with consistency=available may ask fewer, but can be stale" if is_low_read else ""
+                hints = {"r": "; a read with consistency=available may ask fewer, but can be stale", "w": _AVAILABLE}
+                fewer = hints[name] if 0 < value < least else ""
                 raise PolicyRefused(
                     name,
                     f"use {least} (the bucket's {name}) to {now.n} (the number of replicas), not {value}{fewer}",

@@ -257,13 +257,12 @@ class OperationServices(PlacementServices):
         too_old = self.cluster.lacking(features.SELF_HEALING, unknown="new")
         standards = Standards(self.own_quorum, skew_ms, self.absences.is_on, self.cluster.unmet, too_old)
         filling = [node for node, one in survey.healths.items() if one.watermark]
-        deleted = [one.deleted for one in survey.healths.values()]
         return verdict_of(
             survey._replace(cures=await self.space.cures(filling, survey.silent)),
             standards,
             seen_by=self.cluster.me,
             more=more,
-            space=await self.space.hidden(deleted, survey.silent) if with_space else (),
+            space=await self.space.hidden(survey.deleted, survey.silent) if with_space else (),
             waiting=self.newcomers.joinable,
             refusal=refusal_problem(refusal) if refusal else None,
         )

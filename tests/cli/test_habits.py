@@ -236,7 +236,7 @@ async def test_mb_answers_in_plain_words(run) -> None:
         "the bucket new is ready",
         "  strongly consistent: a read returns the latest write",
         "  a write is confirmed by 1 node and a read needs 1",
-        "  with 1 replica, reads survive no failed node, and writes none",
+        "  failed nodes tolerated with 1 replica: 0 for reads, 0 for writes",
         "  objects are stored in chunks of 4.0 MiB",
     ]
 

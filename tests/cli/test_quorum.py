@@ -4,6 +4,7 @@ import pytest
 
 from tests.cli.in_process import dynafs
 from tests.support.local_cluster import shares_cluster
+from tests.support.lost_nodes import request
 from tests.support.quorum_buckets import lose, make_filled, refusals, said
 
 
@@ -11,18 +12,36 @@ from tests.support.quorum_buckets import lose, make_filled, refusals, said
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
-        ("", "reads survive 1 failed node, and writes 1"),
-        ("--w 3", "reads survive 1 failed node, and writes none"),
-        ("--r 1 --w 3", "a read needs 2 with 3 replicas, reads survive 1 failed node, and writes none"),
-        ("--r 3", "reads survive no failed node, and writes none"),
+        ("", "1 for reads, 1 for writes"),
+        ("--w 3", "1 for reads, 0 for writes"),
+        ("--r 1 --w 3", "a read needs 2 failed nodes tolerated with 3 replicas: 1 for reads, 0 for writes"),
+        ("--r 3", "0 for reads, 0 for writes"),
         ("--r 3 --w 1", "lost with a single node while this bucket exists, no dead node is rebuilt automatically"),
-        ("--available --r 1 --w 3", "reads survive 2 failed nodes, and writes none each node beyond"),
-        ("--available --w 1", "and writes 1 each node beyond"),
+        ("--available --r 1 --w 3", "2 for reads, 0 for writes each node beyond"),
+        ("--available --w 1", "1 for writes each node beyond"),
     ],
 )
 async def test_mb_and_quorum_say_what_survives(cluster, own_bucket, options, expected):
     assert expected in await said(cluster, f"mb {own_bucket} {options}")
     assert expected in await said(cluster, f"quorum {own_bucket}")
+
+
+@shares_cluster
+async def test_quorums_that_are_too_small_name_the_bucket_that_allows_them(cluster, own_bucket):
+    assert "`dynafs mb --available`" in await said(cluster, f"mb {own_bucket} --r 1 --w 1", None)
+    await said(cluster, f"mb {own_bucket}")
+    for w, is_named in ((1, True), (4, False)):
+        _, body = await request(cluster, "n1", f"/v1/files/{own_bucket}/a?w={w}", "PUT", data=b"a")
+        assert (b"`dynafs mb --available`" in body) == is_named
+
+
+async def test_a_single_replica_is_lost_with_its_disk(make_cluster):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    await request(cluster, "n1", "/v1/files/demo/a", "PUT", data=b"a")
+    for command in ("explain demo/a", "census"):
+        assert "object is lost if its disk fails" in await said(cluster, command)
+    assert "losing one disk would lose data." in await said(cluster, "status")
 
 
 @shares_cluster

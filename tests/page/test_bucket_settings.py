@@ -21,7 +21,7 @@ SUMMARIES = {
     "Object ACLs": "Follow private only", "Versioning": "locked in governance mode for 30 days",
     "Lifecycle": "logs: Deletes objects that begin with “logs/” 7 days after their last write. Aborts uploads after 1",
     "CORS": "GET from https://3.testand 3 more", "Events": "No rules", "Quota": "At most 1.0 GiB", "Tags": "team=web",
-    "Consistency": "Strong consistencyRead quorum R = 2, write quorum W = 2With 3 replicas, reads survive 1 failed",
+    "Consistency": "Strong consistencyRead quorum R = 2, write quorum W = 2Failed nodes tolerated with 3 replicas: 1",
     "Website": "Off", "Encryption": "Off",
 }  # fmt: skip
 

@@ -15,7 +15,7 @@ from tests.support.processes import ProcessCluster
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
 #: The nodes of a test share one disk.
-CALM = "All data is in place, but losing one disk would lose data."
+CALM = "All data is in place, but losing one disk would lose data, because nodes share it."
 OpenPage = Callable[..., Awaitable[Any]]
 
 

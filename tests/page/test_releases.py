@@ -34,3 +34,12 @@ async def test_nodes_on_one_disk_get_no_green_tick_and_no_object_survives_it(ope
     await expect(page.locator(".copies")).to_contain_text(
         "may not survive the loss of one disk, because nodes share it"
     )
+
+
+async def test_a_single_replica_is_lost_with_its_disk(open_page):
+    script = """async () => {
+        const format = await import(document.querySelector("script[type=module]").src.replace("main.js", "format.js"));
+        return [1, 3].map((replicas) => format.survivalInWords({ disks: 0, zones: 0 }, null, replicas));
+    }"""
+    page = await open_page()
+    assert await page.evaluate(script) == ["is lost if its disk fails", "may not survive the loss of another disk"]

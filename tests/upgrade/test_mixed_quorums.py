@@ -23,7 +23,7 @@ async def test_reads_stay_correct_and_a_change_waits_for_the_last_upgrade(tmp_pa
         assert "upgrade" in await said(nodes, "quorum offsite --w 2", 1)
         for old in ("n1", "n2"):
             assert f"upgrade {old}" in await said(nodes, "quorum offsite --w 2", 2, "n3")
-            assert "reads survive no failed node" in await said(nodes, "quorum offsite", node="n3")
+            assert "0 for reads" in await said(nodes, "quorum offsite", node="n3")
             for writer, reader in ((old, "n3"), ("n3", old)):
                 latest = dict.fromkeys(OBJECTS, f"{writer} to {reader}".encode())
                 for bucket in buckets:

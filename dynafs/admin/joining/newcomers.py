@@ -3,7 +3,7 @@
 from dynafs.jobs.job import JobRegistry
 from dynafs.membership import Gossip
 from dynafs.membership.cluster import Cluster
-from dynafs.membership.gossip import GossipMember
+from dynafs.membership.gossip import GossipMember, NodeInfo
 
 #: Connected nodes remembered.
 SEEN_MAX = 1000
@@ -51,9 +51,9 @@ class Newcomers:
         return [node for node in self.waiting if self.kin(node)]
 
     @property
-    def joinable(self) -> set[str]:
-        """The names to stage, of machines or single nodes. Only gossip counts, so that all nodes give the same."""
-        return {kin.info.machine or node for node in self.waiting if (kin := self.kin(node)) and not kin.is_avoided}
+    def joinable(self) -> dict[str, NodeInfo]:
+        """The nodes to stage, with what they announce. Only gossip counts, so that all nodes give the same."""
+        return {node: kin.info for node in self.waiting if (kin := self.kin(node)) and not kin.is_avoided}
 
     @property
     def waiting_machines(self) -> dict[str, list[str]]:

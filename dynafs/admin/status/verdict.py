@@ -29,8 +29,9 @@ from dynafs.api.operating.status import ClusterStatus, Disk, LatestCensus, Probl
 from dynafs.causality.stamp import Stamp, hybrid_time
 from dynafs.jobs.expiring import EXPIRING_JOBS, run_command
 from dynafs.jobs.job import work_of
+from dynafs.membership.gossip import NodeInfo
 from dynafs.quorum import QuorumPolicy
-from dynafs.ring.ring import disk_count
+from dynafs.ring.ring import Member, disk_count
 
 RANKS = {"unavailable": 0, "degraded": 1, "warning": 2}
 SUMMARIES = {
@@ -67,12 +68,12 @@ def verdict_of(
     seen_by: str,
     more: Sequence[Problem] = (),
     refusal: Problem | None = None,
-    waiting: Collection[str] = (),
+    waiting: Mapping[str, NodeInfo],
     space: Sequence[str] = (),
 ) -> ClusterStatus:
     """Return the status. more: problems of what the cluster stores. refusal: why the node that asks is shut out.
 
-    waiting: the nodes and machines that run outside the ring.
+    waiting: the nodes that run outside the ring.
     """
     view, reports, census = survey.view, survey.reports, newest_census(survey.healths)
     setbacks = setback_problems(survey)
@@ -84,7 +85,7 @@ def verdict_of(
     return ClusterStatus(
         seen_by,
         verdict,
-        SUMMARIES.get(verdict) or _calm_summary(survives, has_warnings=bool(problems)),
+        SUMMARIES.get(verdict) or _calm_summary(survey, survives, has_warnings=bool(problems)),
         problems,
         step,
         view.reading_ring.n,
@@ -100,7 +101,9 @@ def verdict_of(
     )
 
 
-def _next_step(problems: Sequence[Problem], survey: Survey, standards: Standards, waiting: Collection[str]) -> str:
+def _next_step(
+    problems: Sequence[Problem], survey: Survey, standards: Standards, waiting: Mapping[str, NodeInfo]
+) -> str:
     if not problems:
         return ("" if survey.view.is_stable else stall_step(survey)) or _advice(survey, standards, waiting)
     is_serving = has_quorum(survey, standards.quorum)
@@ -113,9 +116,11 @@ def _next_step(problems: Sequence[Problem], survey: Survey, standards: Standards
     return next_step(survey, problems, blockers)
 
 
-def _calm_summary(survives: Tolerance | None, *, has_warnings: bool) -> str:
+def _calm_summary(survey: Survey, survives: Tolerance | None, *, has_warnings: bool) -> str:
     is_safe = survives is not None and survives.disks > 0
     state = "All data is safe" if is_safe else "All data is in place, but losing one disk would lose data"
+    if not is_safe and survey.view.reading_ring.n > 1 and any(len(one) > 1 for one in by_file_system(survey.reports)):
+        state += ", because nodes share it"
     return f"{state}. Something needs attention." if has_warnings else f"{state}."
 
 
@@ -263,22 +268,35 @@ def _survives(survey: Survey, census: Census | None) -> Tolerance | None:
     return None if min(counts) < 0 else Tolerance(*counts)
 
 
-def _advice(survey: Survey, standards: Standards, waiting: Collection[str]) -> str:
+def _advice(survey: Survey, standards: Standards, waiting: Mapping[str, NodeInfo]) -> str:
     """Return what is worth doing in a healthy cluster."""
+    if waiting and survey.view.is_stable and (steps := _growth_steps(survey, waiting)):
+        return f"to store data on what has started outside the ring, run {steps}, then `dynafs ring commit`"
     if survey.view.state.staged:
         return REVIEW_STAGED if survey.view.is_stable else f"{WAIT_FOR_RING}; afterwards {REVIEW_STAGED}"
-    if waiting and survey.view.is_stable:
-        joins = ", ".join(f"`dynafs ring stage join {name}`" for name in sorted(waiting))
-        return f"to store data on what has started outside the ring, run {joins}, then `dynafs ring commit`"
     # The advice below holds for as long as it is not followed, and would hide this.
     if advice := aside_advice(survey) or loop_advice(survey, _disks(survey)):
         return advice
     if survey.view.ring.n == 1 and survey.view.is_stable:
-        return f"to survive the loss of a disk, add disks or machines and run {RAISE_COPIES.format(n=3)}"
+        first = "add disks or machines" if disk_count(survey.view.ring.members) < 3 else "give each node its own disk"
+        return f"to survive the loss of a disk, {first} and run {RAISE_COPIES.format(n=3)}"
     if not standards.is_healing and standards.quorum.needed_at(survey.view.n) < survey.view.n:
         first = f"upgrade {', '.join(standards.too_old)}, then " if standards.too_old else ""
         return f"to let the cluster go on without a dead disk, and rebuild its data by itself, {first}{TURN_ON}"
     return weight_advice(survey)
+
+
+def _growth_steps(survey: Survey, waiting: Mapping[str, NodeInfo]) -> str:
+    """Return the commands that stage the waiting nodes and the replicas that they allow; empty beside other plans."""
+    ring, staged = survey.view.ring, survey.view.state.staged
+    if any(one.kind != "join" for one in staged):
+        return ""
+    names = {waiting[node].machine or node for node in waiting.keys() - {one.node for one in staged}}
+    steps = [f"`dynafs ring stage join {name}`" for name in sorted(names)]
+    joining = [Member(node, one.zone, machine=one.machine, disk=one.disk) for node, one in waiting.items()]
+    if (n := min(disk_count([*ring.members, *joining]), 3)) > ring.n:
+        steps.append(f"`dynafs ring stage copies {n}`")
+    return ", ".join(steps)
 
 
 def _disks(survey: Survey) -> list[Disk]:

@@ -6,7 +6,7 @@ which node a shared port or a load balancer picks.
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 import msgspec
@@ -124,6 +124,13 @@ class Survey(NamedTuple):
     def silent(self) -> dict[str, str]:
         """{member that does not answer: error code}"""
         return {node: one.problem for node, one in self.reports.items() if one.problem}
+
+    @property
+    def deleted(self) -> Iterator[Waiting]:
+        """The deleted data of each node, without moved data: the moved chunks of a multipart upload look deleted."""
+        for node, one in self.healths.items():
+            moved_bytes = self.reports[node].status.old_copies.held_bytes
+            yield msgspec.structs.replace(one.deleted, size_bytes=max(one.deleted.size_bytes - moved_bytes, 0))
 
     @property
     def releases(self) -> dict[str, str]:

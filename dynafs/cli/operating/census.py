@@ -131,8 +131,10 @@ def missing_in(report: Census) -> str:
     return f"replicas of {' and '.join(parts[:2]) or 'nothing'} are missing: {', '.join(named)}"
 
 
-def survival_in_words(survives: Survival, hardware: Tolerance | None = None) -> str:
-    """Return the rest of a sentence that begins with a file. hardware: as in `Census`."""
+def survival_in_words(survives: Survival, hardware: Tolerance | None = None, n: int = 0) -> str:
+    """Return the rest of a sentence that begins with a file. hardware, n: as in `Census`."""
+    if n == 1 and not survives.disks:
+        return "is lost if its disk fails"
     disks, zones, remark = survives.disks, survives.zones, ", assuming separate hardware"
     if hardware is not None:
         if disks > 0 and not hardware.disks:
@@ -173,6 +175,6 @@ def _print_report(report: Census) -> None:
         where = ", ".join(f"{count} on {node}" for node, count in sorted(report.missing_references.items()))
         out.say(f"bookkeeping that repairs itself: references to chunks ({where}); no replica is missing for that")
     if report.survives is not None:
-        out.say(f"the least protected object {survival_in_words(report.survives, report.hardware)}")
+        out.say(f"the least protected object {survival_in_words(report.survives, report.hardware, n)}")
     if report.is_whole:
         out.say("all data has all its replicas")

@@ -82,7 +82,8 @@ def _print_page(found: Explanation) -> None:
         piece = bad.chunk if bad.slot is None else f"fragment {bad.slot} of {bad.chunk}"
         out.print(marked("red", f"  {bad.state}"), f"on {bad.node}: {piece}", soft_wrap=True)
     if found.survives is not None:
-        out.say(f"the object {survival_in_words(found.survives, found.hardware)}")
+        n = sum(copy.role == "owner" for copy in found.nodes)
+        out.say(f"the object {survival_in_words(found.survives, found.hardware, n)}")
     out.say("next:")
     for step in found.next_steps:
         out.say(f"  {step}")

@@ -55,8 +55,8 @@ def consistency_lines(found: Bucket) -> Iterator[str]:
 
 
 def _failure_lines(policy: BucketPolicy, tolerance: QuorumTolerance) -> Iterator[str]:
-    reads = counted(tolerance.reads, "failed node") if tolerance.reads else "no failed node"
-    yield f"with {counted(tolerance.n, 'replica')}, reads survive {reads}, and writes {tolerance.writes or 'none'}"
+    replicas = counted(tolerance.n, "replica")
+    yield f"failed nodes tolerated with {replicas}: {tolerance.reads} for reads, {tolerance.writes} for writes"
     if policy.is_available:
         yield "each node beyond the replicas can stand in for one more, except in listings"
     if tolerance.w_min == 1 < tolerance.n:

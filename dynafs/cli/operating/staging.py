@@ -281,6 +281,8 @@ def _print_risks(found: RingPlan) -> None:
         for shortage in found.shortages:
             out.warn(shortage)
         return
+    if found.n == 2:
+        out.warn("with 2 replicas, strongly consistent reads and writes need both; with 3, one node may be down")
     if found.coding:
         print_planned_code(found.coding)
     losses = list(_loss_warnings(found))

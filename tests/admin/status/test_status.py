@@ -37,7 +37,9 @@ async def catch_up(cluster):
 async def test_the_verdict_follows_the_nodes_that_are_lost(cluster):
     await request(cluster, "n1", "/v1/files/demo/f?w=3", "PUT", data=b"contents")
     text = await run(cluster, "status")
-    assert text.startswith("healthy: All data is in place, but losing one disk would lose data.")
+    assert text.startswith(
+        "healthy: All data is in place, but losing one disk would lose data, because nodes share it."
+    )
     assert "Replicas: 3 of each object" in text
     assert text.endswith("Next: nothing to do")
 

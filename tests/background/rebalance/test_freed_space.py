@@ -6,9 +6,10 @@ import random
 
 import pytest
 
+from dynafs.api.uploads import NewUpload
 from dynafs.background.compaction.checkpointing import Checkpointer
 from dynafs.client import DynafsClient
-from tests.support.lost_nodes import run, wait_for
+from tests.support.lost_nodes import request, run, wait_for
 from tests.support.waiting import until
 
 MIB = 1 << 20
@@ -61,6 +62,27 @@ async def test_status_shows_what_waits_after_a_change_of_weights(make_cluster, j
     await cluster.stop("n1")
     await cluster.start("n1")
     await expect_freed(cluster)
+
+
+async def test_moved_parts_of_an_upload_are_not_also_shown_as_deleted(make_cluster) -> None:
+    """Handoff leaves them with the released references of their parts, like the chunks of a deleted object."""
+    cluster = make_cluster(count=2, n=1, r=1, w=1)
+    await cluster.start()
+    async with DynafsClient(cluster.url()) as client:
+        await client.make_bucket("files")
+        for name, body in FILES.items():
+            upload = await client.begin_upload(NewUpload(bucket="files", path=name))
+            await request(cluster, "n1", f"/v1/uploads/{upload.id}/parts/1", "PUT", data=body)
+            await client.complete_upload(upload.id)
+    services = cluster.nodes["n1"].services
+    services.jobs["handoff"].pause()
+    await change(cluster, "weight n2 3")
+    await wait_for(cluster, "status", "MiB of moved data")
+    await until(lambda: services.collector.job.status.state == "idle")
+    services.collector.job.pause()
+    await run(cluster, "jobs --node n1 --start handoff")
+    await until(lambda: cluster.nodes["n1"].store.deleted_bytes() > MIB)
+    assert "deleted data" not in (await wait_for(cluster, "status", "MiB of moved data")).string
 
 
 async def test_checkpoint_does_not_keep_small_objects_that_have_moved(make_cluster, monkeypatch) -> None:

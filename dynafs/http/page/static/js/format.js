@@ -54,9 +54,11 @@ export function duration(s) {
 /**
  * @param {{disks: number, zones: number}} survives
  * @param {{disks: number, machines: number} | null} [hardware] the most that the nodes' real disks and machines allow
+ * @param {number} [replicas] how many the cluster keeps
  * @returns {string} the rest of a sentence that begins with a file
  */
-export function survivalInWords(survives, hardware) {
+export function survivalInWords(survives, hardware, replicas) {
+  if (replicas === 1 && survives.disks === 0) return "is lost if its disk fails";
   if (survives.disks > 0 && hardware?.disks === 0) return "may not survive the loss of one disk, because nodes share it";
   const disks = Math.min(survives.disks, hardware?.disks ?? Infinity);
   const zones = Math.min(survives.zones, hardware?.machines ?? Infinity);

@@ -168,11 +168,11 @@ function censusSection(census) {
 }
 
 /** @param {any} census */
-function protection({ forms, survives, hardware, lacking }) {
+function protection({ forms, survives, hardware, lacking, n }) {
   if (!survives) return null;
   const hasFragments = forms.coded || lacking.some((/** @type {{fragments: number | null}} */ one) => one.fragments !== null);
   const chunks = hasFragments ? `Chunks: ${Object.entries(forms).map(([form, number]) => counted(number, form, form)).join(", ")}. ` : "";
-  return h("p", { class: "soft" }, `${chunks}The least protected object ${survivalInWords(survives, hardware)}.`);
+  return h("p", { class: "soft" }, `${chunks}The least protected object ${survivalInWords(survives, hardware, n)}.`);
 }
 
 /** @param {Record<string, number>} counts {copies: how many things have so many} */

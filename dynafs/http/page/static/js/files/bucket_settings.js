@@ -141,8 +141,7 @@ function statementsInWords(policy) {
 function consistencyInLines({ policy, tolerance }) {
   const lines = [policyInWords(policy), `Read quorum R = ${policy.r}, write quorum W = ${policy.w}`];
   if (!tolerance) return lines;
-  const reads = tolerance.reads ? counted(tolerance.reads, "failed node") : "no failed node";
-  lines.push(`With ${counted(tolerance.n, "replica")}, reads survive ${reads}, and writes ${tolerance.writes || "none"}`);
+  lines.push(`Failed nodes tolerated with ${counted(tolerance.n, "replica")}: ${tolerance.reads} for reads, ${tolerance.writes} for writes`);
   if (policy.consistency === "available") lines.push("Each node beyond the replicas can stand in for one more, except in listings");
   if (tolerance.w_min === 1 && tolerance.n > 1) lines.push("What was written with W = 1 can be lost with a single node");
   return lines;
