@@ -17,6 +17,7 @@ TYPED_TOOLS = (
     "tools/bench/collection.py",
     "tools/bench/cores.py",
     "tools/bench/disks",
+    "tools/bench/failures",
     "tools/bench/first_object.py",
     "tools/bench/freeing.py",
     "tools/bench/job_runs.py",

@@ -1,4 +1,4 @@
-"""Garage nodes to compare with, usually three. Each stores a copy, compressed with zstd."""
+"""Garage nodes to compare with, usually three. They store up to three copies, compressed with zstd."""
 
 import secrets
 import shutil
@@ -13,6 +13,7 @@ from tools.bench.s3_requests import REGION, Signer
 
 #: Garage accepts only keys of this form.
 SIGNER = Signer("GK" + "be" * 12, "be" * 32)
+VARIABLES = {"RUST_LOG": "warn"}
 #: Repair at full speed. By default one worker repairs, and rests for two thirds of the time.
 FAST_REPAIR = {"resync-tranquility": "0", "resync-worker-count": "8"}
 
@@ -33,14 +34,24 @@ class Garage:
         self._work, self._is_synced, self._program = work.absolute(), is_synced, server_program()
         self._port = free_port(2 * nodes)
         self._running: dict[int, subprocess.Popen[bytes]] = {}
-        self.urls = [f"http://127.0.0.1:{self._port + node}" for node in self._nodes]
+        self.ports = [self._port + node for node in self._nodes]
+        self.urls = [f"http://127.0.0.1:{port}" for port in self.ports]
 
     def start(self) -> None:
+        self.write_settings()
+        for node in self._nodes:
+            self._launch(node)
+        self.form()
+
+    def write_settings(self) -> None:
         self._work.mkdir(parents=True, exist_ok=True)
         secret = secrets.token_hex(32)
         for node in self._nodes:
             self._config(node).write_text(self._settings(node, secret))
-        for node, address in enumerate(self.restart()):
+
+    def form(self) -> None:
+        """Make a cluster of the running nodes, and create the key."""
+        for node, address in enumerate(self._connect()):
             self._order(0, "layout", "assign", "--zone", f"z{node}", "--capacity", "100G", address.partition("@")[0])
         self._order(0, "layout", "apply", "--version", "1")
         self._order(0, "key", "import", "--yes", SIGNER.key_id, SIGNER.secret)
@@ -50,6 +61,9 @@ class Garage:
         """Start the stopped nodes and connect them; return their addresses."""
         for node in self._nodes:
             self._launch(node)
+        return self._connect()
+
+    def _connect(self) -> list[str]:
         addresses = [self._order(node, "node", "id", "--quiet") for node in self._nodes]
         for node, other in combinations(self._nodes, 2):
             self._order(node, "node", "connect", addresses[other])
@@ -63,22 +77,23 @@ class Garage:
         is_synced = str(self._is_synced).lower()
         return (
             f'metadata_dir = "{self.home(node)}/metadata"\ndata_dir = "{self.contents(node)}"\n'
-            f"replication_factor = {len(self._nodes)}\nmetadata_fsync = {is_synced}\ndata_fsync = {is_synced}\n"
+            f"replication_factor = {min(len(self._nodes), 3)}\n"
+            f"metadata_fsync = {is_synced}\ndata_fsync = {is_synced}\n"
             f'rpc_bind_addr = "{rpc}"\nrpc_public_addr = "{rpc}"\nrpc_secret = "{secret}"\n'
             f'[s3_api]\ns3_region = "{REGION}"\napi_bind_addr = "127.0.0.1:{self._port + node}"\n'
         )
 
-    def _command(self, node: int, *words: str) -> list[str]:
+    def command(self, node: int, *words: str) -> list[str]:
         return [*self._places[node].enter, self._program, "--config", str(self._config(node)), *words]
 
     def _launch(self, node: int) -> None:
-        command = self._command(node, "server")
+        command = self.command(node, "server")
         with (self._work / f"{node}.log").open("ab") as log:
-            self._running[node] = subprocess.Popen(command, env={"RUST_LOG": "warn"}, stdout=log, stderr=log)
+            self._running[node] = subprocess.Popen(command, env=VARIABLES, stdout=log, stderr=log)
 
     def _order(self, node: int, *words: str) -> str:
         """Run a command at a node, again until the node is ready for it; return its output."""
-        return wait_for_command(*self._command(node, *words))
+        return wait_for_command(*self.command(node, *words))
 
     def home(self, node: int) -> Path:
         """Return the folder with all that a node stores."""

@@ -27,7 +27,7 @@ def isolate() -> None:
     enter_namespaces()
 
 
-def enter_namespaces() -> None:
+def enter_namespaces(pass_fds: Sequence[int] = ()) -> None:
     """Restart this script in namespaces that have only a loopback device.
 
     Call it before starting anything. Needs ip, unshare and permission to create user namespaces.
@@ -37,7 +37,7 @@ def enter_namespaces() -> None:
         command = [*ISOLATED, "sh", "-c", setup, "-", sys.executable, *sys.orig_argv[1:]]
         # Ctrl-C also reaches the script, which needs time to remove its data.
         signal.signal(signal.SIGINT, lambda *_: None)
-        sys.exit(subprocess.call(command, env={**os.environ, _IS_ISOLATED: "1"}))
+        sys.exit(subprocess.call(command, env={**os.environ, _IS_ISOLATED: "1"}, pass_fds=pass_fds))
 
 
 def server_program() -> str:

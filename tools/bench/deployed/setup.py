@@ -1,16 +1,15 @@
-"""The options and the set-up that `bench deployed` and `bench shared` have in common."""
+"""The options and the set-up that `bench deployed`, `bench shared` and `bench failures` have in common."""
 
 import argparse
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from tools.bench.deployed.programs import search_path
-from tools.bench.deployed.results import PEERS
 from tools.bench.deployed.store import Site, Store
-from tools.bench.deployed.systems import Dynafs, MinIO, SeaweedFS
+from tools.bench.deployed.systems import Dynafs, Garage, MinIO, SeaweedFS
 from tools.bench.machine import SLOW_PYTHON, is_optimised_build
 from tools.bench.minio_cluster import enter_namespaces
 from tools.checkout import ROOT, checked_out, git
@@ -18,6 +17,7 @@ from tools.clients.installation import Missing
 
 #: {nodes: stores}
 STORES = {1: ["dynafs", "minio", "seaweedfs"], 3: ["dynafs", "dynafs-4+2", "minio"]}
+PEERS: dict[str, Callable[[str, Site, int], Store]] = {"minio": MinIO, "seaweedfs": SeaweedFS, "garage": Garage}
 
 
 @contextmanager
@@ -27,15 +27,22 @@ def prepared(chosen: argparse.Namespace, proxy_host: str = "127.0.0.1") -> Itera
         path = search_path(chosen.programs.resolve())
     except Missing as error:
         sys.exit(str(error))
+    # The clients' files are in memory, so that the stores have the disk to themselves.
+    with isolated_stores(chosen, path, proxy_host) as stores, TemporaryDirectory(dir="/dev/shm") as files:
+        yield stores, Path(files)
+
+
+@contextmanager
+def isolated_stores(chosen: argparse.Namespace, path: str, proxy_host: str = "127.0.0.1") -> Iterator[list[Store]]:
+    """Enter the namespaces, and yield the stores, not yet started. path: the search path of programs."""
     enter_namespaces()
     if not is_optimised_build():
         print(SLOW_PYTHON, file=sys.stderr)
     chosen.data.mkdir(parents=True, exist_ok=True)
-    # The clients' files are in memory, so that the stores have the disk to themselves.
-    with TemporaryDirectory(dir=chosen.data) as work, TemporaryDirectory(dir="/dev/shm") as files:
+    with TemporaryDirectory(dir=chosen.data) as work:
         site = Site(Path(work).resolve(), path, chosen.nodes, proxy_host)
         site.prepare()
-        yield _stores(site, chosen.stores, chosen.against), Path(files)
+        yield _stores(site, chosen.stores, chosen.against)
 
 
 def _stores(site: Site, names: list[str], revisions: list[str]) -> list[Store]:
@@ -44,7 +51,7 @@ def _stores(site: Site, names: list[str], revisions: list[str]) -> list[Store]:
     stores: list[Store] = []
     for name in dict.fromkeys(names):
         if name in PEERS:
-            stores.append((MinIO if name == "minio" else SeaweedFS)(name, site, len(stores)))
+            stores.append(PEERS[name](name, site, len(stores)))
             continue
         for label, source in sources.items():
             stores.append(Dynafs(name.replace("dynafs", label), site, len(stores), source, is_coded=name != "dynafs"))
@@ -56,17 +63,24 @@ def items(text: str) -> list[str]:
     return text.split(",")
 
 
-def common_parser(name: str, description: str) -> argparse.ArgumentParser:
-    """Return a parser to which a benchmark adds --stores and its own options."""
+def base_parser(name: str, description: str) -> argparse.ArgumentParser:
+    """Return a parser to which a benchmark adds --nodes, --rounds, --stores and its own options."""
     parser = argparse.ArgumentParser(
         f"tools/dev bench {name}", description=description, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     add = parser.add_argument
-    add("--nodes", type=int, choices=STORES, default=1, help="of each store")
     add("--against", type=items, default=[], metavar="REV,...", help="also measure these commits")
-    add("--rounds", type=int, default=3, help="the table has their medians; default: 3")
     add("--json", type=Path, metavar="FILE", help="write the figures of every turn here")
     add("--data", type=Path, default=ROOT / ".dynafs", help="folder for data; default: a temporary one in the checkout")
+    return parser
+
+
+def common_parser(name: str, description: str) -> argparse.ArgumentParser:
+    """Return a parser to which a benchmark with real clients adds --stores and its own options."""
+    parser = base_parser(name, description)
+    add = parser.add_argument
+    add("--nodes", type=int, choices=STORES, default=1, help="of each store")
+    add("--rounds", type=int, default=3, help="the table has their medians; default: 3")
     add("--programs", type=Path, default=Path(sys.prefix, "deployed"), help="folder to install clients and servers in")
     return parser
 
@@ -78,7 +92,7 @@ def check_common(parser: argparse.ArgumentParser, chosen: argparse.Namespace, st
     for revision in chosen.against:
         if not git("rev-parse", "--verify", "--end-of-options", f"{revision}^{{commit}}"):
             parser.error(f"--against: this repository has no commit {revision}")
-        if revision in (*STORES[1], *STORES[3]):
+        if revision in (*PEERS, *STORES[3]):
             parser.error(f"--against: {revision} is also the name of a store; use the commit's hash")
     if chosen.rounds < 1:
         parser.error("--rounds: use at least 1")

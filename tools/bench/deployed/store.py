@@ -23,7 +23,7 @@ from tools.bench.s3_requests import BUCKET, REGION, Signer
 from tools.faults.setup.hosts import SUBNET
 
 #: Of the nodes. They exist only in the network namespace.
-HOSTS = [f"{SUBNET}.{number}" for number in (1, 2, 3)]
+HOSTS = [f"{SUBNET}.{number}" for number in range(1, 7)]
 REQUEST_S_MAX = STOP_S_MAX = 30
 
 
@@ -73,10 +73,21 @@ class Store(ABC):
         #: whether nginx has taken TLS over
         self.is_proxied = False
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
+        #: {name of a process: its command and variables}
+        self._commands: dict[str, tuple[Sequence[str], Mapping[str, str] | None]] = {}
+        self._ports: list[int] = []
 
     @abstractmethod
     def start_nodes(self) -> tuple[str, list[int]]:
         """Return the host of the first node, and the S3 ports of all."""
+
+    def home(self, node: int) -> Path:
+        """Return the folder with all that a node of a cluster stores."""
+        return self.folder / f"n{node}"
+
+    def host(self, node: int) -> str:  # noqa: ARG002
+        """Return the address at which a node of a cluster serves clients."""
+        return HOSTS[0]
 
     def add_key(self, signer: Signer) -> None:
         """Create another user's key, which may read and write the bucket."""
@@ -103,6 +114,7 @@ class Store(ABC):
         """Start the store, and wait until it serves the object `small`. Raises CaseFailed and OSError."""
         self.is_proxied = is_proxied
         host, ports = self.start_nodes()
+        self._ports = ports
         self.url = f"{self.scheme}://{host}:{ports[0]}"
         small = os.urandom(4 * KIB)
         retried(self._create_bucket, self.check_running)
@@ -111,6 +123,12 @@ class Store(ABC):
             self._wait_for_object(f"{self.scheme}://{host}:{port}" if is_proxied else self.url, small)
         if is_proxied:
             self._wait_for_object(self._start_nginx(ports), small)
+
+    def wait_for_node(self, node: int) -> None:
+        """Wait until a node of a cluster serves the object `small`. Raises CaseFailed and OSError."""
+        url = f"{self.scheme}://{self.host(node)}:{self._ports[node]}/{BUCKET}/small"
+        signed, _ = self.signer._replace(is_presigned=True).sign("GET", url)
+        retried(partial(self.request, "GET", signed), self.check_running)
 
     def _wait_for_object(self, url: str, small: bytes) -> None:
         self.url = url
@@ -140,9 +158,20 @@ class Store(ABC):
         return f"https://{address}"
 
     def spawn(self, name: str, words: Sequence[str], variables: Mapping[str, str] | None = None) -> None:
+        self._commands[name] = words, variables
         with (self.folder / f"{name}.log").open("ab") as log:
             environment = {**self.environment, **(variables or {})}
             self._processes[name] = subprocess.Popen(words, env=environment, cwd=self.folder, stdout=log, stderr=log)
+
+    def send_signal(self, node: int, number: int) -> None:
+        self._processes[f"n{node}"].send_signal(number)
+
+    def restart(self, node: int) -> None:
+        """Kill a node unless it has ended, and run its command again."""
+        name = f"n{node}"
+        self._processes[name].kill()
+        self._processes[name].wait()
+        self.spawn(name, *self._commands[name])
 
     def check_running(self) -> None:
         """Raise CaseFailed if a process has ended."""

@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 
 from tests.support.ports import free_port
-from tools.bench import minio_cluster
+from tools.bench import garage_cluster, minio_cluster
 from tools.bench.deployed.programs import retried, run
 from tools.bench.deployed.store import HOSTS, Site, Store
 from tools.bench.peers.single_nodes import DYNAFS_S3_PORT, SeaweedFSCommand
@@ -93,6 +93,13 @@ class Dynafs(Store):
             f"key create {signer.key_id} --id {signer.key_id} --secret-file secret --allow {BUCKET}=read,write"
         )
 
+    def create_bucket(self, name: str, options: str) -> None:
+        """Create a bucket of a kind that S3 has no request for. options: of `dynafs mb`."""
+        self._command(f"mb {name} {options}")
+
+    def host(self, node: int) -> str:
+        return HOSTS[node]
+
     def loop_pids(self) -> list[int]:
         return self.pids()
 
@@ -110,11 +117,15 @@ def _total(metrics: str, name: str) -> float:
 
 
 class MinIO(Store):
-    """One drive without parity, or three nodes with two data shards and one parity shard."""
+    """One drive without parity, or a drive per node with the default parity: 2+1 shards, 2+2 or 3+3."""
+
+    def home(self, node: int) -> Path:
+        return self.folder / self.scheme / f"n{node}"
 
     def start_nodes(self) -> tuple[str, list[int]]:
-        ports, data = [free_port() for _ in range(self.site.nodes)], self.folder / self.scheme
-        drives = [f"{self.scheme}://{HOSTS[0]}:{port}{data}/{port}" for port in ports] if ports[1:] else [str(data)]
+        ports = [free_port() for _ in range(self.site.nodes)]
+        urls = [f"{self.scheme}://{HOSTS[0]}:{port}{self.home(node)}" for node, port in enumerate(ports)]
+        drives = urls if ports[1:] else [str(self.home(0))]
         tls = [] if self.is_proxied else ["--certs-dir", str(self.site.certificate.parent)]
         for node, port in enumerate(ports):
             words = ["minio", "server", *tls, "--address", f":{port}", *drives]
@@ -128,6 +139,32 @@ class MinIO(Store):
         ):
             words = ["mc", "admin", *line.split()]
             retried(partial(run, words, self.client_environment(""), self.folder), self.check_running)
+
+
+class Garage(Store):
+    """Three replicas. It has no TLS for clients, and is set to sync each write."""
+
+    def __init__(self, name: str, site: Site, number: int) -> None:
+        super().__init__(name, site, number)
+        self.signer = garage_cluster.SIGNER
+        self._cluster = garage_cluster.Garage(self.folder, is_synced=True, nodes=site.nodes)
+
+    @property
+    def scheme(self) -> str:
+        return "http"
+
+    def home(self, node: int) -> Path:
+        return self._cluster.home(node)
+
+    def host(self, node: int) -> str:
+        return "127.0.0.1"
+
+    def start_nodes(self) -> tuple[str, list[int]]:
+        self._cluster.write_settings()
+        for node in range(self.site.nodes):
+            self.spawn(f"n{node}", self._cluster.command(node, "server"), garage_cluster.VARIABLES)
+        self._cluster.form()
+        return self.host(0), self._cluster.ports
 
 
 class SeaweedFS(Store):

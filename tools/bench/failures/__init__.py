@@ -1,0 +1,1 @@
+"""What clients notice while one node fails, on the set-up of `bench deployed`."""
