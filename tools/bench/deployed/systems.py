@@ -156,7 +156,7 @@ class Garage(Store):
     def home(self, node: int) -> Path:
         return self._cluster.home(node)
 
-    def host(self, node: int) -> str:
+    def host(self, node: int) -> str:  # noqa: ARG002
         return "127.0.0.1"
 
     def start_nodes(self) -> tuple[str, list[int]]:

@@ -4,15 +4,17 @@
     tools/dev bench failures --nodes 6 --stores dynafs,dynafs-4+2 --rounds 3 --json run.json
     tools/dev bench failures --stores dynafs --faults freeze --seconds 5 --details --against HEAD~3
     tools/dev bench failures --load run.json --details          report on a saved run
+    tools/dev bench failures --faults freeze --chart freeze.svg
 
 Requests go to the first node at a fixed pace and without retries, while the last node fails and comes back. A turn
-takes 12 s longer than its fault, so a round takes five minutes for each store. Each run has its own namespaces.
+takes 4 s plus --seconds plus --after, so by default a round takes five minutes for each store. Each run has its own
+namespaces, so several can share a machine.
 
 Needs ip, openssl and unshare; the disk faults also need root, mkfs.ext4 and a loop device. MinIO and Garage are taken
 from PATH, or installed from conda-forge.
 
 Exits with 1 if a request to this checkout fails, or if a store breaks down. After Ctrl-C it prints what it has.
-dynafs/docs/reference/benchmarks.md describes the method.
+dynafs/docs/internals/benchmark-methods.md describes the method.
 """
 
 import argparse
@@ -26,6 +28,7 @@ import msgspec
 from tools.bench import garage_cluster, minio_cluster
 from tools.bench.deployed.programs import run
 from tools.bench.deployed.setup import base_parser, check_common, isolated_stores, items
+from tools.bench.failures import chart
 from tools.bench.failures.disk import enter_namespaces_with_disk
 from tools.bench.failures.faults import FAULTS
 from tools.bench.failures.kinds import KINDS
@@ -34,7 +37,7 @@ from tools.bench.failures.turns import Turns
 from tools.bench.machine import description
 
 PROGRAMS = {"minio": minio_cluster.server_program, "garage": garage_cluster.server_program}
-FAULT_S_MAX = 600
+DURATION_S_MAX = 600
 
 
 def main() -> int:
@@ -46,10 +49,19 @@ def main() -> int:
     if chosen.details:
         print(*details(results), "", sep="\n")
     print(markdown(results), flush=True)
+    if chosen.chart:
+        _draw(results, chosen.chart)
     problems = results.problems()
     for problem in problems:
         print(f"failed: {problem}", file=sys.stderr)
     return 1 if problems else 0
+
+
+def _draw(results: Results, path: Path) -> None:
+    if any(results.requests(store, chart.FAULT) for store in results.stores):
+        path.write_text(chart.chart(results), encoding="utf-8")
+    else:
+        results.failures.append(f"--chart: the run has no turn of the fault {chart.FAULT}")
 
 
 def _loaded(path: Path) -> Results:
@@ -66,8 +78,9 @@ def _measured(chosen: argparse.Namespace) -> Results:
     disk = enter_namespaces_with_disk(chosen.data) if needs_disk else None
     with isolated_stores(chosen, path) as stores:
         versions = {name: _version(program) for name, program in programs.items()}
-        results = Results({"rounds": chosen.rounds} | description() | versions, chosen.nodes, chosen.seconds)
-        turns = Turns(results, chosen.faults, chosen.kinds, chosen.rounds, disk)
+        options = {"after_s": chosen.after, "rounds": chosen.rounds}
+        results = Results(options | description() | versions, chosen.nodes, chosen.seconds)
+        turns = Turns(results, chosen.faults, chosen.kinds, chosen.rounds, chosen.after, disk)
         gc.freeze()  # a long collection here would count as a store's delay
         try:
             for store in stores:
@@ -91,6 +104,8 @@ def _arguments() -> argparse.Namespace:
     add("--kinds", type=items, default=list(KINDS), help=f"of requests; default: all of {', '.join(KINDS)}")
     add("--rounds", type=int, default=1, help="the table covers the requests of all; default: 1")
     add("--seconds", type=float, default=20.0, help="how long each fault lasts; default: 20")
+    add("--after", type=float, default=8.0, help="for how many seconds requests go on after it; default: 8")
+    add("--chart", type=Path, metavar="FILE.svg", help="draw the request times around the freeze")
     add("--details", action="store_true", help=f"list each request that failed or took over {SLOW_MS} ms")
     add("--load", type=Path, metavar="FILE", help="measure nothing, and report on what --json has written")
     chosen = parser.parse_args()
@@ -98,8 +113,13 @@ def _arguments() -> argparse.Namespace:
     for option, names, known in (("--faults", chosen.faults, FAULTS), ("--kinds", chosen.kinds, KINDS)):
         for name in set(names) - set(known):
             parser.error(f"{option}: use {', '.join(known)}, not {name!r}")
-    if not 1 <= chosen.seconds <= FAULT_S_MAX:
-        parser.error(f"--seconds: use 1 to {FAULT_S_MAX}")
+    for option, duration_s in (("--seconds", chosen.seconds), ("--after", chosen.after)):
+        if not 1 <= duration_s <= DURATION_S_MAX:
+            parser.error(f"{option}: use 1 to {DURATION_S_MAX}")
+    if chosen.chart and (chosen.chart.is_dir() or not chosen.chart.parent.is_dir()):
+        parser.error(f"--chart: {chosen.chart} is not a file in an existing folder")
+    if chosen.chart and (chosen.chart.suffix != ".svg" or chart.FAULT not in chosen.faults):
+        parser.error(f"--chart: name an .svg file, and include {chart.FAULT} in --faults")
     if chosen.against and set(chosen.stores) <= set(PROGRAMS):
         parser.error("--against: add dynafs or dynafs-4+2 to --stores")
     return chosen

@@ -15,10 +15,9 @@ from tools.bench.failures.results import Request
 from tools.bench.machine import MIB
 from tools.bench.peers.results import CaseFailed
 
-#: Requests run for this long before and after the fault. Those of the warm-up, before that, count only if they fail.
+#: Requests run for this long before the fault. Those of the warm-up, before that, count only if they fail.
 WARM_UP_S = 1
 BEFORE_S = 3
-AFTER_S = 8
 BUSY_WRITERS = 8
 #: The busy writers stop this long after the fault began.
 BUSY_S = 3
@@ -37,8 +36,8 @@ class Load:
         async with new_session(self._store.authority) as session:
             await fill(self._store, Client(session, self._store.url, self._store.signer, []), self._kinds)
 
-    async def during(self, fault: Fault, fault_s: float) -> list[Request]:
-        """Inject a fault, and return the requests from before it until after it."""
+    async def during(self, fault: Fault, fault_s: float, after_s: float) -> list[Request]:
+        """Inject a fault, and return the requests from before it until `after_s` after its end."""
         requests: list[Request] = []
         async with new_session(self._store.authority) as session, asyncio.TaskGroup() as tasks:
             began_s = time.monotonic()
@@ -47,7 +46,7 @@ class Load:
             for index, kind in enumerate(self._kinds):
                 # The kinds are staggered, so that they do not arrive in bursts.
                 first = replace(client, kind=kind, due_s=began_s + index / len(self._kinds) / KINDS[kind].per_s)
-                tasks.create_task(self._pace(first, fault_at_s + fault_s + AFTER_S))
+                tasks.create_task(self._pace(first, fault_at_s + fault_s + after_s))
             for _ in range(BUSY_WRITERS if fault.is_busy else 0):
                 tasks.create_task(self._keep_busy(replace(client, kind="busy", due_s=began_s)))
             await asyncio.sleep(fault_at_s - time.monotonic())

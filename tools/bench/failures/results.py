@@ -51,7 +51,8 @@ class Results(msgspec.Struct):
         """Return what makes the run a failure. Requests to other stores and to other commits may fail."""
         problems = list(self.failures)
         for store in ("dynafs", "dynafs-4+2"):
-            if kinds := [request.kind for request in self.requests(store) if request.error]:
+            kinds = [request.kind for request in self.requests(store) if request.error]
+            if kinds:
                 problems.append(f"{len(kinds)} of the requests to {store}: {', '.join(sorted(set(kinds)))}")
         return problems
 
@@ -71,7 +72,8 @@ def markdown(results: Results) -> str:
     stores = results.stores
     rows = [[f"slowest ms / over {SLOW_MS} ms / failed", *stores], ["---", *["---:"] * len(stores)]]
     for fault in dict.fromkeys(turn.fault for turn in results.turns):
-        rows.append([f"`{fault}`", *(cell(results.requests(store, fault)) for store in stores)])
+        cells = [cell(results.requests(store, fault)) for store in stores]
+        rows.append([f"`{fault}`", *cells])
     setting = {"nodes": results.nodes, "fault_s": results.fault_s} | results.setting
     heading = ", ".join(f"{name} {value}" for name, value in setting.items())
     return "\n".join([heading, "", *(f"| {' | '.join(row)} |" for row in rows)])

@@ -29,6 +29,7 @@ class Turns:
     faults: Sequence[str]
     kinds: Sequence[str]
     rounds: int
+    after_s: float
     disk: Disk | None
     began_s: float = field(default_factory=time.monotonic)
 
@@ -54,7 +55,7 @@ class Turns:
         self._report(f"{store.name} serves at {store.url}; its logs are in {store.folder}")
         for number, fault in product(range(1, self.rounds + 1), self.faults):
             settle(store, SETTLE_S_MAX)
-            requests = asyncio.run(load.during(FAULTS[fault], self.results.fault_s))
+            requests = asyncio.run(load.during(FAULTS[fault], self.results.fault_s, self.after_s))
             self.results.turns.append(Turn(store.name, fault, number, requests))
             self._report(f"round {number} {fault:<11}{store.name:<16}{cell(requests)}")
             store.wait_for_node(node.number)
