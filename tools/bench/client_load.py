@@ -33,7 +33,7 @@ class Load:
         self._seed, self._filler = seed, os.urandom(SIZE_BYTES)
         self._number = 0
         self.is_counting = self.is_over = False
-        self.done = self.forwarded = self.failed = 0
+        self.done = self.no_replica = self.failed = 0
 
     async def put_all(self, client: DynafsClient) -> None:
         """Store new files, one after the other, until it is over."""
@@ -53,12 +53,12 @@ class Load:
             try:
                 async with request as response:
                     await response.read()
-                    is_forwarded = OWNERS in response.headers
+                    has_no_replica = OWNERS in response.headers
             except Exception:  # noqa: BLE001  any error counts as a failed request
                 self.failed += self.is_counting
             else:
                 self.done += self.is_counting
-                self.forwarded += self.is_counting and is_forwarded
+                self.no_replica += self.is_counting and has_no_replica
 
 
 async def main(through: str, connections: int, seconds: float, seed: str, urls: list[str]) -> None:
@@ -79,7 +79,7 @@ async def main(through: str, connections: int, seconds: float, seed: str, urls: 
         began_s, load.is_counting = time.monotonic(), True
         await asyncio.sleep(seconds)
         load.is_counting, took_s = False, time.monotonic() - began_s
-        print(json.dumps({"done": load.done, "forwarded": load.forwarded, "failed": load.failed, "took_s": took_s}))
+        print(json.dumps({"done": load.done, "no_replica": load.no_replica, "failed": load.failed, "took_s": took_s}))
         sys.stdout.flush()
         load.is_over = True
         await asyncio.gather(*puts)
