@@ -23,21 +23,23 @@ from tests.support.waiting import until
 
 ALL_STEPS = ["resolve", "connect", "clock", "signature", "limit", "small", "multipart"]
 PASS = "proxy_pass http://$dynafs;"
+HOST = "proxy_set_header Host $http_host;"
+JUMP = "return 418;"
 CACHE = f"{PASS} proxy_cache all; proxy_cache_valid 200 1m;"
 #: {name: what is replaced in the manual's configuration and by what, the step that fails, its text, its cure}
 BROKEN = {
     "host": ("$http_host", "$host", "signature", "arrives as '127.0.0.1'", "Host $http_host"),
     "names": ("ignore_invalid_headers off;", "", "signature", "meta-file_name is dropped", "ignore_invalid_headers"),
-    "header": (PASS, f'{PASS} proxy_set_header Authorization "";', "signature", "authorization was dropped", "pass"),
-    "added": (PASS, f"{PASS} proxy_set_header X-Amz-Acl private;", "signature", "header was added", "add no header"),
-    "path": (PASS, "proxy_pass http://dynafs_s3/;", "signature", "the path is rewritten", "after proxy_pass"),
+    "header": (HOST, f'{HOST} proxy_set_header Authorization "";', "signature", "authorization was dropped", "pass"),
+    "added": (HOST, f"{HOST} proxy_set_header X-Amz-Acl private;", "signature", "header was added", "add no header"),
+    "path": (JUMP, "proxy_pass http://dynafs_s3/;", "signature", "the path is rewritten", "after proxy_pass"),
     "head": (PASS, CACHE, "signature", "HEAD is turned into GET", "proxy_cache off"),
     "range": (PASS, f"{CACHE} proxy_cache_convert_head off;", "signature", "range is dropped", "proxy_cache off"),
     "limit": ("client_max_body_size 0;", "", "limit", "refuses bodies of 8 MiB", "client_max_body_size 0"),
     "gzip": ("gzip off;", "", "small", "comes back compressed", "gzip off"),
     "delete": (PASS, f"{PASS} limit_except GET PUT POST {{ deny all; }}", "small", "DELETE got 403 from nginx", "log"),
     "etag": (PASS, f"{PASS} proxy_hide_header ETag;", "small", "header etag of the response", "unchanged"),
-    "post": (PASS, f"{PASS} if ($arg_partNumber = 2) {{ return 502; }}", "multipart", "PUT got 502", "error log"),
+    "post": (JUMP, f"if ($arg_partNumber = 2) {{ return 502; }} {JUMP}", "multipart", "PUT got 502", "error log"),
 }
 
 

@@ -17,7 +17,8 @@ from dynafs.http.s3.errors import S3Error
 from dynafs.http.streams import PING_S, StreamFormat
 from dynafs.services import Services
 
-PING_S_MAX = 60
+#: The manual's proxies take 20 s of silence for a frozen node.
+PING_S_MAX = 15
 _ROOT, _QUEUE = "NotificationConfiguration", "QueueConfiguration"
 _OTHER_KINDS = ("TopicConfiguration", "CloudFunctionConfiguration", "EventBridgeConfiguration")
 _ADVICE = f"use a {_QUEUE} with the Queue {target_arn('NAME')}"
