@@ -88,6 +88,8 @@ class NonOwnerWriter:
             summary = await self._read(commit.key, commit.policy)
         if summary.has_history or not self._has_room(summary.context):
             return None
+        if not await self._can_stamp(commit.policy):
+            return None
         if commit.policy.is_available:
             return await self._available.write(commit, summary.context)
         with await self._gate.enter(commit.key) as versioning:
@@ -115,6 +117,8 @@ class NonOwnerWriter:
         if not self.may_coordinate or isinstance(change, PurgeMany):
             return None
         summary = await self._read(key, policy)
+        if not await self._can_stamp(policy):
+            return None
         if self._is_contended(key, summary) or not self._has_room(summary.context):
             return None
         return await self._history.write(key, change, policy, self._gate, summary, gives_up=True)
@@ -125,6 +129,12 @@ class NonOwnerWriter:
         if not policy.is_available:
             self._stamps.note_checked(offset_ms)
         return summary
+
+    async def _can_stamp(self, policy: QuorumPolicy) -> bool:
+        """Return whether this node's clock and disk let it make a stamp without a long wait."""
+        if not (policy.is_available or self._stamps.is_checked):
+            return False
+        return await self._stamps.is_ready_within(self._cluster.limits.straggling_s)
 
     def _needs_replica(self, draft: Version) -> bool:
         """Return whether a write keeps siblings. Its context covers all earlier writes of its node, so that node must

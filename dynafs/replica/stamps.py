@@ -143,6 +143,20 @@ class StampSource:
             self._present.raise_ceiling(now_ms, above)
         return stamp
 
+    async def is_ready_within(self, timeout_s: float) -> bool:
+        """Raise the ceiling above the present if necessary, and return whether the disk has done so in time.
+
+        Like `next`, it follows the wall clock, which another node must have checked. Raises StoreError.
+        """
+        if self._present.hybrid.ceiling >> COUNTER_BITS > self._clock.wall_ms():
+            return True
+        try:
+            async with asyncio.timeout(timeout_s):
+                await self.next(above=0)
+        except TimeoutError:
+            return False
+        return True
+
     async def probe_disk(self) -> None:
         """If the next stamps need a higher ceiling, return only when the disk has stored a write. Raises StoreError.
 

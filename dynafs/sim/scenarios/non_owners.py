@@ -3,13 +3,14 @@
 import asyncio
 from dataclasses import replace
 
+from dynafs.causality.clock import CEILING_LEAD_MS
 from dynafs.causality.stamp import hybrid_time
 from dynafs.files import BucketPolicy
 from dynafs.files.version import UNSTAMPED, Version, VersionKind
 from dynafs.files.versioning import UNVERSIONED, Versioning, VersioningMode
 from dynafs.ring import file_hash
 from dynafs.ring.change import Change
-from dynafs.sim.client import SimClient, Target
+from dynafs.sim.client import PATIENCE_S, SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.failing.prompt import BOUND_S
 from dynafs.sim.scenarios.absence_stage import make_bucket
@@ -66,10 +67,38 @@ async def non_owner_cannot_coordinate(stage: Stage) -> None:
     clock = stage.world.nodes[receiver].clock
     clock.offset_ms = 120_000
     expect(await stage.put(receiver, "f", "ahead"), "the clock of a non-owner fails a write")
+    expect(await stage.client.delete(receiver, FILE), "the clock of a non-owner fails a delete")
     clock.offset_ms = 0
     stage.world.network.cut([receiver], stage.owners("f")[:2])
     stage.world.network.cut(stage.owners("f")[:2], [receiver])
     expect(await stage.put(receiver, "f", "cut"), "the links of a non-owner fail a write")
+
+
+async def _hang_idle_disk(stage: Stage, node: str) -> None:
+    """Hang the disk of a node whose next stamp needs a higher ceiling, for longer than a client waits."""
+    await asyncio.sleep(2 * CEILING_LEAD_MS / 1000)
+    stage.world.nodes[node].disk.resume_at_s = stage.world.loop.time() + 2 * PATIENCE_S
+
+
+@scenario(FOUR)
+async def non_owner_has_a_hung_disk(stage: Stage) -> None:
+    """A non-owner cannot make a stamp, because its disk hangs. Its writes succeed by forwarding."""
+    receiver = stage.gateway("f")
+    expect(await stage.put(receiver, "f", "first"), "a write is refused though nothing is wrong")
+    await _hang_idle_disk(stage, receiver)
+    expect(await stage.put(receiver, "f", "hung"), "the disk of a non-owner fails a write")
+    expect(await stage.client.delete(receiver, FILE), "the disk of a non-owner fails a delete")
+    await asyncio.sleep(2 * PATIENCE_S)
+
+
+@scenario(FOUR)
+async def non_owner_with_a_hung_disk_adds_a_version(stage: Stage) -> None:
+    """A non-owner whose disk hangs also forwards the writes of a versioned bucket."""
+    client = await _versioned(stage)
+    receiver = stage.gateway("f")
+    await _hang_idle_disk(stage, receiver)
+    expect(await client.put(receiver, "f", "hung"), "the disk of a non-owner fails a versioned write")
+    await asyncio.sleep(2 * PATIENCE_S)
 
 
 @scenario(FOUR)

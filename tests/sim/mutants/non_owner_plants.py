@@ -3,6 +3,7 @@
 from contextlib import nullcontext
 
 from dynafs.coordinator import forwarding, non_owner, quorum_write, rounds, summary
+from dynafs.coordinator.commit import Committer
 from dynafs.coordinator.commit_gate import CommitGate
 from dynafs.coordinator.history.head_goal import HeadGoal
 from dynafs.coordinator.non_owner import NonOwnerWriter
@@ -72,7 +73,20 @@ async def _skip_disk(self):
     """Answer a probe although the commit will wait for the disk."""
 
 
+async def _assume_ready(self, timeout_s):
+    """Coordinate a write however long its stamp waits for the disk."""
+    return True
+
+
+async def _read_with_clock(self, key, policy):
+    """Fail a delete whose read is refused for this node's clock, although an owner could stamp it."""
+    record, _ = await self._reader.read_to_replace(key, policy, self._stamps.wall_ms())
+    return record, None
+
+
 NON_OWNER_PLANTS = {
+    "non-owner-waits-for-its-disk": [(StampSource, "is_ready_within", _assume_ready)],
+    "delete-needs-a-right-clock": [(Committer, "read_to_replace", _read_with_clock)],
     "every-write-forwarded": [(NonOwnerWriter, "may_coordinate", property(_never))],
     "outsider-coordinates": [(NonOwnerWriter, "may_coordinate", property(_always))],
     "summary-of-one-owner": [(non_owner, "read_summary", _ask_one_owner)],
