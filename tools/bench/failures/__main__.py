@@ -92,7 +92,7 @@ def _measured(chosen: argparse.Namespace) -> Results:
 
 def _version(program: str) -> str:
     words = run([program, "--version"], os.environ, Path.cwd()).split()
-    return next((word for word in words if "." in word), "unknown")
+    return next((word for word in words if any(map(str.isdigit, word))), "unknown")
 
 
 def _arguments() -> argparse.Namespace:

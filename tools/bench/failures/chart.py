@@ -26,7 +26,7 @@ def chart(results: Results) -> str:
     failed = [(one.start_s, one.time_ms) for requests in by_store.values() for one in requests if one.error]
     plot = _empty_plot(results, len(lines))
     for name, points in lines.items():
-        plot.add(name, _logarithmic(points), show_dots=False, stroke_style={"width": 2.5})
+        plot.add(name, _logarithmic(points), show_dots=False)
     if failed:
         plot.add("failed request", _logarithmic(failed), stroke=False, dots_size=3)
     powers = [power for points in (*lines.values(), failed) for _, power in _logarithmic(points)]
@@ -62,6 +62,9 @@ def _empty_plot(results: Results, lines: int) -> pygal.XY:
         guide_stroke_color="#afb8c1",
         major_guide_stroke_color="#afb8c1",
         colors=(*(COLOURS[line % len(COLOURS)] for line in range(lines)), TEXT_COLOUR),
+        stroke_width=2.5,
+        stroke_opacity=1,
+        opacity=1,
         font_family="system-ui, sans-serif",
         title_font_size=FONT_PX + 2,
         label_font_size=FONT_PX,
