@@ -150,6 +150,7 @@ class Node:
         credentials.name_process(settings.peer_address or settings.peer_listen)
         self._duplicates = Duplicates(settings.timeouts)
         credentials.admit = self._duplicates.admit
+        credentials.is_duplicate = lambda: self._duplicates.is_refused(name)
         self.pool = PeerPool(credentials, {}, settings.timeouts, clock, settings.limits.peer_calls_max)
         generation = directory.identity.generation
         self.services = Services(settings, self._ground(generation, caller))

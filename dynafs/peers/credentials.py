@@ -48,6 +48,8 @@ class Credentials:
         self.on_accepted: Callable[[Hello], None] = lambda _: None
         #: called with every new connection that has passed `check`; raises RemoteProtocolError to refuse it
         self.admit: Callable[[Hello, FramedConnection], None] = lambda *_: None
+        #: see `Hello.is_duplicate`
+        self.is_duplicate: Callable[[], bool] = lambda: False
         #: None for a caller that does no work that others would have to wait for
         self.announced: AnnouncedLimits | None = None
         #: handshakes whose limits were taken; a later check of an old connection must not bring them back
@@ -84,7 +86,7 @@ class Credentials:
     def _hello(self) -> Hello:
         if self.announced is None:
             return self.me
-        return msgspec.structs.replace(self.me, limits=self.announced.for_hello())
+        return msgspec.structs.replace(self.me, limits=self.announced.for_hello(), is_duplicate=self.is_duplicate())
 
     def check(self, done: Handshake) -> None:
         """Raise RemoteProtocolError when the node at the other end of a handshake must not connect."""

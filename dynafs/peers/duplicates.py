@@ -25,7 +25,7 @@ STARTED_TWICE = "was started twice"
 class _Seat:
     #: the latest processes that were admitted; the last one has the address and the connections
     processes: deque[bytes] = field(default_factory=lambda: deque(maxlen=100))
-    address: str = ""
+    address: str = "another address"
     connections: WeakSet[FramedConnection] = field(default_factory=WeakSet)
     #: {process that was refused: the loop time at which it first found the seat free}
     waiting: dict[bytes, float] = field(default_factory=dict)
@@ -48,6 +48,9 @@ class Duplicates:
         if not peer.process:
             return
         seat = self._seats[peer.node]
+        if peer.is_duplicate and not seat.processes:
+            # This node has just started, and would otherwise choose the process that the others refuse.
+            seat.waiting.setdefault(peer.process, self._now_s())
         if not seat.processes or peer.process != seat.processes[-1]:
             # A clone may advertise the address of its original.
             host = split_address(connection.address)[0]
@@ -76,6 +79,10 @@ class Duplicates:
         """Note that a process was refused, which may be this one."""
         self._refusals[node] = self._now_s(), reason
 
+    def is_refused(self, node: str) -> bool:
+        """Return whether a refused process of a node is still calling."""
+        return node in self._refusals and self._now_s() < self._refusals[node][0] + self._return_s
+
     def refusals(self) -> list[str]:
         """Return a sentence for each node of which a refused process is still calling."""
-        return [reason for at_s, reason in self._refusals.values() if self._now_s() < at_s + self._return_s]
+        return [reason for node, (_, reason) in self._refusals.items() if self.is_refused(node)]

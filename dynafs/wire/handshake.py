@@ -74,6 +74,7 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
     later_version, real_version: see ANNOUNCED_VERSION_MAX; 0 except while encoded. limits: of this node and a few
     others (see `peers.announced_limits`), empty if it does not say. process: random at each start of a node; empty from
     commands and earlier releases. address: the node's own, only for messages (see `peers.duplicates`).
+    is_duplicate: a peer has just refused this process in favour of another one of the same node.
     """
 
     wire_version: int
@@ -90,6 +91,7 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
     real_version: int = 0
     process: bytes = b""
     address: str = ""
+    is_duplicate: bool = False
 
 
 class SessionCiphers(NamedTuple):

@@ -13,9 +13,15 @@ from tests.support.waiting import until
 
 
 @pytest.fixture
-async def cluster(make_cluster):
+def connect_s():
+    """A refused process waits a little more than twice as long for its original."""
+    return 1.0
+
+
+@pytest.fixture
+async def cluster(make_cluster, connect_s):
     """Three running nodes, and a copy of the directory of n3."""
-    cluster = make_cluster(timeouts={"request_s": 2.0, "connect_s": 1.0})
+    cluster = make_cluster(timeouts={"request_s": 2.0, "connect_s": connect_s})
     await cluster.start()
     assert (await request(cluster, "n1", "/v1/files/demo/old", "PUT", data=b"old"))[0] == 201
     await cluster.stop("n3")
@@ -24,13 +30,18 @@ async def cluster(make_cluster):
     return cluster
 
 
+async def start_alone(cluster, name, **tables):
+    """Start a node without waiting until all nodes are connected."""
+    cluster.nodes[name] = Node(cluster.settings(name, **tables))
+    await cluster.nodes[name].start()
+
+
 async def start_clone(cluster):
     """Start another n3, and return its address."""
     cluster.peer_ports["clone"] = free_port()
     cluster.http_ports["clone"] = free_port()
     address = f"127.0.0.1:{cluster.peer_ports['clone']}"
-    cluster.nodes["clone"] = Node(cluster.settings("clone", node={"name": "n3", "advertise": address}))
-    await cluster.nodes["clone"].start()
+    await start_alone(cluster, "clone", node={"name": "n3", "advertise": address})
     return address
 
 
@@ -55,6 +66,19 @@ async def test_a_refused_copy_takes_over_once_the_original_has_stopped(cluster):
     await until(lambda: cluster.nodes["n1"].pool.is_up("n3") and cluster.nodes["clone"].services.disk.is_serving)
     assert await request(cluster, "n1", "/v1/files/demo/old?r=3") == (200, b"old")
     await wait_for(cluster, "status", "^(?!.*twice).*Next")
+
+
+@pytest.mark.parametrize("connect_s", [8.0])
+async def test_a_restarted_peer_waits_for_the_original_although_the_clone_calls_first(cluster):
+    address = await start_clone(cluster)
+    await wait_for(cluster, "status", "started twice", "clone")
+    await cluster.stop("n1")
+    await cluster.stop("n3")
+    await start_alone(cluster, "n1")
+    await wait_for(cluster, "status", f"at another address, and at {address}, which is refused")
+    await start_alone(cluster, "n3")
+    await until(lambda: cluster.nodes["n3"].pool.is_up("n1"))
+    assert not cluster.nodes["clone"].pool.is_up("n1")
 
 
 async def test_a_silent_node_can_move_and_its_former_process_needs_a_restart(tmp_path):
