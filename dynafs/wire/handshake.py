@@ -34,7 +34,7 @@ from dynafs.wire.noise import Cipher, Noise
 #: ignore them, nodes that miss them take their default.
 WIRE_VERSION = 11
 #: Versions that work together, so that nodes can be updated one after another.
-VERSIONS_APART_MAX = 5
+VERSIONS_APART_MAX = 6
 UPGRADE_IN_STEPS = "upgrade through a release in between, or stop all nodes first (see the upgrade notes)"
 #: Nodes of version 5 refuse a hello that is more than one version from theirs. So an encoded hello names at most this
 #: version, and a later one in a field that those nodes ignore.
