@@ -34,7 +34,7 @@ class Connection:
         """Run `work` with a client; turn errors into messages and exit codes.
 
         All requests go to the node at `url`: a command makes few, and its errors concern the address that was given.
-        is_bulk: it makes many; then those for files go to owners of the files, also when the node at `url` is away.
+        is_bulk: it makes many; then owners of the files serve reads, and also writes while the node at `url` is away.
         """
 
         async def run() -> T:

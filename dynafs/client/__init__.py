@@ -5,8 +5,8 @@
         contents = await client.get("photos", "cat.jpg")
 
 It speaks HTTP to any node, or HTTPS: `DynafsClient("https://n1:8080", token, ca="ca.pem")`. The `dynafs` command uses
-it. Requests for the contents of files go to owners of the file, from the second request on, so that no node has to
-forward them (see `requests.routing`). `is_ring_aware=False` sends all requests to the given URL, such as a proxy.
+it. Writes go to the given URL while it answers. Reads of files go to their owners, from the second request on, and are
+hedged (see `requests.routed`). `is_ring_aware=False` sends all requests to the given URL, such as a proxy.
 
 Results are the structs of `dynafs.api`, and also mappings of their JSON: `stored.etag` or `stored["etag"]`.
 

@@ -2,6 +2,7 @@
 
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import ExitStack, asynccontextmanager
+from functools import partial
 from pathlib import Path
 from secrets import token_hex
 
@@ -16,6 +17,7 @@ from dynafs.client.audit import AuditCalls
 from dynafs.client.body import Body
 from dynafs.client.deletes import DeleteCalls
 from dynafs.client.digest import PIECE_SIZE_BYTES
+from dynafs.client.hedged_file import HedgedFile, read_all
 from dynafs.client.inspection import InspectionCalls
 from dynafs.client.keys import KeyCalls
 from dynafs.client.lifecycle import LifecycleCalls
@@ -63,7 +65,7 @@ class DynafsClient(
     PublicCalls,
     UploadCalls,
 ):
-    """A client of the whole cluster. Requests go to one node, those for the contents of files to owners of the file.
+    """A client of the whole cluster. Requests go to one node, reads of files to owners of the file.
     Use as an async context manager."""
 
     async def put(
@@ -172,8 +174,7 @@ class DynafsClient(
         self, bucket: str, path: str, *, version: str = "", version_id: str | None = None, at: Time | None = None
     ) -> bytes:
         """Return the contents of a file; use `open` for large ones. Raises as `open`."""
-        async with self.open(bucket, path, version=version, version_id=version_id, at=at) as file:
-            return b"".join([piece async for piece in file.pieces()])
+        return await read_all(partial(self.open, bucket, path, version=version, version_id=version_id, at=at))
 
     async def download(
         self,
@@ -250,7 +251,11 @@ class DynafsClient(
                 raise AnswerUnexpected(
                     f"unexpected response from {url}: contents without a version; is it a dynafs node?", url=url
                 )
-            yield RemoteFile(response, f"{bucket}/{path}")
+            opened = HedgedFile(response, f"{bucket}/{path}", start, partial(self._repeat_elsewhere, file))
+            try:
+                yield opened
+            finally:
+                opened.release()
 
     async def describe(
         self, bucket: str, path: str, *, version_id: str | None = None, at: Time | None = None

@@ -61,10 +61,13 @@ class RemoteFile:
     async def received(self) -> AsyncIterator[bytes]:
         """Yield the bytes of this response without any comparison. Raises ServerUnreachable."""
         try:
-            async for piece in self._response.content.iter_chunked(PIECE_SIZE_BYTES):
+            async for piece in self._arriving():
                 yield piece
         except (aiohttp.ClientError, TimeoutError) as error:
             raise ServerUnreachable(f"the download broke off: {reason_of(error)}") from error
+
+    def _arriving(self) -> AsyncIterator[bytes]:
+        return self._response.content.iter_chunked(PIECE_SIZE_BYTES)
 
 
 def _digest_for(headers: Mapping[str, str], size_bytes: int) -> ContentDigest | Md5Digest | None:

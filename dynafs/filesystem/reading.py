@@ -17,6 +17,7 @@ from fsspec.utils import isfilelike
 from dynafs.client import DynafsClient, Prefix
 from dynafs.client.destination import open_destination
 from dynafs.client.folders import DENIED, is_confined_to
+from dynafs.client.hedged_file import read_all
 from dynafs.client.portable import folded, is_file_name
 from dynafs.config.user_files import user_path
 from dynafs.errors import RangeNotSatisfiable, ServerRefused
@@ -134,8 +135,7 @@ class ReadingFileSystem(AsyncFileSystem):  # type: ignore[misc]
 
         async def read(client: DynafsClient) -> bytes:
             try:
-                async with client.open(*split(path), start=start, stop=end, version=version) as file:
-                    return b"".join([piece async for piece in file.pieces()])
+                return await read_all(lambda: client.open(*split(path), start=start, stop=end, version=version))
             except ServerRefused as error:
                 if error.remote_code != RangeNotSatisfiable.code:
                     raise

@@ -40,11 +40,13 @@ class FakeNode:
     """A server that responds as nodes do, and records the heads of requests in order.
 
     answers: {start of the request line: response} that replace its own; b"" closes the connection.
+    range_answer: the response to requests for a range, if it differs.
     """
 
     def __init__(self) -> None:
         self.heads: list[bytes] = []
         self.answers: dict[bytes, bytes] = {}
+        self.range_answer = b""
         self.address = ""
 
     @property
@@ -66,6 +68,8 @@ class FakeNode:
                     (line[15:] for line in head.lower().split(b"\r\n") if line.startswith(b"content-length")), b"0"
                 )
                 answer = next((one for start, one in self.answers.items() if head.startswith(start)), None)
+                if self.range_answer and b"\r\nRange:" in head:
+                    answer = self.range_answer
                 if answer == b"":
                     break
                 await reader.readexactly(int(length))

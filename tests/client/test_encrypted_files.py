@@ -228,12 +228,12 @@ async def test_client_that_already_uses_a_node_without_the_key_turns_to_another(
     await cluster.start("n3", encryption={"is_keyless": True})
     path = next(name for name in map(str, range(1000)) if owners_of(cluster, name)[0] == "n3")
     (tmp_path / "x").write_bytes(DATA)
-    async with DynafsClient(cluster.url()) as reader, DynafsClient(cluster.url()) as writer:
-        assert (await refusal(writer.put("demo", "x", b"x", headers=ENCRYPTED)))[0] == 501
-        assert (await refusal(writer.put("demo", "x", b"x", headers={FIELD: "SSE-C"})))[0] == 400
+    async with DynafsClient(cluster.url()) as reader, DynafsClient(cluster.url("n3")) as writer:
+        assert (await refusal(reader.put("demo", "x", b"x", headers=ENCRYPTED)))[0] == 501
+        assert (await refusal(reader.put("demo", "x", b"x", headers={FIELD: "SSE-C"})))[0] == 400
         for one in (reader, writer):
             await learned(one, cluster)
-        await turn_on(writer, for_all=True)
+        await turn_on(reader, for_all=True)
         await writer.upload("demo", path, tmp_path / "x")
         for _ in cluster.names:
             assert await reader.get("demo", path) == DATA

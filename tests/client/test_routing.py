@@ -1,4 +1,4 @@
-"""Requests for a file go to its owners; when those are unknown or fail, to the given address."""
+"""Reads of a file go to its owners, and writes to the given address. Each stands in for the other."""
 
 import asyncio
 from collections import Counter
@@ -8,7 +8,7 @@ import pytest
 from dynafs.api.keys import KeyGrant
 from dynafs.api.operating.ring import OwnerNode
 from dynafs.client import DynafsClient
-from dynafs.client.requests import routed, routing
+from dynafs.client.requests import hedging, routing
 from dynafs.client.requests.placement import Placement
 from dynafs.client.requests.routing import Routing
 from dynafs.errors import RingError, ServerUnreachable
@@ -22,8 +22,8 @@ PATHS = [f"f{i}" for i in range(24)]
 
 @pytest.fixture(autouse=True)
 def _soon(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Shorten the pauses between fetches of the owners, and after failures. A slow write changes no route."""
-    monkeypatch.setattr(routed, "SUSPECT_S", 60.0)
+    """Shorten the pauses between fetches of the owners, and after failures. A slow response changes no route."""
+    monkeypatch.setattr(hedging, "WAIT_S_MIN", 60.0)
     monkeypatch.setattr(routing, "LEARN_PAUSE_S", 0.05)
     monkeypatch.setattr(routing, "BACKOFF_MIN_S", 0.05)
 
@@ -42,15 +42,15 @@ async def settled(client: DynafsClient, cluster: LocalCluster) -> None:
         await learned(client, cluster, path)
 
 
-async def test_writes_go_to_the_first_owner_and_reads_to_all_of_them(five) -> None:
+async def test_writes_go_to_the_given_node_and_reads_to_all_owners(five) -> None:
     """The client computes the same owners as the nodes."""
     async with DynafsClient(five.url()) as client:
         await settled(client, five)
         for path in PATHS:
             owners = owners_of(five, path)
-            assert await serving_node(client, "PUT", path) == owners[0]
+            assert await serving_node(client, "PUT", path) == "n1"
             assert {await serving_node(client, "GET", path) for _ in range(12)} == set(owners)
-            assert await serving_node(client, "DELETE", path) == owners[0]
+            assert await serving_node(client, "DELETE", path) == "n1"
 
 
 async def test_contents_come_back_through_owners(five) -> None:
@@ -111,17 +111,17 @@ async def test_the_given_node_may_stop_once_the_client_has_the_owners(five) -> N
 async def test_a_drained_owner_gets_no_requests_until_it_resumes(five, session, monkeypatch) -> None:
     """Its responses name the other owners; the next regular fetch shows that it is back."""
     path = PATHS[0]
-    first, second, _ = owners_of(five, path)
+    first = owners_of(five, path)[0]
     async with DynafsClient(five.url("n1")) as client:
         await settled(client, five)
         async with session.post(f"{five.url('n1')}/v1/nodes/{first}/drain") as response:
             assert response.status == 202
-        while await serving_node(client, "PUT", path) != second:
+        while first in {await serving_node(client, "HEAD", path) for _ in range(6)}:
             pass
         async with session.post(f"{five.url('n1')}/v1/nodes/{first}/resume") as response:
             assert response.status == 202
         monkeypatch.setattr(routing, "PLACEMENT_AGE_S", 0.1)
-        while await serving_node(client, "PUT", path) != first:
+        while await serving_node(client, "HEAD", path) != first:
             pass
 
 
@@ -138,7 +138,7 @@ async def test_the_client_follows_a_change_of_the_ring(five, session) -> None:
         while keeper.state.step != "stable" or keeper.state.ring.epoch == 1:
             await asyncio.sleep(0.05)
         for path in PATHS:
-            while await serving_node(client, "PUT", path) not in owners_of(five, path):
+            while await serving_node(client, "HEAD", path) not in owners_of(five, path):
                 pass
 
 
@@ -150,10 +150,9 @@ async def test_only_owners_that_identify_themselves_get_the_token() -> None:
         table = description((wrong.address, "first"), (right.address, "second"))
         given.answers[b"GET /v1/ring/owners"] = json_body(table)
         async with DynafsClient(f"http://{given.address}", "a secret") as client:
-            while "PUT /v1/files/demo/x" not in right.lines:
-                await client.put("demo", "x", b"")
+            await proven(client, right)
             for _ in range(5):
-                await client.put("demo", "x", b"")
+                await client.get("demo", "x")
         assert set(wrong.lines) == {"GET /readyz"}
         assert b"secret" not in b"".join(wrong.heads)
         first, second, *rest = right.heads
@@ -169,7 +168,7 @@ async def test_an_owner_with_another_token_gets_no_files() -> None:
         given.answers[b"GET /v1/ring/owners"] = json_body(description((owner.address, "first")))
         async with DynafsClient(f"http://{given.address}", "a secret") as client:
             while owner.lines.count("GET /v1/cluster") < 2:
-                await client.put("demo", "x", b"")
+                await client.get("demo", "x")
         assert set(owner.lines) == {"GET /readyz", "GET /v1/cluster"}
 
 
@@ -180,27 +179,36 @@ async def proven(client: DynafsClient, owner: FakeNode) -> None:
 
 
 async def test_a_write_that_may_have_arrived_is_not_sent_twice() -> None:
-    """It fails with an error that names the owner; a read goes to the next address."""
+    """It fails with an error that names the node; a read goes to the next address."""
     async with FakeNode().running() as given, FakeNode().running() as owner:
         owner.identify_as("first")
         given.answers[b"GET /v1/ring/owners"] = json_body(description((owner.address, "first")))
         async with DynafsClient(f"http://{given.address}") as client:
-            for call in (client.put("demo", "x", b"y"), client.delete("demo", "x")):
-                owner.answers.pop(b"PUT", None), owner.answers.pop(b"DELETE", None), owner.heads.clear()
-                await proven(client, owner)
-                owner.answers |= {b"PUT": b"", b"DELETE": b""}
-                given.heads.clear()
-                with pytest.raises(
-                    ServerUnreachable, match=f"no response from http://{owner.address}: the connection cl"
-                ):
-                    await call
-                assert not any(line.startswith(("PUT", "DELETE")) for line in given.lines)
-            owner.heads.clear()
             await proven(client, owner)
+            given.answers |= {b"PUT": b"", b"DELETE": b""}
+            for call in (client.put("demo", "x", b"y"), client.delete("demo", "x")):
+                with pytest.raises(ServerUnreachable, match=f"from http://{given.address}: the connection closed"):
+                    await call
+            assert not any(line.startswith(("PUT", "DELETE")) for line in owner.lines)
             owner.answers[b"GET /v1/files"] = b""
             given.heads.clear()
             assert await client.get("demo", "x") == b""
             assert "GET /v1/files/demo/x" in given.lines
+
+
+@pytest.mark.everyday
+async def test_a_stalled_read_of_a_replaced_object_begins_again() -> None:
+    """The rest of another version is never appended to what has arrived."""
+    head = b'HTTP/1.1 %d X\r\nX-Dynafs-Version: %d-n1-0\r\nETag: "x"\r\nContent-Length: %d\r\n'
+    async with FakeNode().running() as given, FakeNode().running() as owner:
+        owner.identify_as("first")
+        given.answers[b"GET /v1/ring/owners"] = json_body(description((owner.address, "first")))
+        async with DynafsClient(f"http://{given.address}") as client, asyncio.timeout(10):
+            await proven(client, owner)
+            owner.answers = {b"GET /v1/files": head % (200, 1, 4) + b"\r\naa"}
+            given.answers[b"GET /v1/files"] = head % (200, 2, 4) + b"\r\nbbbb"
+            given.range_answer = head % (206, 2, 2) + b"Content-Range: bytes 2-3/4\r\n\r\nbb"
+            assert await client.get("demo", "x") == b"bbbb"
 
 
 @pytest.mark.parametrize(
@@ -267,7 +275,7 @@ async def test_unreachable_owners_are_probed_once_per_backoff(monkeypatch: pytes
     network = Unreachable(Placement.decode(table, is_near=False))
     one = Routing("http://proxy", network)
     for _ in range(200):
-        assert [address.base for address in one.addresses(FileName("demo", "x"), is_write=True)] == ["http://proxy"]
+        assert [address.base for address in one.addresses(FileName("demo", "x"))] == ["http://proxy"]
         await asyncio.sleep(0)
     assert network.probes == {"n1": 1, "n2": 1}
     assert network.fetches == 1

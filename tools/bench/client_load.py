@@ -3,7 +3,7 @@
 
     client_load.py THROUGH CONNECTIONS SECONDS SEED URL [URL ...]
 
-THROUGH is `owners` for one client that uses the ring, or `arbitrary` for clients that each use one URL only. Prints
+The connections are spread over the URLs. THROUGH is `default`, or `url` for `is_ring_aware=False`. Prints
 "ready" after warming up, starts to count at a line on standard input, and prints the counts as JSON.
 """
 
@@ -65,13 +65,9 @@ async def main(through: str, connections: int, seconds: float, seed: str, urls: 
     """Run the load."""
     load = Load(seed)
     async with AsyncExitStack() as stack:
-        if through == "owners":
-            clients = [await stack.enter_async_context(DynafsClient(urls[0]))] * connections
-        else:
-            clients = [
-                await stack.enter_async_context(DynafsClient(urls[i % len(urls)], is_ring_aware=False))
-                for i in range(connections)
-            ]
+        made = [DynafsClient(url, is_ring_aware=through == "default") for url in urls]
+        opened = [await stack.enter_async_context(client) for client in made]
+        clients = [opened[i % len(opened)] for i in range(connections)]
         puts = [asyncio.create_task(load.put_all(client)) for client in clients]
         await asyncio.sleep(WARM_S)
         print("ready", flush=True)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The cost of a small PUT in clusters of different sizes, through any node and through owners of the file.
+"""The cost of a small PUT in clusters of different sizes, by a default client and by one that uses only its URL.
 
     tools/dev bench growth [--nodes 3,6,12] [--rounds 2] [--seconds 4] [--connections-per-node 6] [--against REV]
 
@@ -28,7 +28,7 @@ from tools.checkout import ROOT, checked_out, git
 
 LOAD = Path(__file__).resolve().parent / "client_load.py"
 PROCESSES = 2
-THROUGH = ("arbitrary", "owners")
+THROUGH = ("url", "default")
 IDLE_S = 3.0
 
 
@@ -143,7 +143,7 @@ def _table(found: dict[tuple[Setup, str], list[Figures]], idle: dict[Setup, floa
     """Return a Markdown table. The ratio to the first cluster is the median of the ratios within the rounds."""
     base = next(iter(idle))
     lines = [
-        "| code | nodes | through | rate | CPU ms/PUT | ratio | no replica | idle ms/s | failed |",
+        "| code | nodes | client | rate | CPU ms/PUT | ratio | no replica | idle ms/s | failed |",
         "| --- | ---: | --- | ---: | ---: | ---: | ---: | ---: | ---: |",
     ]
     for (setup, through), rounds in found.items():

@@ -1,10 +1,12 @@
-"""Requests for files, sent to owners of the file; `routing` chooses the addresses.
+"""Requests for files: reads go to owners of the file, writes to the address that the caller gave.
 
-A request goes to a second address only if the first one received nothing of it, or if it is a read: reads may be sent
-twice. When a write breaks off, the caller decides whether to repeat it.
+Reads may be sent twice, so they are hedged. A write depends on the node that receives it, so an owner gets one only in
+place of a given address that does not answer. It goes to a second address only if the first one received nothing of it.
+When a write breaks off, the caller decides whether to repeat it.
 """
 
 import asyncio
+from functools import partial
 from types import TracebackType
 from typing import Self
 
@@ -16,17 +18,21 @@ from dynafs.api import headers
 from dynafs.api.operating.nodes import Readiness
 from dynafs.api.operating.ring import OwnerNode
 from dynafs.client.requests.connection import Connection, Outgoing, Patience, body_of
+from dynafs.client.requests.hedging import Hedging
 from dynafs.client.requests.placement import TABLE_SIZE_BYTES_MAX, Placement
-from dynafs.client.requests.routing import SUSPECT_S, Address, Routing, base_url
+from dynafs.client.requests.routing import Address, Routing, base_url
 from dynafs.config import is_loopback, joined
 from dynafs.errors import AnswerUnexpected, DynafsError, Forbidden, ServerRefused, ServerUnreachable
 from dynafs.files import FileName
 
 #: To open a connection to an owner, and to the address that the caller gave, while another address is left to try.
 OWNER_CONNECT_TIMEOUT_S, GIVEN_CONNECT_TIMEOUT_S = 2.0, 5.0
-#: A read goes to another address when the owner has shown no sign of life for this long. A slow owner keeps it, so
-#: that an overloaded cluster does not get its reads twice.
+#: A read stops waiting for an owner that has shown no sign of life for this long, even if its hedges have failed.
 OWNER_READ_TIMEOUT_S = 15.0
+#: For this long after a response from the given address, a write goes there without asking whether it still answers.
+ANSWER_VALID_S = 1.0
+#: For this long after the given node has said that it lacks the master key, owners get the writes.
+KEYLESS_S = 60.0
 #: To fetch the owners, for which the node calls all others; to probe an address.
 LEARN_TIMEOUT_S, PROBE_TIMEOUT_S = 10.0, 3.0
 SMALL_SIZE_BYTES_MAX = 64 << 10
@@ -37,7 +43,7 @@ _readiness_decoder = msgspec.json.Decoder(Readiness)
 
 
 class RoutedConnection(Connection):
-    """A session that sends requests for a file to one of its owners."""
+    """A session that reads a file from its owners, and lets them stand in for the node at `url`."""
 
     def __init__(self, url: str, token: str = "", *, ca: str = "", is_ring_aware: bool = True) -> None:
         """url, ca: see `Connection`. token: http.token of the node, if it has one; all nodes need the same.
@@ -51,6 +57,9 @@ class RoutedConnection(Connection):
         #: For keys without `inspect`, owners only stand in for `url`. Programs rely on that: a grant made at that node
         #: reaches the others seconds later, and a proxy there sees all requests.
         self._prefers_url = False
+        self._hedging = Hedging()
+        self._url_answers_until_s = 0.0
+        self._url_keyless_until_s = 0.0
 
     async def __aenter__(self) -> Self:
         """Open the session."""
@@ -75,23 +84,86 @@ class RoutedConnection(Connection):
     async def _deliver(self, request: Outgoing, file: FileName | None) -> aiohttp.ClientResponse:
         if file is None or self._routing is None:
             return await super()._deliver(request, file)
-        is_write = request.method not in ("GET", "HEAD")
-        addresses = self._routing.addresses(file, is_write=is_write)
-        if self._prefers_url:
-            addresses = [Address(self.url), *(one for one in addresses if one.base != self.url)]
+        addresses = self._routing.addresses(file)
+        if request.method in ("GET", "HEAD"):
+            return await self._read(self._url_first(addresses) if self._prefers_url else addresses, request)
+        return await self._write(self._url_first(addresses), request)
+
+    def _url_first(self, addresses: list[Address]) -> list[Address]:
+        return [Address(self.url), *(one for one in addresses if one.base != self.url)]
+
+    async def _read(self, addresses: list[Address], request: Outgoing) -> aiohttp.ClientResponse:
+        """Return the first good response to a read. Raises as `_send`."""
         *others, last = addresses
-        for address in others:
+        if not others:
+            return await self._send_to(last, request)
+
+        def is_unfit(index: int, response: aiohttp.ClientResponse) -> bool:
+            is_denied_at_url = addresses[index].node is None and response.status in REFUSED_ACCESS
+            return _is_unfit(response) and not is_denied_at_url
+
+        attempts = [partial(self._send_to, one, request, _patience(one, is_write=False)) for one in others]
+        index, response = await self._hedging.first([*attempts, partial(self._send_to, last, request)], is_unfit)
+        self._suspect(addresses[:index])
+        return response
+
+    async def _repeat_elsewhere(
+        self, file: FileName, stalled: aiohttp.ClientResponse, fields: dict[str, str]
+    ) -> aiohttp.ClientResponse | None:
+        """Repeat the GET of a stalled response at other addresses; return None if there are none. Raises as `_send`.
+
+        fields: header fields to add to the request.
+        """
+        if self._routing is None:
+            return None
+        base = self.base_of(stalled)
+        self._routing.suspect(base)
+        others = [one for one in self._routing.addresses(file) if one.base != base]
+        target = stalled.url.raw_path_qs.removeprefix(URL(base).raw_path.rstrip("/"))
+        fields = {**self._authorization, **self._own_writes.fields("GET", file), **fields}
+        return await self._read(others, Outgoing("GET", target, headers=fields)) if others else None
+
+    async def _write(self, addresses: list[Address], request: Outgoing) -> aiohttp.ClientResponse:
+        """Send a write to the first address that answers; they begin with the given one. Raises as `_send`."""
+        now_s = asyncio.get_running_loop().time()
+        has_answered = now_s < self._url_answers_until_s
+        if now_s < self._url_keyless_until_s:
+            addresses = [*addresses[1:], addresses[0]]
+            has_answered = False
+        while len(addresses) > 1:
+            address = addresses.pop(0 if has_answered else await self._first_to_answer(addresses))
             try:
-                response = await self._send_to(address, request, _patience(address, is_write=is_write))
+                return await self._send_to(address, request, _patience(address, is_write=True))
             except (ServerUnreachable, AnswerUnexpected) as error:
-                if is_write and _may_be_sent(error):
+                if _may_be_sent(error):
                     raise
-            else:
-                is_final = is_write or (address.node is None and response.status in REFUSED_ACCESS)
-                if is_final or not _is_unfit(response):
-                    return response
-                response.release()
-        return await self._send_to(last, request)
+            has_answered = False
+        return await self._send_to(addresses[0], request)
+
+    async def _first_to_answer(self, addresses: list[Address]) -> int:
+        """Return the index of the first address whose node shows a sign of life; 0 if none does."""
+        limits = Patience(OWNER_CONNECT_TIMEOUT_S, total_s=PROBE_TIMEOUT_S)
+        attempts = [partial(self._send_to, one, Outgoing("GET", "/healthz"), limits) for one in addresses]
+        try:
+            index, response = await self._hedging.first(attempts, lambda _, found: found.status >= 500)
+        except DynafsError:
+            return 0
+        response.release()
+        self._suspect(addresses[:index])
+        return index if response.status < 500 else 0
+
+    def _suspect(self, overtaken: list[Address]) -> None:
+        if self._routing is not None:
+            for address in overtaken:
+                self._routing.suspect(address.base)
+
+    async def _send(self, base: str, request: Outgoing, limits: Patience | None = None) -> aiohttp.ClientResponse:
+        response = await super()._send(base, request, limits)
+        if base == self.url and response.status < 500:
+            self._url_answers_until_s = asyncio.get_running_loop().time() + ANSWER_VALID_S
+        elif base == self.url and _is_unfit(response):
+            self._url_keyless_until_s = asyncio.get_running_loop().time() + KEYLESS_S
+        return response
 
     async def _send_to(
         self, address: Address, request: Outgoing, limits: Patience | None = None
@@ -100,14 +172,11 @@ class RoutedConnection(Connection):
         routing, node = self._routing, address.node
         if routing is None or node is None:
             return await self._send(address.base, request, limits)
-        doubt = asyncio.get_running_loop().call_later(SUSPECT_S, routing.suspect, node)
         try:
             response = await self._send(address.base, request, limits)
         except (ServerUnreachable, AnswerUnexpected):
             routing.note_failed(node)
             raise
-        finally:
-            doubt.cancel()
         if headers.OWNERS in response.headers:
             routing.note_moved()
         if _is_unfit(response):

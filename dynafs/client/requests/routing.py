@@ -1,4 +1,4 @@
-"""The addresses for a request: owners of the file first, then the address that the caller gave.
+"""The addresses that can serve a file: its owners, and the address that the caller gave.
 
 Problem: addresses that a node reports may not work from here, or may lead to a host of the same name in another
 network.
@@ -30,8 +30,6 @@ LEARN_FAILED_PAUSE_S = 15.0
 BACKOFF_MIN_S, BACKOFF_MAX_S = 5.0, 300.0
 #: Probes at the same time.
 PROBES_MAX = 4
-#: A node that does not respond for this long is probed while the request goes on. It gets no others until it passes.
-SUSPECT_S = 3.0
 
 
 class Network(Protocol):
@@ -83,17 +81,16 @@ class Routing:
         self._probes: set[asyncio.Task[None]] = set()
         self._requests, self._turns = 0, count()
 
-    def addresses(self, name: FileName, *, is_write: bool) -> list[Address]:
-        """Return the addresses to try for a request, in order.
+    def addresses(self, name: FileName) -> list[Address]:
+        """Return the addresses for a file, in the order in which a read tries them.
 
-        Writes go to the first owner: it orders the writes of a file, and many writes at one node share disk syncs and
-        frames. Reads take turns among the owners, so that a popular file does not overload one node.
+        The owners take turns, so that a popular file does not overload one node.
         """
         self._requests += 1
         if self._requests > 1:
             self._refresh()
         owners = self._placement.owners(name) if self._placement is not None else []
-        if not is_write and owners:
+        if owners:
             first = next(self._turns) % len(owners)
             owners = owners[first:] + owners[:first]
         usable = [Address(base_url(self._given, node), node) for node in owners if self._is_usable(node)]
@@ -120,12 +117,12 @@ class Routing:
         """Fetch the owners again: a response named other owners of its file."""
         self._is_outdated = True
 
-    def suspect(self, node: OwnerNode) -> None:
-        """Send a slow owner no more requests until it passes a probe."""
-        found = self._reachability.get(node)
-        if found is not None and found.probe is None:
-            found.is_proven = False
-            self._start_probe(node, found)
+    def suspect(self, base: str) -> None:
+        """Send the slow owner at an address no more requests until it passes a probe."""
+        for node, found in self._reachability.items():
+            if found.is_proven and base_url(self._given, node) == base:
+                found.is_proven = False
+                self._start_probe(node, found)
 
     def _is_usable(self, node: OwnerNode) -> bool:
         """Return whether a node accepts requests; start a probe if that is unknown."""
