@@ -1,5 +1,7 @@
 """Writes in available buckets: any W live nodes store them, and concurrent versions may stay as siblings."""
 
+from collections.abc import Awaitable
+
 from dynafs.causality import Context, Stamp
 from dynafs.causality.version_set import join
 from dynafs.coordinator.blind_write import as_blind, receipt_of
@@ -21,7 +23,7 @@ from dynafs.files.name import FileName
 from dynafs.files.version import EMPTY, Record
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
-from dynafs.quorum import QuorumPolicy
+from dynafs.quorum import QuorumPolicy, WriteFold
 from dynafs.replica.actors import ActorNames
 from dynafs.replica.stamps import StampSource
 from dynafs.ring import file_hash
@@ -70,8 +72,21 @@ class AvailableWriter:
             stamp, held = await self._stamp_above(key, join(known, seen), EMPTY)
             version = as_blind(self._stamps.dated(key, commit.draft, stamp), stamp)
             record = Record.of(join(known, held.context), [version])
-        fold = await sloppy_writer(self._cluster, place, StoreRecord(key), encode_record(record), policy).run()
+        return receipt_of(version, await self._store_record(commit, record))
+
+    async def write_without_replica(self, commit: CommitRequest, known: Context) -> Receipt:
+        """Store a version that keeps no siblings at any W live nodes, without reading this node's disk."""
+        check_quorum_is_up(self._cluster, file_hash(commit.key), commit.policy)
+        above = max(join(known, commit.seen or {}).values(), default=0)
+        stamp = await self._stamps.next(above=above)
+        version = as_blind(self._stamps.dated(commit.key, commit.draft, stamp), stamp)
+        fold = await self._store_record(commit, Record.of(known, [version]))
         return receipt_of(version, fold)
+
+    def _store_record(self, commit: CommitRequest, record: Record) -> Awaitable[WriteFold]:
+        key = commit.key
+        data = encode_record(record)
+        return sloppy_writer(self._cluster, file_hash(key), StoreRecord(key), data, commit.policy).run()
 
     async def _read_others(self, key: bytes, policy: QuorumPolicy) -> Record:
         """Read the file from other nodes if the local record lacks this node's last write, to avoid a new actor name.

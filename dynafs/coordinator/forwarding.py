@@ -27,6 +27,7 @@ from dynafs.errors import (
     PeerOutdated,
     PeerOverloaded,
     PeerRefused,
+    PeerTimeout,
     PeerUnreachable,
     PreconditionFailed,
     RequestTooLarge,
@@ -142,11 +143,13 @@ class CommitForwarder:
 
         Raises WriteQuorumLost, TooManySiblings.
         """
+        # Idempotent retries assume that a commit reaches its coordinator within this time, whatever was tried before.
+        deadline_s = self._cluster.loop.time() + self._cluster.limits.forwarding_s
         if try_here is not None and (receipt := await self._try_here(try_here)) is not None:
             return receipt
         for _ in range(VIEWS_MAX):
             view, rejected = self._cluster.view, dict(failures)
-            receipt, is_open = await self._try_each(commit, rejected)
+            receipt, is_open = await self._try_each(commit, rejected, deadline_s)
             if receipt is not None:
                 return receipt
             ahead = [node for node, code in rejected.items() if code == RingOutdated.code]
@@ -158,7 +161,7 @@ class CommitForwarder:
         raise WriteQuorumLost(commit.policy.at(view.ring.n).w, [], rejected, "unknown" if is_open else "not_written")
 
     async def _try_each(
-        self, commit: CommitRequest | ChangeRequest, failures: dict[str, str]
+        self, commit: CommitRequest | ChangeRequest, failures: dict[str, str], deadline_s: float
     ) -> tuple[Receipt | None, bool]:
         """Try one coordinator after another, as long as the previous one has certainly not started the commit.
 
@@ -172,8 +175,12 @@ class CommitForwarder:
         while untried:
             node = await self._probe.choose(commit.key, untried)
             untried.remove(node)
+            left_s = deadline_s - self._cluster.loop.time()
+            if left_s <= 0:
+                failures[node] = PeerTimeout.code
+                break
             try:
-                return await self._send(node, commit), False
+                return await self._send(node, commit, left_s), False
             except (ClockSkewed, WriteQuorumLost) as error:
                 if not _is_passed_on(commit, error):
                     raise
@@ -193,7 +200,7 @@ class CommitForwarder:
     async def _try_here(self, try_here: TryHere) -> Receipt | None:
         """Coordinate a write at this node. Returns None if nothing was written, and an owner may do better: other
         writes were in the way, or this node's clock, disk or links are at fault."""
-        # Idempotent retries assume that a commit ends in bounded time.
+        # After this, too little time would be left for an owner.
         deadline_s = self._cluster.loop.time() + self._cluster.timeout_s
         try:
             return await try_here()
@@ -202,10 +209,10 @@ class CommitForwarder:
                 raise
             return None
 
-    async def _send(self, node: str, commit: CommitRequest | ChangeRequest) -> Receipt:
+    async def _send(self, node: str, commit: CommitRequest | ChangeRequest, timeout_s: float) -> Receipt:
         if isinstance(commit, ChangeRequest) and node == self._cluster.me:
             return await commit.decide_here()
-        answer = await self._cluster.call(node, *self._encoded(commit), timeout_s=self._cluster.limits.forwarding_s)
+        answer = await self._cluster.call(node, *self._encoded(commit), timeout_s=timeout_s)
         if isinstance(commit, ChangeRequest) and isinstance(commit.change, PurgeMany):
             first, *others = decode_removed(answer.body)
             return Receipt(first, answer.message.stored_on, others)

@@ -91,7 +91,7 @@ class NonOwnerWriter:
         if not await self._can_stamp(commit.policy):
             return None
         if commit.policy.is_available:
-            return await self._available.write(commit, summary.context)
+            return await self._available.write_without_replica(commit, summary.context)
         with await self._gate.enter(commit.key) as versioning:
             if versioning.is_versioned:
                 return None

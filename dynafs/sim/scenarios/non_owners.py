@@ -10,7 +10,7 @@ from dynafs.files.version import UNSTAMPED, Version, VersionKind
 from dynafs.files.versioning import UNVERSIONED, Versioning, VersioningMode
 from dynafs.ring import file_hash
 from dynafs.ring.change import Change
-from dynafs.sim.client import PATIENCE_S, SimClient, Target
+from dynafs.sim.client import PATIENCE_S, REPEAT_S, SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.failing.prompt import BOUND_S
 from dynafs.sim.scenarios.absence_stage import make_bucket
@@ -98,6 +98,24 @@ async def non_owner_with_a_hung_disk_adds_a_version(stage: Stage) -> None:
     receiver = stage.gateway("f")
     await _hang_idle_disk(stage, receiver)
     expect(await client.put(receiver, "f", "hung"), "the disk of a non-owner fails a versioned write")
+    await asyncio.sleep(2 * PATIENCE_S)
+
+
+@scenario(FOUR)
+async def forwarded_after_slow_probes(stage: Stage) -> None:
+    """No owner answers a probe or the commit. The sender still gives up within the time that retries allow it."""
+    receiver = stage.gateway("f")
+    node = stage.world.nodes[receiver]
+    await make_bucket(stage, "demo")
+    expect(await stage.put(receiver, "f", "first"), "a write is refused though nothing is wrong")
+    await asyncio.gather(*(_hang_idle_disk(stage, owner) for owner in stage.owners("f")))
+    node.clock.offset_ms = 120_000
+    began_s = stage.world.loop.time()
+    await stage.put(receiver, "f", "late")
+    took_s = stage.world.loop.time() - began_s - REPEAT_S  # the client pauses after a failure
+    node.clock.offset_ms = 0
+    limit_s = node.services.cluster.limits.forwarding_s + BOUND_S
+    expect(took_s < limit_s, f"a commit was on its way for {took_s:.1f} s")
     await asyncio.sleep(2 * PATIENCE_S)
 
 

@@ -14,6 +14,7 @@ from dynafs.replica.stamps import StampSource
 from dynafs.wire.messages.records import ReadSummary
 
 _init = NonOwnerWriter.__init__
+_send = forwarding.CommitForwarder._send
 
 
 def _never(*_):
@@ -84,7 +85,13 @@ async def _read_with_clock(self, key, policy):
     return record, None
 
 
+async def _send_with_the_whole_limit(self, node, commit, timeout_s):
+    """Start the time limit of a commit only after the probes."""
+    return await _send(self, node, commit, self._cluster.limits.forwarding_s)
+
+
 NON_OWNER_PLANTS = {
+    "probes-take-extra-time": [(forwarding.CommitForwarder, "_send", _send_with_the_whole_limit)],
     "non-owner-waits-for-its-disk": [(StampSource, "is_ready_within", _assume_ready)],
     "delete-needs-a-right-clock": [(Committer, "read_to_replace", _read_with_clock)],
     "every-write-forwarded": [(NonOwnerWriter, "may_coordinate", property(_never))],
