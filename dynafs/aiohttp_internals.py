@@ -29,6 +29,7 @@ TESTED_VERSION = "3.14.5"
 _HANDLER_NAMES = (
     "_buffer_paused", "_close", "_force_close", "_max_msg_queue_size", "_messages", "_parser",
     "_pause_reading_for_buffer", "_read_bufsize", "_resume_reading_for_buffer",
+    "_keepalive_handle", "_loop", "_process_keepalive",
 )  # fmt: skip
 
 #: What aiohttp's parser returns: requests, whether the connection is upgraded, and the bytes after that.
@@ -115,6 +116,16 @@ class HandlerInternals(RequestHandler):
         # The parser counts one request too many after a body that ended while it was handled. It would stop before the
         # handler finds the queue full, and nothing would make it go on.
         self._max_msg_queue_size -= 1
+
+    def timeout_delay_s(self) -> float:
+        """Return how long to put off an idle timeout that is due."""
+        return 0.0
+
+    def _process_keepalive(self) -> None:
+        if delay_s := self.timeout_delay_s():
+            self._keepalive_handle = self._loop.call_later(delay_s, self._process_keepalive)
+        else:
+            super()._process_keepalive()
 
     @property
     def queued_requests(self) -> Sequence[tuple[object, StreamReader]]:

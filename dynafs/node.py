@@ -245,6 +245,7 @@ class Node:
             self.gossip,
             self._finder.on_members,
             failed_assertions=self.failed_assertions.found,
+            waking=self.pool.waking,
             detours=self.pool.detours,
             duplicates=self._duplicates.refusals,
             unreached=self.pool.unreached,

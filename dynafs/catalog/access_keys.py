@@ -37,6 +37,7 @@ from dynafs.files import FileName, Version, VersionKind
 from dynafs.files.name import KEYS_BUCKET
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
+from dynafs.peers.waking import Waking
 from dynafs.ports import Clock
 from dynafs.quorum import ANY_COPY, QuorumPolicy
 
@@ -69,7 +70,9 @@ class AccessKeys:
         policy: QuorumPolicy,
         sealer: SecretSealer,
         support: PolicySupport,
+        waking: Waking,
     ) -> None:
+        self._waking = waking
         self._records, self._committer, self._lister = records, committer, lister
         self._clock, self._policy, self._sealer, self._support = clock, policy, sealer, support
         self._cache = ExpiringCache[KnownKey | None](clock)
@@ -130,6 +133,9 @@ class AccessKeys:
         try:
             record = await self._records.read(record_key, self._policy)
         except ReadQuorumLost as error:
+            if await self._waking.wait():
+                # The node was frozen, not partitioned, and its own copy may have been revoked meanwhile.
+                return await self._read(key_id)
             doubt = error
             # A partitioned node accepts any copy of a key, as in available buckets. Without a copy, the error is the
             # lost quorum, not a missing key. So it is for a key with a policy, which may have changed.

@@ -43,6 +43,8 @@ async def body_of(request: web.BaseRequest, pace: Pace, size_bytes_min: int | No
     """Yield the request's body in pieces. Raises BodyIncomplete when it breaks off, stalls or is malformed,
     BodyTooSlow, and what `recheck` raises. size_bytes_min: a hint, for a body without Content-Length."""
     content = request.content
+    if isinstance(request, ClientRequest):
+        pace.waking = request.client.waking
     await invite_body(request)
     intake = None if content.is_eof() else _intake_of(request, size_bytes_min)
     try:
@@ -57,6 +59,7 @@ async def body_of(request: web.BaseRequest, pace: Pace, size_bytes_min: int | No
                     pace.move(len(piece))
             else:
                 piece = await pace.receive(_next_piece(content))
+            await pace.waking.wait()
             await recheck(request)
             if piece:
                 yield piece

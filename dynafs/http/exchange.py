@@ -57,6 +57,7 @@ class Exchange:
     def __init__(self, services: Services) -> None:
         self._settings, self._key_usage = services.settings.http, services.key_usage
         self._local_nodes = services.local_nodes
+        self.waking = services.waking
         self.scheduler = Scheduler(time.monotonic, ThreadShare(is_moving))
         self.rates = RateLimits(self._settings)
         self._audit = AuditLog(services.settings, services.audit_logs, services.audit.latest)
@@ -74,6 +75,8 @@ class Exchange:
         if self._audit.has_reads:
             request[NOTE_READ] = self._note_read
         try:
+            if request.client.loop.time() >= self.waking.ready_until_s:
+                await self.waking.wait()
             if heartbeat is not None and self._local_nodes.is_founding:
                 await self._local_nodes.hold_write()
             response = await answer(request)

@@ -305,7 +305,8 @@ class CallerConnection(FramedConnection):
         interval_s, closed_s = self._interval_s, self.heard_at + self._limits.closed_after_s
         if self._lane == "control":
             # A lost packet delays only its own connection, so the others can show that the peer is there.
-            closed_s = min(closed_s, self._link.heard_s + self._limits.down_after_s)
+            silent_from_s = max(self._link.heard_s, self._sweeper.waking.woke_s())
+            closed_s = min(closed_s, silent_from_s + self._limits.down_after_s)
         if self._waiting:
             self._used_s = now_s
         if now_s >= closed_s:

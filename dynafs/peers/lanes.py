@@ -18,6 +18,7 @@ from dynafs.peers.credentials import Credentials
 from dynafs.peers.link import PeerLink
 from dynafs.peers.spreader import NEAR_CONNECTIONS_MAX, SharedUplink, Spreader
 from dynafs.peers.sweeper import Sweeper
+from dynafs.peers.waking import Waking
 from dynafs.peers.whereabouts import Source, Whereabouts
 from dynafs.ports import Clock
 
@@ -36,7 +37,8 @@ class Dialer:
         self._credentials = credentials
         self._timeouts, self._calls_max = timeouts, calls_max
         self._jitter = random.Random(clock.random_bytes(8))  # noqa: S311  spreads retries, guards nothing
-        self._sweeper = Sweeper()
+        self.waking = Waking()
+        self._sweeper = Sweeper(self.waking)
         self.uplink = SharedUplink()
         self.detour_check_s = DETOUR_PAUSES * timeouts.reconnect_max_s
 

@@ -1,14 +1,16 @@
 """The pool: lanes to every peer, and calls spread over them."""
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Coroutine, Mapping
+from contextlib import suppress
 from typing import Any
 
 from dynafs.config import TimeoutSettings, split_address
+from dynafs.config.time_limits import LinkLimits
 from dynafs.errors import PeerError, PeerUnreachable
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
-from dynafs.peers.caller import CallerConnection
+from dynafs.peers.caller import BUSY_INTERVALS, CallerConnection
 from dynafs.peers.credentials import Credentials
 from dynafs.peers.lanes import BulkLane, ControlLane, Dialer
 from dynafs.peers.link import PeerLink
@@ -43,6 +45,11 @@ class PeerPool:
         #: {peer: wire version of its last connection}, replaced when one changes
         self.wire_versions: dict[str, int] = {}
         self.links: dict[str, PeerLink] = {}
+        self._connect_s = timeouts.connect_s
+        self.waking = self._dialer.waking
+        # When a pause begins, a peer may already have heard nothing since the last ping.
+        unheard_s = BUSY_INTERVALS * timeouts.ping_interval_s
+        self.waking.start(LinkLimits.of(timeouts).closed_after_s - unheard_s, self._reconnect)
         self.introduce(addresses)
 
     def introduce(self, addresses: Mapping[str, str], source: Source = Source.SETTINGS) -> None:
@@ -104,6 +111,20 @@ class PeerPool:
         for control, _ in list(self._lanes.values()):
             await control.tried.wait()
 
+    def _reconnect(self) -> Coroutine[None, None, None]:
+        """Drop all connections, which peers may have closed during a pause, and return the wait for new ones."""
+        for node, (control, _) in self._lanes.items():
+            for connection in self.connections_to(node):
+                connection.give_up("this node has stood still")
+            control.tried.clear()
+            control.hurry()
+        return self._wait_reconnected()
+
+    async def _wait_reconnected(self) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self._connect_s):
+                await self.wait_tried()
+
     def problem(self, node: str) -> str:
         """Return why a peer is not up."""
         control, bulk = self._lanes[node]
@@ -140,6 +161,7 @@ class PeerPool:
 
     async def close(self) -> None:
         """Close all connections."""
+        await self.waking.close()
         await asyncio.gather(*(lane.close() for lanes in self._lanes.values() for lane in lanes))
 
 

@@ -5,6 +5,7 @@ from typing import Protocol
 
 from dynafs.observe.assertions import note_bug
 from dynafs.observe.events import get_logger
+from dynafs.peers.waking import UNWATCHED, Waking
 
 log = get_logger()
 
@@ -30,7 +31,8 @@ class Swept(Protocol):
 class Sweeper:
     """Sweeps connections when they are due. Invariant: a timer runs while there are any."""
 
-    def __init__(self) -> None:
+    def __init__(self, waking: Waking = UNWATCHED) -> None:
+        self.waking = waking
         self._loop = asyncio.get_running_loop()
         self._connections: dict[Swept, None] = {}
         self._is_running = False

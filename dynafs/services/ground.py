@@ -29,6 +29,7 @@ from dynafs.membership.peer_keys import PeerKeys
 from dynafs.membership.rollback_watch import RollbackWatch
 from dynafs.observe.failures import Failures
 from dynafs.peers.dispatcher import Dispatcher
+from dynafs.peers.waking import UNWATCHED, Waking
 from dynafs.ports import Clock, Peers, Store
 from dynafs.ports.webhooks import Webhooks
 from dynafs.replica.chunks import ChunkService
@@ -67,6 +68,7 @@ class Ground(NamedTuple):
     remains: Remains | None = None
     directories: Directories | None = None
     duplicates: Callable[[], Sequence[str]] = tuple
+    waking: Waking = UNWATCHED
 
 
 class _PeerService(Protocol):
@@ -81,6 +83,7 @@ class GroundServices:
         self.register, self.status, self.disk = ground.register, ground.status, ground.disk
         self._store, self.clock = ground.store, ground.clock
         name, store, clock = settings.node.name, ground.store, ground.clock
+        self.waking = ground.waking
         self.dispatcher = Dispatcher()
         self.audit_logs = AuditLogs(settings, store, clock, has_files=ground.directories is not None)
         self.failures = ground.failures or Failures(clock, ground.limits.request_s)

@@ -233,7 +233,7 @@ class RequestServices(GroundServices):
         clock, buckets, settings = self.clock, self.buckets, self.bucket_settings
         support = PolicySupport(self.cluster, self.consensus)
         self.access_keys = AccessKeys(
-            self.records, self.committer, self.lister, clock, self.own_quorum, self._sealer, support
+            self.records, self.committer, self.lister, clock, self.own_quorum, self._sealer, support, self.waking
         )
         self.roles = Roles(self.access_keys, self.upgrade)
         self.sessions = Sessions(self.access_keys, clock, self.settings.cluster.secret)

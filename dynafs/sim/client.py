@@ -364,6 +364,7 @@ class SimClient:
             raise ConnectionFailed(is_sent=False)
 
         async def handle() -> T:
+            await target.services.waking.wait()
             return await work(target.services)
 
         task = world.loop.create_task(handle(), context=life.context.copy())

@@ -26,6 +26,7 @@ from dynafs.http.connections.rejections import Rejections
 from dynafs.http.connections.tls.transport import TlsTransport
 from dynafs.http.overload import count_overload
 from dynafs.observe import metrics
+from dynafs.peers.waking import CATCH_UP_S, Waking
 
 __all__ = ["UNSENT_SIZE_BYTES_MAX", "ClientConnection"]
 
@@ -64,6 +65,7 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         "loop",
         "ticket",
         "tls_version",
+        "waking",
     )
 
     def __init__(
@@ -74,12 +76,14 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         settings: HttpSettings,
         rejections: Rejections,
         scheduler: Scheduler,
+        waking: Waking,
         loop: asyncio.AbstractEventLoop,
         **options: Any,
     ) -> None:
         """options: of aiohttp's RequestHandler."""
         super().__init__(server, loop=loop, **options)
         self.loop, self.ticket = loop, Ticket(scheduler)
+        self.waking = waking
         self._limits, self._events, self._settings, self._rejections = limits, events, settings, rejections
         self._socket: asyncio.Transport | None = None
         self._payload: StreamReader = EMPTY_PAYLOAD
@@ -243,8 +247,18 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
             self._end_with(HeadersTooLarge(self._size_bytes_max), LINGER_S)
         elif size_bytes:
             if self._header_timer is None:
-                self._header_timer = self.loop.call_later(self._settings.header_timeout_s, self.drop, "header_timeout")
+                self._header_timer = self.loop.call_later(self._settings.header_timeout_s, self._on_headers_late)
             self._limits.add_pending(self, size_bytes)
+
+    def _on_headers_late(self) -> None:
+        if delay_s := self.timeout_delay_s():
+            self._header_timer = self.loop.call_later(delay_s, self._on_headers_late)
+        else:
+            self.drop("header_timeout")
+
+    def timeout_delay_s(self) -> float:
+        """Return how long to put off a timeout, because the client may have sent data while the node was frozen."""
+        return CATCH_UP_S if self.waking.is_catching_up() else 0.0
 
     def _add_to_trailers(self, size_bytes: int) -> None:
         """Count data of a body without contents: chunk sizes, their extensions, or trailers."""

@@ -26,6 +26,7 @@ from dynafs.http.request_log import RequestLog
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import supervised
 from dynafs.peers.accepting import stop_accepting
+from dynafs.peers.waking import Waking
 
 log = get_logger()
 
@@ -180,6 +181,7 @@ def connecting(
     events: ConnectionEvents,
     dialect: Dialect,
     scheduler: Scheduler,
+    waking: Waking,
 ) -> Connect:
     """Return what makes connections of a kind, within the node's limits."""
     return partial(
@@ -189,6 +191,7 @@ def connecting(
         settings=settings,
         rejections=Rejections(dialect, settings, requests, events),
         scheduler=scheduler,
+        waking=waking,
         access_log=None,
         auto_decompress=False,
         keepalive_timeout=settings.idle_timeout_s,

@@ -5,6 +5,9 @@ from collections.abc import Awaitable
 
 from dynafs.config import HttpSettings
 from dynafs.errors import BodyIncomplete, BodyTooSlow
+from dynafs.peers.waking import UNWATCHED
+
+TIMER_RESOLUTION_S = 0.001
 
 
 class Pace:
@@ -20,15 +23,20 @@ class Pace:
         "_since_s",
         "_stall_timeout_s",
         "_timeout",
+        "_timer",
         "_waited_s",
         "_window_s",
         "address",
         "is_cut",
+        "waking",
     )
 
     def __init__(self, address: str, settings: HttpSettings) -> None:
         """address: of the client, without its port."""
         self.address = address
+        #: the pauses of this node, which do not count
+        self.waking = UNWATCHED
+        self._timer: asyncio.TimerHandle | None = None
         self._rate_bytes_per_s = settings.body_rate_bytes_per_s_min
         self._window_s, self._stall_timeout_s = settings.body_rate_window_s, settings.body_stall_timeout_s
         self._waited_s = self._lag_s = 0.0
@@ -45,7 +53,7 @@ class Pace:
 
     def begin_wait(self) -> None:
         """Start to count time as waiting for the client."""
-        self._since_s = asyncio.get_running_loop().time()
+        self._since_s = self.waking.awake_s()
 
     def end_wait(self) -> None:
         """Stop to count time as waiting for the client."""
@@ -54,7 +62,7 @@ class Pace:
 
     def _count(self) -> None:
         if self._since_s is not None:
-            now_s = asyncio.get_running_loop().time()
+            now_s = self.waking.awake_s()
             self._waited_s += now_s - self._since_s
             self._lag_s += now_s - self._since_s
             self._since_s = now_s
@@ -95,17 +103,29 @@ class Pace:
         self.begin_wait()
         patience_s = 0 if self.is_cut else min(self._stall_timeout_s, self._window_s - self._lag_s)
         try:
-            async with asyncio.timeout(patience_s) as self._timeout:
+            async with asyncio.timeout(None) as self._timeout:
+                self._expire_at(self.waking.awake_s() + patience_s)
                 piece = await read
         except TimeoutError:
             raise self._error() from None
         finally:
+            if self._timer is not None:
+                self._timer.cancel()
             self._timeout = None
             self.end_wait()
         self.move(len(piece))
         if self.is_cut or self._lag_s >= self._window_s:
             raise self._error()
         return piece
+
+    def _expire_at(self, due_s: float) -> None:
+        """End the wait for the client at a time of `Waking.awake_s`."""
+        loop = asyncio.get_running_loop()
+        left_s = due_s - self.waking.awake_s()
+        if left_s > TIMER_RESOLUTION_S:
+            self._timer = loop.call_later(left_s, self._expire_at, due_s)
+        elif self._timeout is not None and not self._timeout.expired():
+            self._timeout.reschedule(loop.time())
 
     def _error(self) -> BodyIncomplete:
         if self.is_cut:

@@ -89,7 +89,8 @@ class DirectConnection(ClientConnection):
             return
         if self._is_between_requests and not (self._is_busy or self._is_cut or self._is_closing or self.is_ending):
             respond = self._take(data)
-            if respond is not None:
+            # After a pause of the node, requests wait on the general path.
+            if respond is not None and self.loop.time() < self.waking.ready_until_s:
                 if not self._left_count or not data.startswith(self._left_method):
                     self._stop_header_timer()
                     self._become_busy()
@@ -233,6 +234,8 @@ class DirectConnection(ClientConnection):
         due_s = since_s + self._settings.idle_timeout_s
         if self.loop.time() < due_s:
             self._idle_timer = self.loop.call_at(due_s, self._check_idle)
+        elif delay_s := self.timeout_delay_s():
+            self._idle_timer = self.loop.call_later(delay_s, self._check_idle)
         else:
             self.force_close()
 

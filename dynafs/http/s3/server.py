@@ -94,7 +94,7 @@ class S3Server:
         self._listener = Listener(
             self._handle,
             request_factory(request, requests),
-            connecting(direct, http, requests, own.limits, own.events, S3, own.exchange.scheduler),
+            connecting(direct, http, requests, own.limits, own.events, S3, own.exchange.scheduler, own.exchange.waking),
             own.certificate,
             http.header_timeout_s,
             services.settings.timeouts.shutdown_s,

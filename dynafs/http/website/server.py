@@ -66,7 +66,14 @@ class WebsiteServer:
             partial(shared.exchange.respond, answer=self._answer, refuse=_built_in_page),
             request_factory(_SiteRequest, requests),
             connecting(
-                ClientConnection, http, requests, shared.limits, shared.events, _WEBSITE, shared.exchange.scheduler
+                ClientConnection,
+                http,
+                requests,
+                shared.limits,
+                shared.events,
+                _WEBSITE,
+                shared.exchange.scheduler,
+                shared.exchange.waking,
             ),
             None,
             http.header_timeout_s,

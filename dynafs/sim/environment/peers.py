@@ -18,6 +18,7 @@ from dynafs.errors import (
     RequestTooLarge,
 )
 from dynafs.observe.events import get_logger
+from dynafs.peers.waking import UNWATCHED
 from dynafs.ports import Answer, Body, RequestHandler, Storing
 from dynafs.ports.peers import Link
 from dynafs.sim.environment.loop import Life
@@ -80,6 +81,7 @@ class SimPeers:
         self.on_met: Callable[[str], None] = lambda _: None
         #: {peer: its wire version}
         self.wire_versions = dict.fromkeys(peers, WIRE_VERSION)
+        self.waking = UNWATCHED
         #: never measured: these links have no rate
         self.links: dict[str, Link] = {}
         #: while this node stops: {peer that is still connected: resolves when it has closed}

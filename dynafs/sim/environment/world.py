@@ -159,6 +159,7 @@ class SimNode:
             announced.limits,
             chunk_size_bytes=world.options.chunk_kib * CHUNK_SIZE_BYTES,
             run_apart=_run_here,
+            waking=self.peers.waking,
         )
         self.services = Services(settings, ground)
         self.peers.start(self.services.gate.handle)

@@ -10,6 +10,7 @@ from dynafs.peers.connection import FramedConnection
 from dynafs.peers.link import Bundle
 from dynafs.peers.pending import PendingCalls
 from dynafs.peers.send_window import SendWindow
+from dynafs.peers.waking import Waking
 from dynafs.peers.width import Width
 from dynafs.timing.disk_deadline import DiskDeadline
 from dynafs.wire.frames import FrameKind
@@ -125,7 +126,19 @@ def _see_no_queue(self, period, count_max):
     _adapt(self, period._replace(loaded_s=period.unloaded_s), count_max)
 
 
+def _never_woke(self):
+    """Count the node's own pause as the silence of its peers."""
+    return 0.0
+
+
+async def _serve_at_once(self):
+    """Serve clients after a pause, before the node has reconnected."""
+    return False
+
+
 LINK_PLANTS = {
+    "own-pause-counts-as-silence": [(Waking, "woke_s", _never_woke)],
+    "woken-node-serves-unconnected": [(Waking, "wait", _serve_at_once)],
     "queued-transfers-stay": [(CallerConnection, "movable_ids", _move_none)],
     "each-connection-queues": [(Bundle, "_sharers", _share_nothing)],
     "progress-per-connection": [(PendingCalls, "renew_behind", _renew_none)],
