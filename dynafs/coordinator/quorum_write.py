@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from dynafs.coordinator.copies import StoreRequest, can_recall, send_copy
+from dynafs.coordinator.copies import BULK_SIZE_BYTES_MIN, StoreRequest, can_recall, send_copy
 from dynafs.coordinator.rounds import SLOW_S, is_split, promise_in
 from dynafs.errors import (
     ChunkMismatch,
@@ -83,6 +83,8 @@ class QuorumWriter:
         self._hinted: dict[str, asyncio.Future[Any]] = {}
         self._uncounted: tuple[str, ...] = ()
         self.is_settled = False
+        #: loop time of the start, None for a write whose duration depends on its size
+        self._began_s = None if request.is_transfer or len(body) > BULK_SIZE_BYTES_MIN else cluster.loop.time()
         if not request.is_transfer:
             cluster.deadlines.add(self)
 
@@ -123,6 +125,8 @@ class QuorumWriter:
             self._fail(node, failure_code(error))
         else:
             self.fold.add_ack(node)
+            if self._began_s is not None and node != self._cluster.me and node not in self._owner_of:
+                self._cluster.write_latencies.add(node, self._cluster.loop.time() - self._began_s)
         self._check()
         if self.fold.failed and self._is_worth_a_new_attempt():
             self._cluster.loop.call_later(SLOW_S + 2 * self._cluster.longest_round_trip_s(), self._end_without_late)

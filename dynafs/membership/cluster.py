@@ -16,6 +16,7 @@ from dynafs.ring.view import RingView
 from dynafs.timing.deadlines import Deadlines
 from dynafs.timing.hedging import Hedges
 from dynafs.timing.latency import PeakLatency, PeerLatency
+from dynafs.timing.slowdowns import Slowdowns
 from dynafs.wire.features import Feature, GatedFeature
 from dynafs.wire.messages.message import Message, Question
 
@@ -47,6 +48,12 @@ class Cluster:
         self.deadlines = Deadlines(self.loop, calls.timeout_s)
         self.hedges = Hedges(self.loop)
         self.latencies = PeerLatency(self.loop.time)
+        #: of small records, which all owners get, and which show a slow disk even while reads are cached
+        self.write_latencies = PeerLatency(self.loop.time)
+        self.slowdowns = {
+            "reads": Slowdowns(self.latencies, self.loop.time),
+            "writes": Slowdowns(self.write_latencies, self.loop.time),
+        }
         #: of reads of chunks on this node and its LAN
         self.disk_latency = PeakLatency(self.loop.time)
         #: {nodes: (loop time at which the entry expires, read order)}

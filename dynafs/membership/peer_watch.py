@@ -11,7 +11,7 @@ CHECK_INTERVAL_S = 1.0
 
 
 class PeerWatch:
-    """Runs callbacks when a peer comes up or goes away."""
+    """Runs callbacks when a peer comes up or goes away, and checks for peers that have become slow."""
 
     def __init__(
         self,
@@ -35,6 +35,9 @@ class PeerWatch:
             others = self._cluster.others
             up = frozenset(filter(self._cluster.is_up, others))
             self._note_missed([node for node in others if node not in up])
+            links = {node: self._cluster.membership.link(node) for node in up}
+            for slowdowns in self._cluster.slowdowns.values():
+                slowdowns.check(links)
             for node in sorted(known - up):
                 self._on_down(node)
             if up - known:

@@ -88,7 +88,7 @@ class PeerLink:
 
     @property
     def is_long(self) -> bool:
-        """Whether the peer is distant, and not only behind a queue."""
+        """See the port."""
         return self.is_distant and self.unloaded_round_trip_s > DISTANT_S
 
     @property

@@ -55,6 +55,11 @@ class Link(Protocol):
         ...
 
     @property
+    def is_long(self) -> bool:
+        """Whether the peer is distant, and not only behind a queue."""
+        ...
+
+    @property
     def is_slow(self) -> bool:
         """Whether large reads are limited by the link rather than by the processor."""
         ...

@@ -4,7 +4,7 @@ Problem: one slow node must not slow down every request, and an overloaded clust
 
 Rule: every operation on a record has a deadline (`deadlines`); a chunk waits as long as the disk works
 (`disk_deadline`). A read that waits longer than most others did asks one more owner (`hedging`), within a budget. Nodes
-that were slow a moment ago are asked last (`latency`).
+that were slow a moment ago are asked last (`latency`), and the status names those that stay so (`slowdowns`).
 
 Tested in virtual time.
 """

@@ -76,6 +76,10 @@ class PeerLatency:
         mean_s, sampled_s = self._means.get(node, (None, 0.0))
         return mean_s if sampled_s > self._monotonic_s() - EXPIRED_S else None
 
+    def sampled_since(self, since_s: float) -> set[str]:
+        """Return the peers that have a sample from after this time."""
+        return {node for node, (_, sampled_s) in self._means.items() if sampled_s > since_s}
+
     def slow_among(self, nodes: Sequence[str]) -> set[str]:
         """Return those of some candidates that are slow."""
         expired_s = self._monotonic_s() - EXPIRED_S

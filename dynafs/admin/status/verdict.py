@@ -20,6 +20,7 @@ from dynafs.admin.status.overdue_jobs import overdue_problems
 from dynafs.admin.status.past_losses import aside_advice
 from dynafs.admin.status.paused_expiry import pause_problems
 from dynafs.admin.status.ring_problems import ring_blockers, ring_problems, room_problems
+from dynafs.admin.status.slow_nodes import slow_nodes
 from dynafs.admin.survey.disk_status import disk_problems, has_index_fault
 from dynafs.admin.survey.node_health import Directory, Survey, newest_census
 from dynafs.admin.survey.remedies import RESTORE_LOST, REVIEW_STAGED, WAIT_FOR_RING, named_buckets
@@ -98,6 +99,7 @@ def verdict_of(
         LatestCensus(census.seen_by, census.finished_unix_ms, census.is_whole) if census else None,
         space=[*space],
         releases=survey.releases,
+        slow_nodes=slow_nodes(survey),
     )
 
 

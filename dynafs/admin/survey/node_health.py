@@ -30,6 +30,7 @@ from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring.view import RingView
+from dynafs.timing.slowdowns import PeerSpeed
 from dynafs.wire.messages.operations import ReadHealth, Report
 
 #: Time without progress after which a repair has stalled, in multiples of `timeouts.request_s`.
@@ -71,6 +72,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
     clock_jump_ms: see `ClockJumps.doubted_ms`. future: see `FutureFiles`. more_nodes: see `LoopWatch`.
     unreached: see `PeerPool`. moving: its repair jobs that make progress. stalled: {one that does not: its error}.
     aside: see `PastLosses`. clock_behind_ms: see `LastRun`.
+    peer_speeds: {kind of request: see `Slowdowns.speeds`}.
     error: why the node has not sent its health, if it can."""
 
     directories: dict[str, Directory] = {}
@@ -100,6 +102,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
     timetable: Timetable = Timetable()
     former_keys: list[FormerKey] = []
     is_provisioning: bool = False
+    peer_speeds: dict[str, dict[str, PeerSpeed]] = {}
 
 
 class Survey(NamedTuple):
@@ -275,6 +278,7 @@ class HealthSurvey:
             timetable=own.timetable(),
             former_keys=own.former_keys(),
             is_provisioning=own.is_provisioning(),
+            peer_speeds={kind: one.speeds() for kind, one in self._cluster.slowdowns.items()},
             moving=[job for job, one in repairs.items() if one.is_moving(stall_s)],
             stalled={job: error for job, one in repairs.items() if (error := one.stall(stall_s))},
         )

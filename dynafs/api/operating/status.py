@@ -69,6 +69,7 @@ class ClusterStatus(Result, frozen=True):
     space: sentences about pending garbage collection, and about incomplete uploads.
     releases: {node that answers: its release of dynafs}.
     waiting_rules: sentences about lifecycle rules that delete more than before, and have yet to start.
+    slow_nodes: sentences about members that have been much slower than usual.
     """
 
     seen_by: str
@@ -87,3 +88,4 @@ class ClusterStatus(Result, frozen=True):
     space: list[str] = []
     releases: dict[str, str] = {}
     waiting_rules: list[str] = []
+    slow_nodes: list[str] = []

@@ -136,6 +136,7 @@ def _facts(found: ClusterStatus) -> dict[str, list[str]]:
             facts["Room"].append(f"about {human_size(room_bytes)}{kind} once the old copies of moved data are freed")
         if room_bytes := found.capacity.reweighted_fits_bytes:
             facts["Room"].append(f"about {human_size(room_bytes)}{kind} after `dynafs ring stage weights`")
+    facts["Slow"] = found.slow_nodes
     facts["Space"] = found.space
     facts["Rules"] = found.waiting_rules
     facts["Release"] = releases_in_words(found.releases)

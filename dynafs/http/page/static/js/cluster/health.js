@@ -22,6 +22,7 @@ export function health(verdict) {
   const lines = problems.map((/** @type {{text: string}} */ one) => sentence(one.text, names));
   if (!problems.length && census) lines.push(`The census found all replicas ${ago(census.finished_unix_ms)}.`);
   for (const one of verdict.waiting_rules ?? []) lines.push(sentence(one, names));
+  for (const one of verdict.slow_nodes ?? []) lines.push(sentence(one, names));
   if (next_step) lines.push(sentence(`Next: ${next_step}`, names));
   return h(
     "section",
