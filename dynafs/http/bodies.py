@@ -21,6 +21,7 @@ from dynafs.http.connections.intake import ChunkedIntake, Intake, SizedIntake
 from dynafs.http.connections.pace import Pace
 from dynafs.http.fields import check_plain_body
 from dynafs.http.request import ClientRequest
+from dynafs.peers.waking import UNWATCHED
 
 #: Above it a float skips whole numbers.
 EXACT_NUMBER_MAX = 1 << 53
@@ -43,8 +44,8 @@ async def body_of(request: web.BaseRequest, pace: Pace, size_bytes_min: int | No
     """Yield the request's body in pieces. Raises BodyIncomplete when it breaks off, stalls or is malformed,
     BodyTooSlow, and what `recheck` raises. size_bytes_min: a hint, for a body without Content-Length."""
     content = request.content
-    if isinstance(request, ClientRequest):
-        pace.waking = request.client.waking
+    waking = request.client.waking if isinstance(request, ClientRequest) else UNWATCHED
+    pace.excuse_pauses(waking)
     await invite_body(request)
     intake = None if content.is_eof() else _intake_of(request, size_bytes_min)
     try:
@@ -59,7 +60,7 @@ async def body_of(request: web.BaseRequest, pace: Pace, size_bytes_min: int | No
                     pace.move(len(piece))
             else:
                 piece = await pace.receive(_next_piece(content))
-            await pace.waking.wait()
+            await waking.wait()
             await recheck(request)
             if piece:
                 yield piece

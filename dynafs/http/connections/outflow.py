@@ -41,7 +41,7 @@ LOOK_EVERY_S = 0.5
 class Outflow(Pace):
     """A client that reads a response. One that reads too slowly is cut off, with one event."""
 
-    __slots__ = ("_client", "_code", "_connection", "_download", "_fields", "_offered_bytes", "_taken_bytes")
+    __slots__ = ("_client", "_code", "_connection", "_download", "_fields", "_offered_bytes", "_taken_bytes", "_timer")
 
     def __init__(
         self,
@@ -54,13 +54,14 @@ class Outflow(Pace):
         """address: see `Client`. headers, name: of the request and of what is sent, for the event."""
         super().__init__(address, settings)
         self._connection = connection
-        self.waking = connection.waking
+        self.excuse_pauses(connection.waking)
         self._client = partial(client_address, settings, connection.address, headers)
         #: why the node has cut the response off
         self._code = ""
         self._fields = {} if name is None else {"bucket": name.bucket, "path": name.path}
         self._offered_bytes = self._taken_bytes = 0
         self._download: Download | None = None
+        self._timer: asyncio.TimerHandle | None = None
 
     @classmethod
     def of(cls, request: web.BaseRequest, settings: HttpSettings, name: FileName | None = None) -> Self:

@@ -5,7 +5,7 @@ from collections.abc import Awaitable
 
 from dynafs.config import HttpSettings
 from dynafs.errors import BodyIncomplete, BodyTooSlow
-from dynafs.peers.waking import UNWATCHED
+from dynafs.peers.waking import UNWATCHED, Waking
 
 TIMER_RESOLUTION_S = 0.001
 
@@ -18,25 +18,24 @@ class Pace:
     """
 
     __slots__ = (
+        "_expiry",
         "_lag_s",
         "_rate_bytes_per_s",
         "_since_s",
         "_stall_timeout_s",
         "_timeout",
-        "_timer",
         "_waited_s",
+        "_waking",
         "_window_s",
         "address",
         "is_cut",
-        "waking",
     )
 
     def __init__(self, address: str, settings: HttpSettings) -> None:
         """address: of the client, without its port."""
         self.address = address
-        #: the pauses of this node, which do not count
-        self.waking = UNWATCHED
-        self._timer: asyncio.TimerHandle | None = None
+        self._waking = UNWATCHED
+        self._expiry: asyncio.TimerHandle | None = None
         self._rate_bytes_per_s = settings.body_rate_bytes_per_s_min
         self._window_s, self._stall_timeout_s = settings.body_rate_window_s, settings.body_stall_timeout_s
         self._waited_s = self._lag_s = 0.0
@@ -51,9 +50,13 @@ class Pace:
         """Whether the client is behind the least rate."""
         return self._lag_s > 0
 
+    def excuse_pauses(self, waking: Waking) -> None:
+        """Leave out the time in which this node stands still. Call it before the first wait."""
+        self._waking = waking
+
     def begin_wait(self) -> None:
         """Start to count time as waiting for the client."""
-        self._since_s = self.waking.awake_s()
+        self._since_s = self._waking.awake_s()
 
     def end_wait(self) -> None:
         """Stop to count time as waiting for the client."""
@@ -62,7 +65,7 @@ class Pace:
 
     def _count(self) -> None:
         if self._since_s is not None:
-            now_s = self.waking.awake_s()
+            now_s = self._waking.awake_s()
             self._waited_s += now_s - self._since_s
             self._lag_s += now_s - self._since_s
             self._since_s = now_s
@@ -104,13 +107,13 @@ class Pace:
         patience_s = 0 if self.is_cut else min(self._stall_timeout_s, self._window_s - self._lag_s)
         try:
             async with asyncio.timeout(None) as self._timeout:
-                self._expire_at(self.waking.awake_s() + patience_s)
+                self._expire_at(self._waking.awake_s() + patience_s)
                 piece = await read
         except TimeoutError:
             raise self._error() from None
         finally:
-            if self._timer is not None:
-                self._timer.cancel()
+            if self._expiry is not None:
+                self._expiry.cancel()
             self._timeout = None
             self.end_wait()
         self.move(len(piece))
@@ -121,9 +124,9 @@ class Pace:
     def _expire_at(self, due_s: float) -> None:
         """End the wait for the client at a time of `Waking.awake_s`."""
         loop = asyncio.get_running_loop()
-        left_s = due_s - self.waking.awake_s()
+        left_s = due_s - self._waking.awake_s()
         if left_s > TIMER_RESOLUTION_S:
-            self._timer = loop.call_later(left_s, self._expire_at, due_s)
+            self._expiry = loop.call_later(left_s, self._expire_at, due_s)
         elif self._timeout is not None and not self._timeout.expired():
             self._timeout.reschedule(loop.time())
 

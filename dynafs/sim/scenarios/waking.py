@@ -6,6 +6,7 @@ from dynafs.access import AccessKey
 from dynafs.services import Services
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.links import LinkConditions
+from dynafs.sim.environment.loop import SimLoop
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, scenario
 
@@ -16,6 +17,7 @@ WORLD = WorldOptions(nodes=4, partitions=8, links={f"n{number}": LinkConditions(
 def _freeze(stage: Stage, node: str, seconds: float) -> None:
     life = stage.world.nodes[node].life
     assert life is not None
+    assert isinstance(stage.world.loop, SimLoop)
     stage.world.loop.freeze(life, seconds)
 
 
