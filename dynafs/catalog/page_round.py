@@ -82,8 +82,7 @@ class Replies:
     async def collect_enough(self) -> None:
         """Return when the replies are enough, or all that can be had. Raises like `check`."""
         if self.policy.is_available:
-            # A fallback may have the only copy of a version, or any one owner: requests can lower W.
-            await self.collect_all()
+            await self._collect_punctual()
             return
         asked = self._chosen()
         self._ask(asked)
@@ -101,6 +100,23 @@ class Replies:
                 if not call.done():
                     self._paces.abandon(node, call)
         self._take()
+
+    async def _collect_punctual(self) -> None:
+        """Hear every node that is not late. A fallback may have the only copy of a version, or any one owner: requests
+        can lower W."""
+        nodes = set(self.view.nodes)
+        punctual = nodes.difference(self._cluster.patience.overdue)
+        self._ask(punctual if self._cover_sloppy_writes(punctual) else nodes)
+        await self._cluster.patience.wait(self._calls, can_go_on=lambda: self._cover_sloppy_writes(self._replied()))
+        if self._cover_sloppy_writes(self._replied()):
+            self._take()
+        else:
+            await self.collect_all()
+
+    def _cover_sloppy_writes(self, nodes: set[str]) -> bool:
+        """Return whether these nodes suffice, and include one of any W members, be they owners or fallbacks."""
+        others = set(self.view.nodes) - self.view.out - nodes
+        return len(others) < self.policy.at(self.view.reading_ring.n).w and self._suffice(nodes)
 
     async def collect_all(self) -> None:
         """Return when all nodes have replied or failed. Raises like `check`."""
@@ -130,7 +146,10 @@ class Replies:
             self._paces.latencies.add(node, took_s)
 
     def _is_enough(self) -> bool:
-        return self._suffice({node for node, call in self._calls.items() if has_replied(call)})
+        return self._suffice(self._replied())
+
+    def _replied(self) -> set[str]:
+        return {node for node, call in self._calls.items() if has_replied(call)}
 
     def _suffice(self, nodes: set[str]) -> bool:
         """Return whether these nodes include, in each ring and partition, R owners to read, W to show that a version

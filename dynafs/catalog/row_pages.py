@@ -13,7 +13,7 @@ from dynafs.errors import RemoteProtocolError
 from dynafs.files import Record
 from dynafs.files.name import common_prefix
 from dynafs.membership.cluster import Cluster
-from dynafs.membership.poll import poll
+from dynafs.membership.patience import RECORD_READ_S
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring.view import RingView
 from dynafs.wire.messages.bulk import ROWS_MAX
@@ -133,9 +133,10 @@ class RowSource:
     async def rows(
         self, bucket: str, paths_of: Mapping[str, Sequence[str]], ring_version: int
     ) -> dict[str, dict[str, Record]]:
-        """Return {node: {path: record}} of the nodes that reply. paths_of: {node: paths to request}."""
+        """Return {node: {path: record}} of the nodes that reply in time. paths_of: {node: paths to request}."""
         calls = {node: self._rows_of(node, bucket, paths, ring_version) for node, paths in paths_of.items()}
-        return (await poll(calls)).replies
+        cost_s = RECORD_READ_S * max(map(len, paths_of.values()))
+        return (await self._cluster.patience.poll(calls, cost_s)).replies
 
     async def _rows_of(self, node: str, bucket: str, paths: Sequence[str], ring_version: int) -> dict[str, Record]:
         found: dict[str, Record] = {}

@@ -2,10 +2,10 @@
 
 Problem: every file has n copies, nodes also store copies for others, and some nodes may be down.
 
-Rule: nodes count files by slices of the hash space. For each slice, the nearest live owner counts; if it fails, the
-next one does. So every file counts once, and copies elsewhere never do. The result includes every write that these
-owners have stored: it is exact when no write is under way and no owner lacks one, and lags behind by the writes that an
-owner missed while it was down, until another node has brought them.
+Rule: nodes count files by slices of the hash space. For each slice, the nearest live owner counts; if it fails or is
+late, the next one does. So every file counts once, and copies elsewhere never do. The result includes every write that
+these owners have stored: it is exact when no write is under way and no owner lacks one, and lags behind by the writes
+that an owner missed while it was down, until another node has brought them.
 
 With more than COUNTED_SLICES partitions, a slice has several sets of owners. Then all nodes count all their files, and
 the sum is divided by n: copies for other nodes count too until they are handed over, and all nodes must reply. While
@@ -13,20 +13,22 @@ n is being raised the sum is divided by the new one, so that no quota refuses a 
 """
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Awaitable, Collection, Iterable, Mapping, Sequence
 from functools import partial
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 import msgspec
 
 from dynafs.coordinator.ring_retry import with_current_ring
 from dynafs.errors import ReadQuorumLost, RemoteProtocolError, RingOutdated
 from dynafs.membership.cluster import Cluster
-from dynafs.membership.poll import poll
+from dynafs.membership.poll import Poll, poll
 from dynafs.ports import Usage
 from dynafs.ring.view import RingView
 from dynafs.wire.messages.listings import COUNTED_BUCKETS_MAX, COUNTED_SLICES, CountFiles
 from dynafs.wire.messages.operations import SumCounters
+
+T = TypeVar("T")
 
 
 class Sums(NamedTuple):
@@ -64,14 +66,24 @@ class UsageReader:
                 totals.update(sums)
             copies = sum(view.ring.loads.get(node, 0) for node in asked.replies) / view.partition_count
             return Sums(Counter({name: round(size / max(copies, 1)) for name, size in totals.items()}), min(copies, 1))
+        is_first = True
         while shares := self._shares(view, left, failed):
-            asked = await poll({node: self._sum(node, prefix, slices) for node, slices in shares.items()})
+            calls = {node: self._sum(node, prefix, slices) for node, slices in shares.items()}
+            asked = await self._poll(calls, may_skip=is_first)
+            is_first = False
             for node, sums in asked.replies.items():
                 totals.update(sums)
                 counted += len(shares[node])
             failed.update(asked.failures)
-            left = [number for node in asked.failures for number in shares[node]]
+            left = [number for node in shares if node not in asked.replies for number in shares[node]]
         return Sums(totals, counted / COUNTED_SLICES)
+
+    async def _poll(self, calls: Mapping[str, Awaitable[T]], *, may_skip: bool) -> Poll[T]:
+        """Wait for one round of counts.
+
+        may_skip: leave out a late node. The next round asks it only for the slices that no other owner can count.
+        """
+        return await (self._cluster.patience.poll(calls) if may_skip else poll(calls))
 
     async def _sum(self, node: str, prefix: str, slices: Iterable[int]) -> dict[str, int]:
         answer = await self._cluster.call(node, SumCounters(prefix), _marks(slices))
@@ -87,15 +99,18 @@ class UsageReader:
         is_divided = view.partition_count > COUNTED_SLICES
         present = [node for node in view.nodes if node not in view.away]
         left: Sequence[int] = range(COUNTED_SLICES)
+        is_first = True
         while left:
             shares = dict.fromkeys(present, left) if is_divided else self._shares(view, left, failures)
             if sum(map(len, shares.values())) < len(left):
                 raise ReadQuorumLost(1, [], failures)
-            asked = await poll({node: self._count(node, request, slices) for node, slices in shares.items()})
+            calls = {node: self._count(node, request, slices) for node, slices in shares.items()}
+            asked = await self._poll(calls, may_skip=is_first and not is_divided)
+            is_first = False
             for counts in asked.replies.values():
                 totals = [Usage(a + c, b + d) for (a, b), (c, d) in zip(totals, counts, strict=True)]
             failures |= asked.codes
-            left = [number for node in asked.failures for number in shares[node]]
+            left = [number for node in shares if node not in asked.replies for number in shares[node]]
             if failures and (is_divided or RingOutdated.code in failures.values()):
                 raise ReadQuorumLost(len(present) if is_divided else 1, [*shares.keys() - failures.keys()], failures)
         if not is_divided:

@@ -80,8 +80,10 @@ class TimeLimits:
         self.inline_commit_s = 2 * queue_s
         #: An owner that is this far behind the quorum is a straggler. On a busy machine, all are a little behind.
         self.straggling_s = queue_s
-        #: The last holders of a stripe may take this long in any case, before a write falls back on whole copies.
+        #: The last holders of a stripe may take this long if links or disks are busy, before a write stores copies.
         self.stripe_write_s = self.request_s / 4
+        #: Least wait for a node before a request does without it, where that costs more than a hedge.
+        self.late_s = min(max(self.request_s / 40, 5 * timeouts.hedge_min_ms / 1000), self.stripe_write_s)
         #: A healthy hard disk may take this long for a chunk while it serves others, so no hedge is sent sooner.
         self.cold_read_s = min(COLD_READ_S, self.request_s / 16)
         #: Least and longest pause of a holder after which a read does without its fragment.

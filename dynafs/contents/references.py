@@ -6,22 +6,21 @@ An owner keeps a chunk as long as any upload refers to it. A release only makes 
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import groupby
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 
 from dynafs.contents.files import FileReader
 from dynafs.contents.missed_releases import MissedReleases, Row
-from dynafs.coordinator.stripes.presence import ask_places
-from dynafs.errors import DynafsError, RingOutdated, failure_code
+from dynafs.coordinator.stripes.presence import prepare_questions
+from dynafs.errors import DynafsError, PeerTimeout, RingOutdated, failure_code
 from dynafs.files import FileName, Version
 from dynafs.files.manifest import PAGE_CHUNKS
 from dynafs.jobs.tasks import BoundedTasks
 from dynafs.membership.cluster import Cluster
-from dynafs.membership.stragglers import wait_for_enough
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import reporting
 from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
@@ -39,6 +38,8 @@ RELEASES_MAX = 65_536
 RELEASED_IDS_MAX = 1_000_000
 #: Confirmations under way, each at one node, up to which a request leaves its own behind.
 CONFIRMING_MAX = 512
+#: About the time that it takes to store a chunk again, which a late node can save by confirming it.
+MOVE_S = 0.02
 #: First and longest pause before releases that have failed at a running node are sent again.
 RETRY_S_MIN, RETRY_S_MAX = 2.0, 60.0
 
@@ -235,12 +236,22 @@ class ReferenceNotifier:
                     else:
                         folds[chunk_id].add_failure(node, state)
 
-        def is_met() -> bool:
-            return not self.confirming.is_full and all(fold.verdict is Verdict.MET for fold in folds.values())
+        def is_decided() -> bool:
+            # Coded chunks have no copies. What the last owner says about them changes nothing.
+            ends = (Verdict.MET, Verdict.LOST) if view.has_holders else (Verdict.MET,)
+            return not self.confirming.is_full and all(fold.verdict in ends for fold in folds.values())
 
         # A slow owner still gets its references, after the reply. Only when too many are under way is it waited for.
-        await wait_for_enough([self.confirming.begin(confirm(node)) for node in batches], is_met)
+        calls = {node: self.confirming.begin(confirm(node)) for node in batches}
+        await self._wait_for_holders(calls, len(ids), is_decided)
         return {chunk_id: fold for chunk_id, fold in folds.items() if fold.verdict is not Verdict.MET}
+
+    async def _wait_for_holders(
+        self, calls: "Mapping[str, asyncio.Future[Any]]", chunk_count: int, is_decided: Callable[[], bool] | None = None
+    ) -> None:
+        """Wait for confirmations until storing the chunks again would be quicker."""
+        cost_s = self._cluster.timeout_s if self.confirming.is_full else MOVE_S * chunk_count
+        await self._cluster.patience.wait(calls, cost_s, is_decided=is_decided)
 
     async def _confirm_stripes(
         self, key: bytes, upload_id: bytes, folds: dict[bytes, WriteFold], view: RingView, excused: frozenset[str]
@@ -249,8 +260,13 @@ class ReferenceNotifier:
         excused: without the reference, it could collect its fragment."""
         ask = partial(ConfirmReferences, upload_id=upload_id, key=key, is_upload=True, ring_version=view.version)
         places = {one: [place for place in view.slots(one) if place.node not in excused] for one in folds}
-        stripes = await ask_places(self._cluster, places, ask)
+        stripes, questions = prepare_questions(self._cluster, places, ask)
+        calls = {node: self.confirming.begin(question) for node, question in questions.items()}
+        await self._wait_for_holders(calls, len(folds))
         for chunk_id, stripe in stripes.items():
+            for place in places[chunk_id]:
+                if place not in stripe.present and place not in stripe.lacking:
+                    stripe.failures.setdefault(place.node, PeerTimeout.code)
             folds[chunk_id].failed |= stripe.failures
         return {
             chunk_id: fold

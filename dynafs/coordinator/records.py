@@ -1,6 +1,5 @@
 """Quorum reads of records, and read repair."""
 
-import asyncio
 from collections.abc import Sequence
 from functools import partial
 
@@ -18,6 +17,7 @@ from dynafs.coordinator.ring_retry import with_current_ring
 from dynafs.errors import (
     DynafsError,
     NewerStored,
+    PeerTimeout,
     Promised,
     ReadQuorumLost,
     Replaced,
@@ -29,6 +29,7 @@ from dynafs.files.version import EMPTY, Record
 from dynafs.jobs.tasks import BoundedTasks
 from dynafs.jobs.throttle import Throttle
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.poll import poll
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.quorum import QuorumPolicy, ReadFold, Verdict, WriteFold
@@ -119,9 +120,11 @@ class ReplicatedRecords:
         fold = await QuorumReader(self._cluster, ReadGoal(key, policy), view, self.latency.hedge_s, fast).run()
         self._note_latency(started_s)
         while nodes := fold.wanted_records():
-            await self._fetch_whole(fold, key, nodes)
-            if fold.verdict is Verdict.PENDING and attempts > 1:
-                # An owner has failed since it sent its digest, and another one has not replied or was not asked.
+            has_spare = view.is_stable and len(fold.answered) + len(fold.pending) - len(nodes) >= fold.r
+            may_skip = has_spare and attempts == ATTEMPTS_MAX
+            await self._fetch_whole(fold, key, nodes, may_skip=may_skip)
+            if (fold.verdict is Verdict.PENDING and attempts > 1) or (may_skip and fold.verdict is Verdict.LOST):
+                # An owner has failed or become late since it sent its digest. Another one may reply, or the late one.
                 return await self._read_by(key, policy, started_s, None, view, attempts - 1)
             if fold.verdict is not Verdict.MET:
                 raise ReadQuorumLost(fold.r, fold.answered, fold.failed)
@@ -188,13 +191,16 @@ class ReplicatedRecords:
             context = join(context, one)
         return context
 
-    async def _fetch_whole(self, fold: ReadFold, key: bytes, nodes: Sequence[str]) -> None:
-        futures = [self._cluster.call(node, ReadRecord(key, whole=True)) for node in nodes]
-        for node, result in zip(nodes, await asyncio.gather(*futures, return_exceptions=True), strict=True):
+    async def _fetch_whole(self, fold: ReadFold, key: bytes, nodes: Sequence[str], *, may_skip: bool) -> None:
+        """Add the records of nodes that have sent digests. may_skip: a node that is late counts as failed."""
+        calls = {node: self._cluster.call(node, ReadRecord(key, whole=True)) for node in nodes}
+        asked = await (self._cluster.patience.poll(calls, self.latency.hedge_s) if may_skip else poll(calls))
+        for node in nodes:
+            if (answer := asked.replies.get(node)) is None:
+                fold.retract(node, asked.codes.get(node, PeerTimeout.code))
+                continue
             try:
-                if isinstance(result, BaseException):
-                    raise result
-                fold.add_record(node, result.message.digest, decode_record(result.body))
+                fold.add_record(node, answer.message.digest, decode_record(answer.body))
             except DynafsError as error:
                 fold.retract(node, failure_code(error))
 

@@ -8,6 +8,7 @@ from typing import Literal
 from dynafs.config.time_limits import TimeLimits
 from dynafs.errors import StoreError
 from dynafs.membership import Calls, RingConsensus, RingRegister
+from dynafs.membership.patience import PAUSE_ROUND_TRIPS, Patience
 from dynafs.membership.poll import Poll, poll
 from dynafs.ports import Answer, Membership
 from dynafs.ports.peers import R
@@ -29,8 +30,6 @@ Assumed = Literal["old", "new"]
 READ_ORDER_TTL_S = 0.02
 #: Cached read orders. A ring has at most as many sets of owners as it has partitions.
 READ_ORDERS_MAX = 10_000
-#: Round trips in which a healthy link may bring nothing: to open a connection behind a queue, or to repair a loss.
-PAUSE_ROUND_TRIPS = 12
 
 
 class Cluster:
@@ -54,6 +53,7 @@ class Cluster:
             "reads": Slowdowns(self.latencies, self.loop.time),
             "writes": Slowdowns(self.write_latencies, self.loop.time),
         }
+        self.patience = Patience(self.me, membership, limits, self.round_trips_s)
         #: of reads of chunks on this node and its LAN
         self.disk_latency = PeakLatency(self.loop.time)
         #: {nodes: (loop time at which the entry expires, read order)}
@@ -182,7 +182,10 @@ class Cluster:
         return self.loop.time() < max(link.busy_until_s, asked_s) + pause_s
 
     def by_read_preference(self, nodes: tuple[str, ...]) -> tuple[str, ...]:
-        """Return nodes in the order in which a read should try them: nearest first, slow ones last."""
+        """Return nodes in the order in which a read should try them: nearest first, slow and overdue ones last."""
+        if overdue := self.patience.overdue:
+            by_speed = self.latencies.slow_last(self.membership.nearest_first(nodes))
+            return tuple(sorted(by_speed, key=overdue.__contains__))
         now_s, cached = self.loop.time(), self._read_orders.get(nodes)
         if cached is not None and cached[0] > now_s:
             return cached[1]

@@ -9,6 +9,7 @@ from dynafs.contents.files import FileReader
 from dynafs.errors import DynafsError, PartsIncomplete
 from dynafs.files import FileName, Version
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.patience import RECORD_READ_S
 from dynafs.multipart.part_choice import ListedPart
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring import file_hash
@@ -54,8 +55,11 @@ class PartReader:
         stamps = {number: version.stamp for number, version in wanted}
         rows_max = rows_for(PARTS_AT_ONCE, ring_share(self._cluster.view, node))
         request = ScanRecords(FileName.of_part(upload_id, wanted[0][0] - 1).key, rows_max)
+        call = self._cluster.call(node, request, is_bulk=True)
+        if await self._cluster.patience.wait({node: call}, RECORD_READ_S * len(wanted)):
+            return {}
         try:
-            rows = reply_rows((await self._cluster.call(node, request, is_bulk=True)).body, "key and record")
+            rows = reply_rows(call.result().body, "key and record")
             records = [(numbers[key], decode_record(data)) for key, data in rows if key in numbers]
         except DynafsError:
             return {}

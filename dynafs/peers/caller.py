@@ -20,7 +20,7 @@ from dynafs.errors import (
     RemoteProtocolError,
     RequestTooLarge,
 )
-from dynafs.peers.connection import FramedConnection
+from dynafs.peers.connection import RECEIPT_DELAY_S, FramedConnection
 from dynafs.peers.credentials import Credentials
 from dynafs.peers.link import PeerLink
 from dynafs.peers.pending import PendingCall, PendingCalls
@@ -275,8 +275,12 @@ class CallerConnection(FramedConnection):
             self._link.add_round_trip(took_s)
 
     def on_delivered(self, request_id: int) -> None:
-        """Renew the deadline of a transfer."""
-        self._waiting.note_progress(request_id, self.heard_at)
+        """Renew the deadline of a transfer, and tell writes that the link is in use."""
+        now_s = self.heard_at
+        if (waiting := self._waiting.get(request_id)) is not None:
+            self._waiting.note_progress(request_id, now_s)
+            gap_s = min(now_s - waiting.called_s - RECEIPT_DELAY_S, self._limits.queue_s)
+            self._link.sending_until_s = max(self._link.sending_until_s, now_s + gap_s)
 
     def on_arriving(self, request_id: int) -> None:
         """Renew the deadline of a transfer, and tell reads that the link is in use."""

@@ -54,7 +54,7 @@ class PeerLink:
         self.width = 1
         #: the bulk connections that this node has to the peer, and the peer to this node
         self.outgoing, self.incoming = Bundle(self), Bundle(self)
-        self.busy_until_s = -math.inf
+        self.busy_until_s = self.sending_until_s = -math.inf
         #: loop time at which bytes last arrived on any connection
         self.heard_s = -math.inf
         #: whether both nodes are on loopback, with no relay between them

@@ -48,6 +48,13 @@ class Link(Protocol):
     round_trip_s: float
     busy_until_s: float
     width: int
+    #: the loop time until which requests count as streaming out
+    sending_until_s: float
+
+    @property
+    def unloaded_round_trip_s(self) -> float:
+        """The round trip without a queue; infinite before the first ping."""
+        ...
 
     @property
     def is_distant(self) -> bool:

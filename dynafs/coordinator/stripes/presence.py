@@ -1,7 +1,7 @@
 """Presence: which pieces of some chunks are at their places, asked in one round."""
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from dynafs.errors import DynafsError, failure_code
@@ -45,13 +45,21 @@ class Presence:
 
 async def ask_places(cluster: Cluster, places: Mapping[bytes, Sequence[Place]], ask: Ask) -> dict[bytes, Presence]:
     """Ask about {chunk id: places of its pieces}, all nodes at once."""
+    found, questions = prepare_questions(cluster, places, ask)
+    await asyncio.gather(*questions.values())
+    return found
+
+
+def prepare_questions(
+    cluster: Cluster, places: Mapping[bytes, Sequence[Place]], ask: Ask
+) -> tuple[dict[bytes, Presence], dict[str, Coroutine[None, None, None]]]:
+    """Return an empty presence for each chunk, and {node: a coroutine that asks it and adds its replies}."""
     found = {chunk_id: Presence() for chunk_id in places}
     asked: dict[str, list[tuple[Place, Presence]]] = {}
     for chunk_id, some in places.items():
         for place in some:
             asked.setdefault(place.node, []).append((place, found[chunk_id]))
-    await asyncio.gather(*(_ask_node(cluster, node, rows, ask) for node, rows in asked.items()))
-    return found
+    return found, {node: _ask_node(cluster, node, rows, ask) for node, rows in asked.items()}
 
 
 async def _ask_node(cluster: Cluster, node: str, rows: Sequence[tuple[Place, Presence]], ask: Ask) -> None:

@@ -20,6 +20,6 @@ class Suspects:
         self._until_s |= dict.fromkeys(nodes, self._cluster.loop.time() + AVOIDED_S)
 
     def __contains__(self, node: str) -> bool:
-        """Return whether a node is down or avoided."""
+        """Return whether a node is down, overdue or avoided."""
         is_avoided = node in self._until_s and self._cluster.loop.time() < self._until_s[node]
-        return is_avoided or not self._cluster.is_up(node)
+        return is_avoided or node in self._cluster.patience.overdue or not self._cluster.is_up(node)

@@ -2,22 +2,24 @@
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
 
+from dynafs.coordinator.chunk_reads import QUEUE_FACTOR
 from dynafs.coordinator.copies import can_recall, send_copy
 from dynafs.coordinator.stripes.coding import run_code
 from dynafs.coordinator.stripes.suspects import Suspects
 from dynafs.errors import PeerTimeout, RingOutdated, WriteQuorumLost, failure_code
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.patience import RECHECK_S
 from dynafs.observe import metrics
 from dynafs.ports import Body, Store
 from dynafs.quorum import WriteFold
 from dynafs.ring.fragments import PARITY_SLOTS, Place, is_smaller_whole, slot_of
 from dynafs.ring.view import RingView
+from dynafs.timing.latency import PeakLatency
 from dynafs.wire.compression import estimated_size_bytes
 from dynafs.wire.erasure import EncodedFragment, make_stripe
 from dynafs.wire.messages.chunks import StoreChunk
@@ -38,6 +40,8 @@ class StripeWriter:
 
     def __init__(self, cluster: Cluster, store: Store) -> None:
         self._cluster, self._store, self._suspects = cluster, store, Suspects(cluster)
+        #: of complete stripes
+        self._latency = PeakLatency(cluster.loop.time)
 
     async def store(
         self, view: RingView, request: StoreChunk, body: Body, on_settled: Callable[[], None]
@@ -82,21 +86,35 @@ class StripeWriter:
 
     async def _failures(self, calls: "Mapping[Place, asyncio.Future[Any]]") -> dict[str, str]:
         """Return {node: code} as soon as one has failed or is late, and nothing when all have stored their pieces."""
-        loop, least_s = self._cluster.loop, self._cluster.limits.stripe_write_s
-        began_s, waiting = loop.time(), dict(calls)
-        with suppress(TimeoutError):
-            async with asyncio.timeout(None) as deadline:
-                while waiting:
-                    await asyncio.wait(waiting.values(), return_when=asyncio.FIRST_COMPLETED)
-                    for place in [one for one, call in waiting.items() if call.done()]:
-                        if code := _failure(waiting.pop(place)):
-                            return {place.node: code}
-                    if 0 < len(waiting) <= PARITY_SLOTS and deadline.when() is None:
-                        far = self._cluster.membership.far_among([node for node, _ in calls])
-                        factor = FAR_FACTOR if far.issuperset(node for node, _ in waiting) else LATE_FACTOR
-                        patience_s = max(least_s, factor * (loop.time() - began_s))
-                        deadline.reschedule(began_s + patience_s)
-        return {node: PeerTimeout.code for node, _ in waiting}
+        now_s = self._cluster.loop.time
+        began_s = now_s()
+        waiting = dict(calls)
+        due_s: float | None = None
+        while waiting:
+            timeout_s = None if due_s is None else due_s - now_s()
+            done, _ = await asyncio.wait(waiting.values(), timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
+            for place in [one for one, call in waiting.items() if call.done()]:
+                if code := _failure(waiting.pop(place)):
+                    return {place.node: code}
+            last = [node for node, _ in waiting]
+            if due_s is None and 0 < len(last) <= PARITY_SLOTS:
+                far = self._cluster.membership.far_among([node for node, _ in calls])
+                factor = FAR_FACTOR if far.issuperset(last) else LATE_FACTOR
+                due_s = began_s + max(self._cluster.limits.late_s, factor * (now_s() - began_s))
+            elif due_s is not None and not done:
+                if self._are_late(last, began_s, due_s):
+                    return dict.fromkeys(last, PeerTimeout.code)
+                due_s = now_s() + RECHECK_S
+        self._latency.add(now_s() - began_s)
+        return {}
+
+    def _are_late(self, nodes: Sequence[str], began_s: float, due_s: float) -> bool:
+        """Return whether to give up on holders that are far behind the others. Busy disks and links get longer."""
+        waited_s = self._cluster.loop.time() - began_s
+        if waited_s >= self._cluster.limits.stripe_write_s:
+            return True
+        is_usual = waited_s < QUEUE_FACTOR * self._latency.recent_s()
+        return not is_usual and not self._cluster.patience.is_explained(nodes, began_s, due_s)
 
     def _verdict(self, places: Sequence[Place], failures: Mapping[str, str]) -> WriteFold | None:
         nodes = list(dict.fromkeys(node for node, _ in places))

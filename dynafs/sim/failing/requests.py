@@ -5,8 +5,10 @@ from contextlib import closing
 
 from dynafs.catalog.versions import START
 from dynafs.contents.outcomes import RequestKey
+from dynafs.errors import DynafsError
 from dynafs.files import BucketPolicy, FileName, Version
-from dynafs.files.history.changes import Purge
+from dynafs.files.history.changes import Purge, SetTags
+from dynafs.files.quota import Quota
 from dynafs.files.versioning import VersioningMode
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
 from dynafs.gateway import Attributes, BodyInfo, CopySource, Write
@@ -20,6 +22,7 @@ INLINE_BYTES, CHUNKED_BYTES = 100, 1500
 BUCKETS = {
     "strong": BucketPolicy(r=2, w=2),
     "versioned": BucketPolicy(r=2, w=2),
+    "limited": BucketPolicy(r=2, w=2),
     "available": BucketPolicy(r=2, w=2, consistency="available"),
     "siblings": BucketPolicy(r=2, w=2, consistency="available", conflict="keep-both"),
 }
@@ -30,6 +33,7 @@ async def make_buckets(services: Services) -> None:
     for bucket, policy in BUCKETS.items():
         await services.buckets.make(bucket, policy)
     await services.versioning.set_mode("versioned", VersioningMode.ENABLED)
+    await services.quotas.set("limited", Quota(files_max=1000))
 
 
 async def _put(client: PromptClient, write: Write, size_bytes: int = INLINE_BYTES) -> Version:
@@ -40,10 +44,10 @@ async def _put(client: PromptClient, write: Write, size_bytes: int = INLINE_BYTE
     return written.receipt.version
 
 
-async def _get(client: PromptClient, name: FileName) -> None:
+async def _get(client: PromptClient, name: FileName, start: int = 0) -> None:
     async def download(services: Services) -> list[bytes]:
         version = await services.gateway.newest(name)
-        with closing(await services.gateway.open(name, version, [(0, version.size_bytes)])) as opened:
+        with closing(await services.gateway.open(name, version, [(start, version.size_bytes)])) as opened:
             return [bytes(piece.data) async for piece in opened.pieces()]
 
     await client.send("GET", download)
@@ -60,7 +64,7 @@ async def small_object(client: PromptClient, name: FileName) -> None:
 async def large_object(client: PromptClient, name: FileName) -> None:
     """Store, read and copy an object with chunks."""
     await _put(client, Write(name), CHUNKED_BYTES)
-    await _get(client, name)
+    await _get(client, name, client.rng.choice([0, CHUNKED_BYTES // 2]))
     copy = Write(FileName(name.bucket, f"{name.path}.copy"))
     await client.send("copy", lambda at: at.gateway.copy(CopySource(name), copy, Attributes()))
 
@@ -83,10 +87,11 @@ async def idempotent_write(client: PromptClient, name: FileName) -> None:
 
 
 async def old_version(client: PromptClient, name: FileName) -> None:
-    """Store two versions, list them, and remove the older one."""
+    """Store two versions, list them, and tag and remove the older one."""
     older = await _put(client, Write(name))
     await _put(client, Write(name))
     await client.send("listing of versions", lambda at: at.history.list_versions(name.bucket, name.path, "", START, 5))
+    await client.send("tagging", lambda at: at.gateway.change(name, SetTags(older.version_id, "a=b")))
     await client.send("removal of a version", lambda at: at.gateway.change(name, Purge(older.version_id)))
 
 
@@ -102,6 +107,50 @@ async def multipart_upload(client: PromptClient, name: FileName) -> None:
     await client.send("completion", lambda at: at.multipart.complete(upload_id, session, write))
 
 
+async def aborted_upload(client: PromptClient, name: FileName) -> None:
+    """Begin an upload, list it and its parts, and abort it."""
+    upload_id, _ = await client.send(
+        "start of an upload", lambda at: at.multipart.begin(Write(name), BodyInfo(), is_listed=True)
+    )
+    await client.send("listing of uploads", lambda at: at.open_uploads.page(name.bucket, name.path, "", None, 5))
+    await client.send("listing of parts", lambda at: at.uploads.parts(upload_id))
+    await client.send("abort", lambda at: at.uploads.abort(upload_id))
+
+
+async def new_bucket(client: PromptClient, name: FileName) -> None:
+    """Create a bucket, change a setting, and list it with its usage."""
+    bucket = name.path.replace("_", "-")
+    await client.send("creation of a bucket", lambda at: at.buckets.make(bucket, BUCKETS[name.bucket]))
+    await client.send("change of a quota", lambda at: at.quotas.set(bucket, Quota(files_max=1)))
+    await client.send("listing of buckets", lambda at: at.gateway.list_buckets(bucket, "", b"", 5))
+    await client.send("usage", lambda at: at.usage.read([bucket]))
+
+
+class _Entry:
+    """One object in a batch delete."""
+
+    version_id = None
+
+    def __init__(self, name: FileName) -> None:
+        self.path = name.path
+        self._name = name
+
+    async def admit(self) -> Write:
+        return Write(self._name)
+
+    def end(self, outcome: Version | DynafsError) -> None:
+        if isinstance(outcome, DynafsError):
+            raise outcome
+
+
+async def batch_delete(client: PromptClient, name: FileName) -> None:
+    """Store two objects, and delete them in one request."""
+    names = [name, FileName(name.bucket, f"{name.path}.other")]
+    for one in names:
+        await _put(client, Write(one))
+    await client.send("batch delete", lambda at: at.deletion.delete_many(name.bucket, [*map(_Entry, names)]))
+
+
 #: {requests: the buckets that get them}
 KINDS: dict[Requests, tuple[str, ...]] = {
     small_object: tuple(BUCKETS),
@@ -111,4 +160,7 @@ KINDS: dict[Requests, tuple[str, ...]] = {
     idempotent_write: ("strong",),
     old_version: ("versioned",),
     multipart_upload: ("strong",),
+    aborted_upload: ("strong",),
+    new_bucket: ("strong",),
+    batch_delete: ("strong", "versioned"),
 }

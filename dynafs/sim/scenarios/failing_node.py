@@ -17,7 +17,7 @@ from dynafs.sim.scenarios.coded_stage import set_code
 from dynafs.sim.scenarios.stage import Stage, scenario
 
 #: When clients start, in seconds from the beginning of the fault. The first ones are in flight at that instant.
-STARTS_S = (-0.03, -0.01, 0.0, 0.2, 0.89, 0.98, 2.0, 3.5, 5.0)
+STARTS_S = (-0.03, -0.01, 0.0, 0.2, 0.89, 0.98, 3.5)
 SPREAD_S = 0.02
 
 

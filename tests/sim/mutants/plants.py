@@ -66,6 +66,7 @@ from tests.sim.mutants.lock_plants import LOCK_PLANTS
 from tests.sim.mutants.majority_plants import MAJORITY_PLANTS
 from tests.sim.mutants.move_plants import MOVE_PLANTS
 from tests.sim.mutants.non_owner_plants import NON_OWNER_PLANTS
+from tests.sim.mutants.patience_plants import PATIENCE_PLANTS
 from tests.sim.mutants.quorum_plants import QUORUM_PLANTS
 from tests.sim.mutants.range_plants import RANGE_PLANTS
 from tests.sim.mutants.reclaim_plants import RECLAIM_PLANTS
@@ -327,6 +328,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **MAJORITY_PLANTS,
     **MOVE_PLANTS,
     **NON_OWNER_PLANTS,
+    **PATIENCE_PLANTS,
     **FORMER_PLANTS,
     **QUORUM_PLANTS,
     **RANGE_PLANTS,
