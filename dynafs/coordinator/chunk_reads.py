@@ -1,7 +1,7 @@
 """Hedged reads of one stored piece, a whole copy or a fragment, from the nodes where it belongs."""
 
 import asyncio
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 
 from dynafs.errors import ChunkMismatch, ChunkUnavailable, DynafsError, PeerTimeout, failure_code
 from dynafs.errors.tracebacks import drop_tracebacks
@@ -42,6 +42,10 @@ class HedgedChunkRead:
     def begin_at(self, node: str) -> None:
         """Try this node first, if it is one to try."""
         self._untried.sort(key=node.__ne__)
+
+    def postpone(self, is_suspect: Callable[[str], bool]) -> None:
+        """Try suspect nodes last."""
+        self._untried.sort(key=is_suspect)
 
     @property
     def lacking(self) -> list[str]:

@@ -100,6 +100,8 @@ class ChunkSearch:
             read = HedgedRangeRead(cluster, self._store, ReadChunk(chunk_id, *self._range), hedge_s)
         if chosen := self._prefetcher.chosen.get(chunk_id):
             read.begin_at(chosen)
+        if cluster.view.has_holders:
+            read.postpone(self._stripes.is_suspect)
         started_s = cluster.loop.time()
         body = await read.run()
         if chosen and read.source != chosen:

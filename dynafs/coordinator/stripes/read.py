@@ -42,6 +42,10 @@ class StripeReader:
         least_s, most_s = self._cluster.limits.stripe_read_s
         return min(max(LATE_FACTOR * self._latency.hedge_s, least_s), most_s)
 
+    def is_suspect(self, node: str) -> bool:
+        """Return whether a node is down, or has just been late."""
+        return node in self._suspects
+
     def _is_avoided(self, piece_id: bytes) -> bool:
         return all(node in self._suspects for node in self._cluster.owners(piece_id))
 
@@ -86,15 +90,16 @@ class StripeReader:
         try:
             async with asyncio.timeout(None) as deadline:
                 with closing(_Watch(read, deadline, self._late_s)):
-                    return memoryview(await read.run())
+                    part = memoryview(await read.run())
         except TimeoutError:
             self._suspects.add(cluster.owners(piece_id))
             raise
         except ChunkUnavailable:
             lacking += [Place(node, piece_id) for node in read.lacking]
             raise
-        finally:
-            self._latency.add(cluster.loop.time() - started_s)
+        # Only replies count: each wait for a silent holder would make the next one longer.
+        self._latency.add(cluster.loop.time() - started_s)
+        return part
 
     async def decode_range(self, origin: FragmentOrigin, start: int, stop: int, lacking: list[Place]) -> ChunkBytes:
         """Return a range for a client. The slices of a download share one decoding. Raises ChunkUnavailable,
@@ -133,7 +138,8 @@ class StripeReader:
         cluster = self._cluster
         ids = [fragment_id(some_id, slot) for slot in range(SLOTS)]
         late_s = self._late_s
-        fetch = _Fetch(self._by_cost(ids), lambda slot: HedgedChunkRead(cluster, self._store, ids[slot], late_s))
+        holders = {slot: cluster.owners(ids[slot]) for slot in self._by_cost(ids)}
+        fetch = _Fetch(holders, lambda slot: HedgedChunkRead(cluster, self._store, ids[slot], late_s))
         try:
             chunk = await fetch.run(late_s)
         finally:
@@ -175,9 +181,11 @@ class _Watch:
 class _Fetch:
     """Fetches four fragments, and another for each that fails, is late, or does not decode to the chunk's id."""
 
-    def __init__(self, slots: list[int], read_of: Callable[[int], HedgedChunkRead]) -> None:
-        """slots: in the order in which to try them."""
-        self._untried, self._read_of = slots, read_of
+    def __init__(self, holders: dict[int, tuple[str, ...]], read_of: Callable[[int], HedgedChunkRead]) -> None:
+        """holders: {slot: its nodes}, in the order in which to try them."""
+        self._holders = holders
+        self._untried = list(holders)
+        self._read_of = read_of
         #: {slot: its read}, of those that were tried
         self.reads: dict[int, HedgedChunkRead] = {}
         self._running: dict[int, asyncio.Task[ChunkBytes]] = {}
@@ -195,7 +203,7 @@ class _Fetch:
         """Return the chunk, or None as soon as too few fragments are left."""
         while len(self.found) + len(self._running) + len(self._untried) >= self._needed:
             while self._untried and len(self.found) + len(self._running) - len(self.late) < self._needed:
-                slot = self._untried.pop(0)
+                slot = self._take_untried()
                 self.reads[slot] = self._read_of(slot)
                 self._running[slot] = asyncio.create_task(self.reads[slot].run())
             await self._wait(late_s)
@@ -204,6 +212,12 @@ class _Fetch:
                     return chunk
                 self._needed = len(self.found) + 1
         return None
+
+    def _take_untried(self) -> int:
+        """Return the next slot. A node that is late with one fragment would be late with its other one, too."""
+        late = [self._holders[slot] for slot in self.late]
+        self._untried.sort(key=lambda slot: self._holders[slot] in late)
+        return self._untried.pop(0)
 
     async def _wait(self, late_s: float) -> None:
         done, _ = await asyncio.wait(self._running.values(), timeout=late_s, return_when=asyncio.FIRST_COMPLETED)
