@@ -107,7 +107,9 @@ class Replies:
         nodes = set(self.view.nodes)
         punctual = nodes.difference(self._cluster.patience.overdue)
         self._ask(punctual if self._cover_sloppy_writes(punctual) else nodes)
-        await self._cluster.patience.wait(self._calls, can_go_on=lambda: self._cover_sloppy_writes(self._replied()))
+        # A write with a lowered W is worth a longer wait than mere work is.
+        worth_s = 2 * self._cluster.limits.late_s
+        await self._cluster.patience.wait(self._calls, worth_s, lambda: self._cover_sloppy_writes(self._replied()))
         if self._cover_sloppy_writes(self._replied()):
             self._take()
         else:

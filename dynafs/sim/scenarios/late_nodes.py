@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable
+from dataclasses import replace
 
 from dynafs.files import BucketPolicy, FileName
 from dynafs.gateway import Attributes, CopySource, Write
@@ -10,7 +11,7 @@ from dynafs.sim.environment.network import NetworkConditions
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.failing.prompt import BOUND_S
 from dynafs.sim.scenarios.coded_stage import Obstacle, nodes_with, put_coded, stored_file
-from dynafs.sim.scenarios.stage import SMALL, Stage, expect, scenario
+from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, scenario
 from dynafs.wire.messages.chunks import ReadChunk
 from dynafs.wire.messages.listings import ListRecords, ReadRows
 from dynafs.wire.messages.message import Message
@@ -59,16 +60,16 @@ async def owner_stops_after_its_page(stage: Stage) -> None:
     unheard.lift()
 
 
-@scenario(LAN)
+@scenario(replace(LAN, nodes=4, zones="abcd"))
 async def holder_of_two_fragments_stops(stage: Stage) -> None:
     """A read that has waited for one of them does not ask for the other."""
-    await put_coded(stage)
+    await put_coded(stage, LARGE)
     hung = Obstacle(stage, "holds", lambda node, one: node == "n3" and isinstance(one, ReadChunk))
 
     async def decode(node: str, chunk_id: bytes) -> None:
         await stage.client.ask(node, lambda at: at.chunks.stripes.decode(chunk_id, []))
 
-    reads = [decode(node, chunk_id) for node in ("n1", "n2") for chunk_id in stored_file(stage, "f")[1]]
+    reads = [decode(node, chunk_id) for node in ("n1", "n2", "n4") for chunk_id in stored_file(stage, "f")[1]]
     await _expect_prompt(asyncio.gather(*reads), hung)
 
 
