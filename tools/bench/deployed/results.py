@@ -6,6 +6,9 @@ from statistics import median
 import msgspec
 
 PEERS = ("minio", "seaweedfs")
+LABELS = {"minio": "MinIO", "seaweedfs": "SeaweedFS"}
+#: A job is a tie if the ratio of its times is between these.
+TIE_MIN, TIE_MAX = 0.9, 1.1
 
 
 class Turn(msgspec.Struct):
@@ -63,25 +66,72 @@ def _median_of_known(figures: Iterable[float | None]) -> float | None:
 
 
 def markdown(results: Results) -> str:
-    """Return one table, with a row for each job."""
+    """Return the table of times, the counts of jobs won, tied and lost, and the table of processor figures."""
     compared = [name for name in results.stores if any(name in row for row in results.ratios.values())]
-    head = ["s / processor s (loop s, fast path)", *results.stores, *(f"best peer ÷ {name}" for name in compared)]
-    rows: list[Sequence[str]] = [head, ["---", *["---:"] * (len(head) - 1)]]
-    for job in results.turns:
-        medians, ratios = results.medians(job), results.ratios.get(job, {})
-        cells = [cell(medians[name]) if name in medians else "failed" for name in results.stores]
-        rows.append([f"`{job}`", *cells, *(_figures(ratios.get(name, [None])) for name in compared)])
-    peaks = [str(results.peak_mib.get(name, "-")) for name in results.stores]
-    rows.append(["peak MiB of a node", *peaks, *[""] * len(compared)])
     setting = ", ".join(f"{name} {value}" for name, value in results.setting.items())
-    return "\n".join([setting, "", *(f"| {' | '.join(row)} |" for row in rows)])
+    scores = [_score(results, name) for name in compared]
+    return "\n\n".join([setting, _times(results, compared), *scores, _costs(results)])
+
+
+def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """Return a Markdown table with names in its first column, and figures in the others."""
+    rule = ["---", *["---:"] * (len(head) - 1)]
+    return "\n".join(f"| {' | '.join(row)} |" for row in (head, rule, *rows))
+
+
+def _times(results: Results, compared: Sequence[str]) -> str:
+    peers = [LABELS[name] for name in results.stores if name in PEERS]
+    peer = peers[0] if len(peers) == 1 else "best peer"
+    rows = []
+    for job in results.turns:
+        medians = results.medians(job)
+        times = [_figure(medians[name].time_s) if name in medians else "failed" for name in results.stores]
+        rows.append([f"`{job}`", *times, *(_figure(_time_ratio(results, job, name)) for name in compared)])
+    return table(["time, s", *_labels(results), *(f"{peer} ÷ {name}" for name in compared)], rows)
+
+
+def _time_ratio(results: Results, job: str, store: str) -> float | None:
+    """Return the ratio as the table shows it, so that a reader arrives at the same score."""
+    ratio, _ = results.ratios.get(job, {}).get(store, (None, None))
+    return None if ratio is None else round(ratio, 2)
+
+
+def _score(results: Results, store: str) -> str:
+    """Count the jobs that a peer has finished. One that failed at this store is lost."""
+    ratios = [_time_ratio(results, job, store) or 0 for job in results.ratios]
+    won = sum(ratio > TIE_MAX for ratio in ratios)
+    lost = sum(ratio < TIE_MIN for ratio in ratios)
+    return f"{store} wins {won} of the {len(ratios)} jobs, ties in {len(ratios) - won - lost} and loses {lost}."
+
+
+def _costs(results: Results) -> str:
+    builds = [name for name in results.stores if name not in PEERS]
+    details = [f"{figure} of {name}" for name in builds for figure in ("event loop", "fast path")]
+    rows = []
+    for job in results.turns:
+        medians = results.medians(job)
+        cells = [_figure(medians[name].cpu_s) if name in medians else "failed" for name in results.stores]
+        for turn in map(medians.get, builds):
+            cells += [_figure(turn.loop_s), _share(turn.fast_share)] if turn else ["-", "-"]
+        rows.append([f"`{job}`", *cells])
+    peaks = [str(results.peak_mib.get(name, "-")) for name in results.stores]
+    rows.append(["peak MiB of a node", *peaks, *[""] * len(details)])
+    return table(["processor time, s", *_labels(results), *details], rows)
+
+
+def _labels(results: Results) -> list[str]:
+    return [LABELS.get(name, name) for name in results.stores]
 
 
 def cell(turn: Turn) -> str:
-    """Return the figures of a turn as the table shows them."""
-    share = "" if turn.fast_share is None else f", {100 * turn.fast_share:.0f} %"
-    return _figures([turn.time_s, turn.cpu_s]) + ("" if turn.loop_s is None else f" ({turn.loop_s:.2f}{share})")
+    """Return all figures of a turn, for the progress report."""
+    loop = "" if turn.loop_s is None else f" (event loop {turn.loop_s:.2f} s, fast path {_share(turn.fast_share)})"
+    return f"{turn.time_s:.2f} s, processor {turn.cpu_s:.2f} s{loop}"
 
 
-def _figures(figures: Iterable[float | None]) -> str:
-    return " / ".join("-" if figure is None else f"{figure:.2f}" for figure in figures)
+def _figure(figure: float | None) -> str:
+    return "-" if figure is None else f"{figure:.2f}"
+
+
+def _share(share: float | None) -> str:
+    return "-" if share is None else f"{100 * share:.0f} %"
