@@ -7,6 +7,7 @@ import pytest
 
 from tools.bench.peers.results import CaseFailed
 from tools.bench.shared.client import TRANSFER_BYTES, transfer_of
+from tools.bench.shared.crowd_results import CrowdTurn
 from tools.bench.shared.load import Load, error_share
 from tools.bench.shared.results import Rates, Results, Transfer, Turn, markdown
 
@@ -21,6 +22,14 @@ def test_table_pools_requests_and_has_the_worst_ratio_to_minio():
     table = " ".join(markdown(Results({}, {"listings_8": {"dynafs": own, "old": [], "minio": minio}})).split())
     assert "| dynafs | ~10.00 | 2.00 | 2.0 | 50.0 | 4.0 | 9.0* | 40 req/s | 40 % | 1 % | 120 | 5.00 |" in table
     assert "| old | failed |" in table
+    assert "| `listings_8` | ~10.00 (2.00) | 2.00 (1.00) | 2.0 (1.0) | 4.0 (8.0) | 50.0 (1.0*) | 40 % |" in table
+
+
+def test_good_rounds_do_not_hide_a_crowd_that_was_reset_or_fell_behind():
+    good = CrowdTurn([10], [1], [2], peak_mib=100, cpu_s=3)
+    bad = CrowdTurn([900], [1], [2], ["reset"], behind=7, lag_s=9, peak_mib=500, cpu_s=3)
+    table = markdown(Results({}, crowds={"viewers_100": {"dynafs": [good, bad, good]}}))
+    assert "| `viewers_100` | 10.0 | 900 | 1.0 | 2.0 | 1 | 7 | 9.0 | 500 | 3.0 |" in table
 
 
 @pytest.mark.parametrize("output", [f"0 503 0.1 {TRANSFER_BYTES}", "0 200 0.1 4096", "28 000 8.0 0"])

@@ -2,7 +2,7 @@
 
 import argparse
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -75,11 +75,11 @@ def base_parser(name: str, description: str) -> argparse.ArgumentParser:
     return parser
 
 
-def common_parser(name: str, description: str) -> argparse.ArgumentParser:
+def common_parser(name: str, description: str, node_counts: Iterable[int] = STORES) -> argparse.ArgumentParser:
     """Return a parser to which a benchmark with real clients adds --stores and its own options."""
     parser = base_parser(name, description)
     add = parser.add_argument
-    add("--nodes", type=int, choices=STORES, default=1, help="of each store")
+    add("--nodes", type=int, choices=node_counts, default=1, help="of each store")
     add("--rounds", type=int, default=3, help="the table has their medians; default: 3")
     add("--programs", type=Path, default=Path(sys.prefix, "deployed"), help="folder to install clients and servers in")
     return parser

@@ -6,7 +6,7 @@ import time
 from contextlib import closing
 from functools import partial
 from http import HTTPStatus
-from http.client import HTTPSConnection
+from http.client import HTTPConnection, HTTPSConnection
 from pathlib import Path
 
 from tools.bench.deployed.programs import retried, run
@@ -29,7 +29,7 @@ class Client:
 
     def __init__(self, store: Store, files: Path, *, is_same: bool) -> None:
         self.store, self._files = store, files
-        self.signer, self._address = (store.signer, HOSTS[0]) if is_same else (OWN_KEY, HOSTS[1])
+        self.signer, self.address = (store.signer, HOSTS[0]) if is_same else (OWN_KEY, HOSTS[1])
 
     def prepare(self) -> None:
         """Create the key and the objects, and read these once, so that the first turn is like the others."""
@@ -43,17 +43,35 @@ class Client:
                 if retried(read, store.check_running) != body:
                     raise CaseFailed("an object came back with other bytes")
 
-    def latencies_ms(self, method: str, duration_s: float) -> list[float]:
-        """Make small requests one at a time. The handshake is not timed."""
-        path = self.store.signed(method, "/mine", self.signer).removeprefix(self.store.url)
-        connection = HTTPSConnection(
+    def path(self, method: str, target: str) -> str:
+        """Return the path and query of a presigned URL."""
+        return self.store.signed(method, target, self.signer).removeprefix(self.store.url)
+
+    def connection(self) -> HTTPSConnection:
+        """Return a connection from the client's address, which is not open yet."""
+        return HTTPSConnection(
             self.store.url.removeprefix("https://"),
             timeout=REQUEST_S_MAX,
-            source_address=(self._address, 0),
+            source_address=(self.address, 0),
             context=ssl.create_default_context(cafile=self.store.authority),
         )
+
+    def download_ms(self, target: str, size_bytes: int) -> float:
+        """Download an object over a new connection. The handshake is not timed."""
+        path = self.path("GET", target)
+        with closing(self.connection()) as connection:
+            connection.connect()
+            began_s = time.monotonic()
+            connection.request("GET", path)
+            if len(body_of(connection)) != size_bytes:
+                raise CaseFailed("an object came back with another size")
+            return 1000 * (time.monotonic() - began_s)
+
+    def latencies_ms(self, method: str, duration_s: float) -> list[float]:
+        """Make small requests one at a time. The handshake is not timed."""
+        path = self.path(method, "/mine")
         times_ms: list[float] = []
-        with closing(connection):
+        with closing(self.connection()) as connection:
             connection.connect()
             end_s = time.monotonic() + duration_s
             while time.monotonic() < end_s or len(times_ms) < REQUESTS_MIN:
@@ -73,7 +91,7 @@ class Client:
 
     def _curl(self, size: str, *words: str) -> Transfer:
         line = (
-            f"curl -sS --http1.1 -m {TRANSFER_S_MAX} --interface {self._address} -o /dev/null "
+            f"curl -sS --http1.1 -m {TRANSFER_S_MAX} --interface {self.address} -o /dev/null "
             f'-w "%{{exitcode}} %{{http_code}} %{{time_total}} %{{{size}}}" "$@" || test $? = {CURL_TIMED_OUT}'
         )
         command = ["sh", "-c", line, "-", "--cacert", str(self.store.authority), *words]
@@ -89,7 +107,7 @@ def transfer_of(output: str) -> Transfer:
     return Transfer(time_s * TRANSFER_BYTES / size_bytes, is_cut_off)
 
 
-def body_of(connection: HTTPSConnection) -> bytes:
+def body_of(connection: HTTPConnection) -> bytes:
     """Read the next response. Raises CaseFailed unless it is a success."""
     response = connection.getresponse()
     body = response.read()

@@ -3,7 +3,6 @@
 import os
 import sys
 from collections.abc import Callable, Sequence
-from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import NamedTuple
 
@@ -45,6 +44,11 @@ def _gets(summary: str, connections: int, target: str, *options: str, needs: str
     return Neighbour(summary, command, connections, needs)
 
 
+def reader(store: Store) -> list[str]:
+    """Return the command of the busy client whose rate is measured beside a light neighbour."""
+    return _wrk(store, 32, "GET", [store.signed("GET", "/small")])
+
+
 def _small_puts(store: Store, _: Signer) -> list[str]:
     return _wrk(store, 32, "PUT", [store.signed("PUT", f"/puts/{number}") for number in range(500)])
 
@@ -71,6 +75,7 @@ NEIGHBOURS = {
     "small_gets_64": _gets("GETs of 4 KiB", 64, "/small"),
     "small_puts_32": Neighbour("PUTs of 4 KiB to 500 names", _small_puts, 32),
     "listings_8": _gets("listings of 1,000 objects", 8, "?list-type=2&prefix=tree/", needs="tree"),
+    "version_listings_8": _gets("listings of 1,000 versions", 8, "?versions=&prefix=tree/", needs="tree"),
     "photo_gets_32": _gets("GETs of 900 kB", 32, "/photo", needs="photo"),
     "large_gets_16": _gets("GETs of 16 MiB", 16, "/large", needs="large"),
     "large_puts_8": Neighbour("PUTs of 16 MiB", _writer("upload", 8, BUCKET), 64, unit="MiB"),
@@ -91,11 +96,6 @@ NEIGHBOURS = {
         "s5cmd downloads 1,000 small files", _repeated('s5cmd cp "s3://$AT/*" out/'), 500, "tree", "obj"
     ),
 }
-
-
-def matching(patterns: Sequence[str]) -> list[str]:
-    """Return the neighbours that match a pattern, in the order in which they run."""
-    return [name for name in NEIGHBOURS if any(fnmatchcase(name, pattern) for pattern in patterns)]
 
 
 def provide(store: Store, needs: set[str], files: Path) -> None:

@@ -16,6 +16,9 @@ from tools.bench.deployed.turns import settle
 from tools.bench.machine import MIB, peak_resident_bytes, reset_peak_resident
 from tools.bench.peers.results import CaseFailed
 from tools.bench.shared.client import TRANSFER_BYTES, Client
+from tools.bench.shared.crowd_results import CROWD_TITLES, LIGHT_TITLES, crowd_cells, light_cells
+from tools.bench.shared.crowd_turns import beside_crowd, beside_light
+from tools.bench.shared.crowds import CROWDS, LIGHT, Crowd, provide_clips, provide_film
 from tools.bench.shared.load import Load
 from tools.bench.shared.neighbours import NEIGHBOURS, Neighbour, provide
 from tools.bench.shared.results import Rates, Results, Turn, heading, row
@@ -24,6 +27,8 @@ from tools.checkout import ROOT
 WARM_UP_S = 0.5
 #: A store may go on with a bulk delete after its client has gone.
 SETTLE_S_MAX = 15
+#: All neighbours, in the order in which they run.
+ROWS: dict[str, Neighbour | Crowd] = {**NEIGHBOURS, **LIGHT, **CROWDS}
 
 
 class Options(NamedTuple):
@@ -31,6 +36,7 @@ class Options(NamedTuple):
 
     rounds: int
     seconds: float
+    crowd_seconds: float
     is_same_client: bool
     is_proxied: bool
 
@@ -43,54 +49,86 @@ class Turns:
 
     def run(self, stores: Sequence[Store], neighbours: Sequence[str]) -> None:
         """Start the stores with only the objects that these neighbours need, and measure."""
-        needs = {NEIGHBOURS[name].needs for name in neighbours}
-        if "tree" in needs:
+        if any(ROWS[name].needs == "tree" for name in neighbours):
             renew(self._files, "tree", 1)
         self._renew_upload()
         try:
             with ThreadPoolExecutor(len(stores)) as threads:
-                clients = list(filter(None, threads.map(partial(self._start, needs=needs), stores)))
-            print(heading(), file=sys.stderr)
+                clients = list(filter(None, threads.map(partial(self._start, neighbours=neighbours), stores)))
+            if NEIGHBOURS.keys() & neighbours:
+                print(heading(), file=sys.stderr)
             for name in neighbours:
-                self._results.turns[name] = {store.name: [] for store in stores}
+                self._add_row(name, stores)
                 for number in range(self._options.rounds):
                     self._round(clients[:: -1 if number % 2 else 1], name)
         finally:
             for store in stores:
                 store.kill()
 
+    def _add_row(self, name: str, stores: Sequence[Store]) -> None:
+        if name in CROWDS:
+            self._results.crowds[name] = {store.name: [] for store in stores}
+        elif name in LIGHT:
+            self._results.light[name] = {store.name: [] for store in stores}
+        else:
+            self._results.turns[name] = {store.name: [] for store in stores}
+
+    def _duration_s(self, name: str) -> float:
+        return self._options.crowd_seconds if name in CROWDS else self._options.seconds
+
     def _renew_upload(self) -> None:
         """dynafs would not store the same bytes twice."""
         (self._files / "up").write_bytes(os.urandom(TRANSFER_BYTES))
 
-    def _start(self, store: Store, needs: set[str]) -> Client | None:
+    def _start(self, store: Store, neighbours: Sequence[str]) -> Client | None:
         with self._noting_failure(f"the start of {store.name}"):
             store.start(is_proxied=self._options.is_proxied)
             client = Client(store, self._files, is_same=self._options.is_same_client)
             client.prepare()
-            provide(store, needs, self._files)
+            provide(store, {ROWS[name].needs for name in neighbours}, self._files)
+            if CROWDS.keys() & neighbours:
+                provide_clips(client)
+            paced = {name: one for name, one in (CROWDS | LIGHT).items() if name in neighbours}
+            provide_film(client, (one.size * one.viewed_bytes(self._duration_s(name)) for name, one in paced.items()))
             settle(store)
             return client
         store.kill()
         return None
 
     def _round(self, clients: Sequence[Client], name: str) -> None:
-        self._renew_upload()
+        if name in NEIGHBOURS:
+            self._renew_upload()
         for client in clients:
             store = client.store
             with self._noting_failure(f"{name} at {store.name}"):
                 try:
-                    turn = self._turn(client, NEIGHBOURS[name])
+                    print(self._add_turn(client, name), file=sys.stderr)
                 finally:
                     store.check_running()
                     settle(store, SETTLE_S_MAX)
-                self._results.turns[name][store.name].append(turn)
-                print(row(name, store.name, [turn]), file=sys.stderr)
+
+    def _add_turn(self, client: Client, name: str) -> str:
+        """Measure one turn, and return a line with its figures."""
+        store = client.store
+        os.sync()
+        for pid in store.pids():
+            reset_peak_resident(pid)
+        if name in NEIGHBOURS:
+            turn = self._turn(client, NEIGHBOURS[name])
+            store.check_running()
+            self._results.turns[name][store.name].append(turn)
+            return row(name, store.name, [turn])
+        if name in CROWDS:
+            crowd = beside_crowd(store, self._files, CROWDS[name], self._duration_s(name))
+            self._results.crowds[name][store.name].append(crowd)
+            figures = zip(CROWD_TITLES, crowd_cells([crowd]), strict=True)
+        else:
+            light = beside_light(store, self._files, LIGHT[name], self._duration_s(name))
+            self._results.light[name][store.name].append(light)
+            figures = zip(LIGHT_TITLES, light_cells([light]), strict=True)
+        return " | ".join([name, store.name, *map(": ".join, figures)])
 
     def _turn(self, client: Client, neighbour: Neighbour) -> Turn:
-        os.sync()
-        for pid in client.store.pids():
-            reset_peak_resident(pid)
         if neighbour.command is None:
             return self._measure(client)
         environment = client.store.client_environment("tree") | {"PYTHONPATH": str(ROOT)}

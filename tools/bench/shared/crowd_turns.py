@@ -1,0 +1,96 @@
+"""One turn beside a crowd, or beside a light neighbour."""
+
+import multiprocessing
+import os
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
+from http.client import HTTPException
+from multiprocessing.pool import AsyncResult
+from pathlib import Path
+
+from tools.bench.deployed.store import Store
+from tools.bench.machine import MIB, cpu_s, peak_resident_bytes
+from tools.bench.peers.results import CaseFailed
+from tools.bench.shared.client import Client
+from tools.bench.shared.crowd_results import CrowdTurn, LightTurn
+from tools.bench.shared.crowds import CLIP_BYTES, CLIPS, Crowd
+from tools.bench.shared.load import Load
+from tools.bench.shared.neighbours import reader
+from tools.bench.shared.paced import Outcome, play_all, sleep_until
+
+#: A video player's buffer. A client that is later than this has fallen behind.
+LAG_S_MAX = 2
+#: The time in which a crowd's URLs are signed and its threads start.
+START_S = 0.5
+
+
+def beside_crowd(store: Store, files: Path, crowd: Crowd, duration_s: float) -> CrowdTurn:
+    """Measure a client's requests at even intervals, and what happens to the crowd and the nodes."""
+    client = Client(store, files, is_same=crowd.is_same_client)
+    turn = CrowdTurn()
+    _drop_page_cache(store.folder)
+    used_s = cpu_s(store.pids())
+    with _playing(crowd, Client(store, files, is_same=True), duration_s) as playing:
+        began_s = time.monotonic()
+        for number, clip in enumerate(CLIPS, 1):
+            _probe(client, clip, turn)
+            sleep_until(began_s + duration_s * number / len(CLIPS))
+            if playing.ready() or time.monotonic() > began_s + duration_s:
+                break
+        outcomes = playing.get()
+    store.check_running()
+    turn.cpu_s = cpu_s(store.pids()) - used_s
+    turn.peak_mib = max(map(peak_resident_bytes, store.pids())) // MIB
+    turn.lag_s = max(one.lag_s for one in outcomes)
+    turn.behind = sum(one.lag_s > LAG_S_MAX for one in outcomes)
+    turn.errors += [one.error for one in outcomes if one.error]
+    if turn.errors:
+        print(f"the first error at {store.name}: {turn.errors[0]}", file=sys.stderr)
+    return turn
+
+
+def beside_light(store: Store, files: Path, light: Crowd, duration_s: float) -> LightTurn:
+    """Measure a busy reader's rate. It is alone before and afterwards, because the machine's speed drifts."""
+    with closing(Load(reader(store), store.environment, files)) as load:
+        before = _rate(load, duration_s / 2, pause_s=START_S)
+        with _playing(light, Client(store, files, is_same=False), duration_s) as playing:
+            beside = _rate(load, duration_s)
+            (outcome,) = playing.get()
+        after = _rate(load, duration_s / 2, pause_s=START_S)
+        if load.finish() or outcome.error:
+            raise CaseFailed(outcome.error or "some of the reader's requests failed")
+    return LightTurn((before + after) / 2, beside, outcome.lag_s)
+
+
+def _rate(load: Load, duration_s: float, pause_s: float = 0) -> float:
+    began = load.mark(pause_s)
+    return load.mark(duration_s).rate_since(began)
+
+
+@contextmanager
+def _playing(crowd: Crowd, owner: Client, duration_s: float) -> Iterator[AsyncResult[list[Outcome]]]:
+    """Start a crowd, and wait until it is warm. It has its own process, so its threads delay no measurement."""
+    with multiprocessing.get_context("fork").Pool(1) as pool:
+        start_s = time.monotonic() + START_S
+        plans = crowd.plans(owner, start_s, duration_s)
+        playing = pool.apply_async(play_all, (crowd.role, plans, owner.store.authority))
+        sleep_until(start_s + crowd.lead_s)
+        yield playing
+
+
+def _probe(client: Client, clip: str, turn: CrowdTurn) -> None:
+    try:
+        turn.downs_ms.append(client.download_ms(clip, CLIP_BYTES))
+        turn.gets_ms += client.latencies_ms("GET", 0)
+        turn.puts_ms += client.latencies_ms("PUT", 0)
+    except (CaseFailed, OSError, HTTPException) as error:
+        turn.errors.append(f"the measured client: {error!r}")
+
+
+def _drop_page_cache(folder: Path) -> None:
+    for parent, _, names in os.walk(folder):
+        for path in filter(Path.is_file, (Path(parent, name) for name in names)):
+            with suppress(FileNotFoundError), path.open("rb") as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
