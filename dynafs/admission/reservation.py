@@ -21,7 +21,7 @@ GROWTH_TIMEOUT_FACTOR = 6
 class Client(Protocol):
     """The client whose request reserves bytes."""
 
-    #: what counts as one client: an address, or an access key whatever address uses it
+    #: what counts as one client: a key at an address, as `client_of` in the HTTP layer names it
     address: str
 
     @property

@@ -1,7 +1,7 @@
 """A request's side of the `scheduler`: whose it is, its turns, and the time that its steps take."""
 
 import asyncio
-from collections.abc import Awaitable, Coroutine, Generator, Hashable
+from collections.abc import Awaitable, Coroutine, Generator
 from contextvars import ContextVar
 from typing import Any, TypeVar, cast
 
@@ -17,16 +17,18 @@ _REQUEST: ContextVar[tuple["Ticket | None", int]] = ContextVar("request", defaul
 class Ticket:
     """Serves the requests of one connection, one after the other. queued_s: how long the present one has waited."""
 
-    __slots__ = ("_waited_until_s", "account", "number", "queued_s", "scheduler")
+    __slots__ = ("_waited_until_s", "account", "client", "number", "queued_s", "scheduler")
 
     def __init__(self, scheduler: Scheduler) -> None:
         self.scheduler, self.number, self.queued_s = scheduler, 0, 0.0
         self._waited_until_s = 0.0
         #: None until the request's client is known
         self.account: Account | None = None
+        self.client = ""
 
-    def first_turn(self, client: Hashable) -> Awaitable[None] | None:
+    def first_turn(self, client: str) -> Awaitable[None] | None:
         """Note whose request it is, also for its jobs in threads. Returns like `Scheduler.turn`."""
+        self.client = client
         account = self.account = self.scheduler.account_of(client)
         OWNER.set(account)
         _REQUEST.set((self, self.number))

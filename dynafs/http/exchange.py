@@ -26,8 +26,8 @@ from dynafs.errors import (
 from dynafs.errors.tracebacks import drop_tracebacks
 from dynafs.files import FileName, Version
 from dynafs.http.access.audit import DETAILS, NOTE_READ, SUBJECT, AuditLog, subject_of
-from dynafs.http.access.callers import CALLER, UNKNOWN, Caller
-from dynafs.http.access.proxies import Peer, client_address
+from dynafs.http.access.callers import CALLER, CLIENT, UNKNOWN, Caller, client_of
+from dynafs.http.access.proxies import Peer
 from dynafs.http.access.rate_limits import ADMIT_AGAIN, RateLimits
 from dynafs.http.bucket_errors import with_bucket
 from dynafs.http.failures import count_failed_request, note_failure
@@ -152,6 +152,7 @@ class Exchange:
             return
         if (turn := self.begin(caller, request.client, request.headers, is_status=is_status)) is not None:
             await turn
+        request[CLIENT] = request.client.ticket.client
         if self.rates.is_on:
             admit: Callable[[], None] = partial(self.rates.admit, request.client.address, caller)
             admit()
@@ -160,22 +161,20 @@ class Exchange:
     def begin(self, caller: Caller, peer: Peer, headers: Headers, *, is_status: bool = False) -> Awaitable[None] | None:
         """Note that a proven key is used, and return the request's turn if it has to wait for it.
 
-        A client is a key, which a session shares with its parent, at an address. is_status: the request asks how the
-        cluster is, and counts apart from the client's others.
+        is_status: the request asks how the cluster is, and counts apart from the client's others.
         """
         if isinstance(caller.key, SessionKey):
             for parent in caller.key.session.parents:
                 self._key_usage.note(parent)
         elif caller.has_own_key:
             self._key_usage.note(caller.key.id)
-        settings = self._settings
-        address = client_address(settings, peer.address, headers) if settings.trusted_proxies else peer.address
-        return peer.ticket.first_turn((caller.key.id, address, is_status))
+        client = client_of(self._settings, caller, peer, headers)
+        return peer.ticket.first_turn(f"{client} status" if is_status else client)
 
     async def _queue_stranger(self, request: ClientRequest) -> None:
         """Let a request that was answered without a proven key wait for a turn of its address."""
         if request.get(CALLER) is None:
-            client = (UNKNOWN.key.id, client_address(self._settings, request.client.address, request.headers), False)
+            client = client_of(self._settings, UNKNOWN, request.client, request.headers)
             if (turn := request.client.ticket.first_turn(client)) is not None:
                 with suppress(Overloaded):  # another response would cost no less
                     await turn

@@ -6,14 +6,12 @@ from functools import partial
 
 import pytest
 from aiohttp import ClientSession
-from aiohttp.test_utils import make_mocked_request
 from yarl import URL
 
-from dynafs.access import AccessKey, Right
+from dynafs.access import Right
 from dynafs.access.rights import BUCKET_RIGHTS
 from dynafs.catalog.access_keys import LIFETIME_S
 from dynafs.http.access import audit
-from dynafs.http.access.callers import CALLER, TOKEN_ID, UNKNOWN, Caller, share_of
 from dynafs.http.native.route_table import ROUTES
 from tests.support.waiting import until, until_equal
 
@@ -353,16 +351,3 @@ async def test_revoked_key_ends_everywhere_within_ten_seconds(make_cluster, sess
 
     for name in cluster.names:
         assert await until(partial(refusal, name)) == 401
-
-
-def test_memory_is_shared_by_key_whatever_its_addresses() -> None:
-    """Requests without a key of their own count for their address."""
-    request = make_mocked_request("GET", "/", client_max_size=0)
-    address = share_of(request)
-    for caller, share in (
-        (Caller(AccessKey(id="backup"), "secret"), "backup"),
-        (UNKNOWN, address),
-        (Caller(AccessKey(id=TOKEN_ID), "secret"), address),
-    ):
-        request[CALLER] = caller
-        assert share_of(request) == share

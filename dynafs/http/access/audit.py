@@ -22,6 +22,7 @@ from dynafs.config import Settings
 from dynafs.config.sections import SECRET_FIELDS
 from dynafs.errors import DynafsError, Unauthorized
 from dynafs.files import FileName, Version
+from dynafs.http.access.callers import UNKNOWN, client_of
 from dynafs.http.access.proxies import client_address
 from dynafs.http.access.refusals import RefusalCount
 from dynafs.http.recording.record import RequestRecord, Subject, is_refusal
@@ -114,9 +115,11 @@ class AuditLog:
             self._reads.add(entry)
 
     async def slow_down(self, request: ClientRequest, error: DynafsError) -> None:
-        """Delay the response to a wrong key when its address had many."""
-        is_wrong = isinstance(error, Unauthorized) and error.is_wrong
-        if is_wrong and self._wrong_keys.add(request.client.address, time.monotonic()) > WRONG_KEYS_MAX:
+        """Delay the response to a wrong key when its client has sent many."""
+        if not (isinstance(error, Unauthorized) and error.is_wrong):
+            return
+        client = client_of(self._http, UNKNOWN, request.client, request.headers)
+        if self._wrong_keys.add(client, time.monotonic()) > WRONG_KEYS_MAX:
             await asyncio.sleep(WRONG_KEY_DELAY_S)
 
 

@@ -25,9 +25,12 @@ from dynafs.access.signed_url import SIGNATURE_FIELDS, SIGNED_AT
 from dynafs.catalog.access_keys import AccessKeys, KnownKey
 from dynafs.catalog.buckets import MAKER
 from dynafs.catalog.sessions import Sessions
+from dynafs.config import HttpSettings
 from dynafs.errors import DynafsError, QuorumError, RequestInvalid, SessionRefused, Unauthorized
 from dynafs.gateway.authorization import NO_KEY, ROOT_KEY
+from dynafs.http.access.proxies import Peer, client_address
 from dynafs.http.access.session import CookieSession, mark_of, session_cookie, session_of, signing_key
+from dynafs.http.fields import Headers
 from dynafs.http.routing.parameters import query_pairs
 from dynafs.ports import Clock
 from dynafs.services import Services
@@ -71,22 +74,28 @@ class Caller(msgspec.Struct, frozen=True):
             return f"{key.id} {key.session.terms.role} {key.session.terms.policy}"
         return key.id
 
-    def share(self, address: str) -> str:
-        """Return as what its requests count when clients share memory: its access key, however many addresses use it;
-        else its address."""
-        return self.key.id if self.has_own_key else address
-
 
 #: Set by the server once it has found the caller of a request.
 CALLER = web.RequestKey("caller", Caller)
+#: Set with it: the result of `client_of`.
+CLIENT = web.RequestKey("client", str)
 #: A client without a credential and without rights.
 UNKNOWN = Caller(NO_KEY, "", is_known=False)
 
 
+def client_of(settings: HttpSettings, caller: Caller, peer: Peer, headers: Headers) -> str:
+    """Return the name of a request's client, by which time and memory are shared and wrong keys are counted.
+
+    A client is a proven key at an address. A session counts as its parent key, and a request without a valid key as the
+    anonymous one. Behind a trusted proxy, the address is the forwarded one.
+    """
+    address = client_address(settings, peer.address, headers) if settings.trusted_proxies else peer.address
+    return f"{caller.key.id} {address}"
+
+
 def share_of(request: web.BaseRequest) -> str:
-    """Return as what a request counts when clients share memory; see `Caller.share`."""
-    caller, address = request.get(CALLER), request.remote or ""
-    return address if caller is None else caller.share(address)
+    """Return the client that `client_of` named when the request was admitted; an empty name before that."""
+    return request.get(CLIENT, "")
 
 
 def made_by(caller: Caller, bucket: str) -> dict[str, str]:

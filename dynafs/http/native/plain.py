@@ -170,7 +170,7 @@ class NativeWrites:
             access = access_of(self._services, caller, connection, write.headers)
             await access.require(Action.PUT_FILE, name.bucket, name.path)
             creates_bucket = await access.may_create_bucket(name)
-        client = Pace(caller.share(connection.address), self._settings)
+        client = Pace(connection.ticket.client, self._settings)
 
         def actor() -> Actor:
             return access_of(self._services, caller, connection, write.headers).actor()

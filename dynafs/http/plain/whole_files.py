@@ -177,7 +177,7 @@ class WholeFiles(Generic[Read]):
         if version.inline is not None:
             download = await self._files.open(name, version, [(start, stop)])
             return status, fields, b"".join([piece.data async for piece in download.pieces()])
-        client = Outflow(connection, found.caller.share(connection.address), self._settings, read.headers, name)
+        client = Outflow(connection, connection.ticket.client, self._settings, read.headers, name)
         loaded = await self._files.read_whole(name, version, client, wanted)
         return None if loaded is None else (status, fields, Chunk(*loaded, client))
 

@@ -180,5 +180,5 @@ class S3Writes:
         put = await self._objects.asked_put(S3Head(parsed, sender, access))
         length = None if write.missing_bytes is None else len(write.body) + write.missing_bytes
         body = AnnouncedBody(length, parsed.headers, sender.payload, put.metadata)
-        pace = Pace(caller.share(connection.address), services.settings.http)
+        pace = Pace(connection.ticket.client, services.settings.http)
         return 200, await self._objects.store(put, body, pace, attempt.contents(body))

@@ -89,6 +89,7 @@ class FormUploads:
         claim = FormClaim.of(fields)
         caller = await self._caller_of(claim, fields.get(SESSION_TOKEN, ""))
         await self._exchange.admit(request, caller)
+        pace.address = share_of(request)  # the key of a form is in its body
         headers = CIMultiDict({ACL_HEADER if field == "acl" else field: value for field, value in fields.items()})
         access = access_of(self._services, caller, request.client, parsed, "PostObject", headers)
         request[PERMIT] = access.permit
