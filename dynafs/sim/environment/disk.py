@@ -36,6 +36,8 @@ class DiskConditions:
     cached: float = 0.8
     #: share of rows in the cache of the index
     cached_rows: float = 1.0
+    #: how long a row stays in that cache after a hit. 0: it may be gone at the very next read
+    rows_kept_s: float = 0.0
     #: factor on all latencies; a fault raises it
     slowness: float = 1.0
     #: rate of the segments; reads and writes share one queue for it. 0: sizes take no time
@@ -331,14 +333,19 @@ class _TimedIndex(Index):
 
     def __init__(self, disk: SimDisk) -> None:
         self._disk, self._index = disk, disk.platter.index
+        #: {(family, key): loop time until which the row stays cached}
+        self._kept_until_s: dict[tuple[str, bytes], float] = {}
 
     def get(self, family: str, key: bytes) -> bytes | None:
         return self._index.get(family, key)
 
     def get_cached(self, family: str, key: bytes) -> bytes | None:
-        share = self._disk.conditions.cached_rows
-        if share < 1 and self._disk.rng.random() >= share:
-            raise NotCached
+        conditions = self._disk.conditions
+        if conditions.cached_rows < 1:
+            now_s = self._disk.loop.time()
+            if self._disk.rng.random() >= conditions.cached_rows and now_s >= self._kept_until_s.get((family, key), 0):
+                raise NotCached
+            self._kept_until_s[family, key] = now_s + conditions.rows_kept_s
         return self._index.get(family, key)
 
     def load(self, family: str, keys: Sequence[bytes]) -> None:

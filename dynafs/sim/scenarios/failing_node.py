@@ -75,7 +75,7 @@ def _add(cluster: str, fault: Fault, nodes: int, zones: str = "") -> None:
     script.__name__ = f"one_of_{cluster}_{fault.__name__}"
     script.__doc__ = fault.__doc__
     network = NetworkConditions(delay_s=0.001, jitter_s=0.0005)
-    disk = DiskConditions(sync_s=0.001, cached_rows=0.9)
+    disk = DiskConditions(sync_s=0.001, cached_rows=0.9, rows_kept_s=0.02)
     scenario(WorldOptions(nodes=nodes, zones=zones, network=network, disk=disk, has_busy_files=True))(script)
 
 
