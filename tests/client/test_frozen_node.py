@@ -8,6 +8,7 @@ from collections.abc import Awaitable
 import pytest
 
 from dynafs.client import DynafsClient
+from dynafs.client.requests import routing
 from dynafs.filesystem import DynafsFileSystem
 from tests.client.nodes import serving_node
 from tests.support.stored_files import running
@@ -25,14 +26,16 @@ async def nodes(tmp_path):
 
 
 @pytest.fixture
-async def client(nodes):
+async def client(nodes, monkeypatch):
     """A client that was given n1, under another name than n1 advertises, and reads from all nodes."""
     async with DynafsClient(nodes.url("n1").replace("127.0.0.1", "localhost")) as made:
         for path in PATHS:
             await made.put("demo", path, path.encode())
         left = set(nodes.names)
-        while left:
-            left -= {await serving_node(made, "HEAD", path) for path in PATHS}
+        with monkeypatch.context() as patch:
+            patch.setattr(routing, "PLACEMENT_AGE_S", 0.0)  # a node that has just started may be missing at first
+            while left:
+                left -= {await serving_node(made, "HEAD", path) for path in PATHS for _owner in range(3)}
         yield made
 
 
