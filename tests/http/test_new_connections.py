@@ -21,7 +21,9 @@ def client_hello():
     return outgoing.read()
 
 
-def test_a_handshake_overtakes_those_of_another_address(tmp_path):
+def test_a_handshake_overtakes_those_of_another_address(tmp_path, monkeypatch):
+    monkeypatch.setattr("dynafs.http.connections.tls.handshake.CROWD_AFTER_S", WAIT_S_MAX)
+
     async def main():
         cluster = LocalCluster(tmp_path, count=1, n=1, r=1, w=1, http={"tls_auto": True})
         with ExitStack() as stack:

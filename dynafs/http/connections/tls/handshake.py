@@ -6,14 +6,17 @@ Rule: a connection counts from the start, and its handshake has as much time as 
 begins with plain HTTP is told to use HTTPS, within the same limits.
 
 Each iteration of the event loop begins one key exchange for each address. So a client's new connections wait for those
-that it has, and for nobody else's. Go's clients open hundreds that they never need.
+that it has, and for nobody else's. Go's clients open hundreds that they never need. A queue that lasts is a crowd
+behind one address, and is served in batches. Time in the queue does not count against a client.
 """
 
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import cast
 
+from dynafs.http.connections.backlog import BATCH_COUNT
 from dynafs.http.connections.certificate import ServerCertificate
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.tls.session import Session
@@ -22,6 +25,8 @@ from dynafs.threads.pool import CORES, OWNER, Pool
 
 #: The most that waits in memory for a thread, twice a hello with a post-quantum key. The loop reads more at once.
 HELLO_SIZE_BYTES_MAX = 4 << 10
+#: Once an address has had a queue for this long, each iteration begins a batch of its key exchanges.
+CROWD_AFTER_S = 1.0
 #: New connections leave a core to those that are established, and take no thread from their hashes.
 _POOL = Pool("handshake", max(CORES - 1, 1))
 
@@ -47,13 +52,15 @@ class Handshakes:
             waiting[handshake] = hello
         else:
             self._waiting[address] = {handshake: hello}
-            self._begin_next(address)
+            self._begin_next(address, asyncio.get_running_loop().time())
 
-    def _begin_next(self, address: str) -> None:
+    def _begin_next(self, address: str, since_s: float) -> None:
         if waiting := self._waiting[address]:
-            asyncio.get_running_loop().call_soon(self._begin_next, address)
-            handshake = next(iter(waiting))
-            handshake.begin_exchange(waiting.pop(handshake))
+            loop = asyncio.get_running_loop()
+            loop.call_soon(self._begin_next, address, since_s)
+            count = BATCH_COUNT if loop.time() - since_s >= CROWD_AFTER_S else 1
+            for handshake in list(islice(waiting, count)):
+                handshake.begin_exchange(waiting.pop(handshake))
         else:
             del self._waiting[address]
 
@@ -77,13 +84,30 @@ class Handshake(asyncio.Protocol):
     def __init__(self, handshakes: Handshakes) -> None:
         self._handshakes, self._connection = handshakes, handshakes.connect()
         self._session: Session | None = None
+        #: how much longer the client may keep the node waiting, as of `_since_s`
+        self._left_s = handshakes.timeout_s
+        self._since_s = 0.0
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Count the connection, or close it."""
         self._tcp = cast("asyncio.Transport", transport)
         if self._connection.begin_handshake(self._tcp):
             self._handshakes.unfinished.add(self)
-            self._timer = self._connection.loop.call_later(self._handshakes.timeout_s, self._tcp.abort)
+            self._start_timer()
+        else:
+            self._tcp.abort()
+
+    def _start_timer(self) -> None:
+        self._since_s = self._connection.waking.awake_s()
+        self._timer = self._connection.loop.call_later(self._left_s, self._on_late)
+
+    def _pause_timer(self) -> None:
+        self._timer.cancel()
+        self._left_s -= self._connection.waking.awake_s() - self._since_s
+
+    def _on_late(self) -> None:
+        if delay_s := self._connection.timeout_delay_s():
+            self._timer = self._connection.loop.call_later(delay_s, self._on_late)
         else:
             self._tcp.abort()
 
@@ -99,6 +123,7 @@ class Handshake(asyncio.Protocol):
             self.data_received(data)
         else:
             self._tcp.pause_reading()
+            self._pause_timer()
             self._handshakes.queue(self._connection.address, self, data)
 
     def begin_exchange(self, hello: bytes) -> None:
@@ -119,6 +144,7 @@ class Handshake(asyncio.Protocol):
     def _end_exchange(self, session: Session) -> None:
         if not self._tcp.is_closing():
             self._tcp.resume_reading()
+            self._start_timer()
             self._reply(session)
 
     def _reply(self, session: Session) -> None:
