@@ -10,8 +10,8 @@ algorithm, see `sharing`). So a full budget never deadlocks.
 3. Among waiting requests, those that have bytes reserved come before new ones, then those of the address with the
 smallest reservations; requests of one address keep their order. One address may use the whole budget while no other
 waits. Only the bytes of an address count, not its connections; many addresses count as many clients.
-4. While a request waits, slow clients that block it are disconnected, those of the address with the largest
-reservations first: any client that is LAG_S_MAX behind the minimum rate; and, if its address has more reserved than the
+4. While a request waits, slow clients that block it are disconnected, the slowest first, and no more than it
+takes to make room: any client that is LAG_S_MAX behind the minimum rate; and, if its address has more reserved than the
 waiting one would have, any client that is LAG_ABOVE_SHARE_S_MAX behind or needs longer than HOLD_S_MAX for its reserved
 bytes. So a client at the minimum rate with no more than its share is never disconnected.
 5. A request waits for as long as the node makes progress, which behind a slow link can be minutes. Its timeout runs
@@ -24,9 +24,10 @@ Tested by examples, and by hypothesis with tiny budgets and many uploads in virt
 """
 
 import asyncio
+from collections import Counter
 
 from dynafs.admission.delay import DELAY_S, on_delay
-from dynafs.admission.reservation import Client, Reservation
+from dynafs.admission.reservation import Client, Reservation, slowness
 from dynafs.admission.sharing import Demand, is_safe
 from dynafs.errors import Overloaded
 from dynafs.observe import metrics
@@ -258,9 +259,12 @@ class ByteBudget:
         missing_bytes = sum(one.size_bytes for queue in self._queues.values() for one in queue)
         missing_bytes -= self._size_bytes - self.held_bytes
         slow = [one for one in self._reservations if one.may_be_cut(self._held_by.get(one.address, 0) > share_bytes)]
-        for reservation in sorted(slow, key=lambda one: -self._held_by[one.address]):
+        held_by_client = Counter[Client | None]()
+        for one in self._reservations:
+            held_by_client[one.client] += one.held_bytes
+        for reservation in sorted(slow, key=lambda one: (-slowness(one.client), -self._held_by[one.address])):
             reservation.cut()
-            missing_bytes -= reservation.held_bytes
+            missing_bytes -= held_by_client.pop(reservation.client, 0)
             if missing_bytes <= 0:
                 return
 

@@ -18,11 +18,8 @@ PROGRESS_S_MAX = 2.0
 GROWTH_TIMEOUT_FACTOR = 6
 
 
-class Client(Protocol):
-    """The client whose request reserves bytes."""
-
-    #: what counts as one client: a key at an address, as `client_of` in the HTTP layer names it
-    address: str
+class Transfer(Protocol):
+    """The progress of a client that sends or reads."""
 
     @property
     def is_waited_for(self) -> bool:
@@ -36,6 +33,18 @@ class Client(Protocol):
     def lag_s(self) -> float:
         """Return how far the client is behind the minimum rate, in seconds."""
         ...
+
+
+def slowness(transfer: Transfer | None) -> float:
+    """Return how far a transfer falls short of the minimum rate, from 0 (not at all) to 1 (it stands still)."""
+    return lag_s / transfer.waited_s() if transfer is not None and (lag_s := transfer.lag_s()) else 0.0
+
+
+class Client(Transfer, Protocol):
+    """The client whose request reserves bytes."""
+
+    #: what counts as one client: a key at an address, as `client_of` in the HTTP layer names it
+    address: str
 
     def cut(self) -> None:
         """Abort the request and disconnect the client."""

@@ -6,7 +6,7 @@ from typing import Any
 
 from dynafs.config.addresses import is_unspecified, joined, split_address
 from dynafs.config.overrides import Tables, merged
-from dynafs.config.sections import NodeSettings, Settings
+from dynafs.config.sections import HttpSettings, NodeSettings, Settings
 from dynafs.ring.names import is_address
 
 LOOPBACK = "127.0.0.1"
@@ -15,10 +15,16 @@ HTTP_PORT, S3_PORT, PEER_PORT, GOSSIP_PORT = 8080, 8480, 7400, 7500
 PORT_OFFSET_MAX = 65535 - S3_PORT
 #: Each node of a machine takes the next ports. One more would have its peer port on the first one's gossip port.
 MACHINE_NODES_MAX = GOSSIP_PORT - PEER_PORT - 1
+#: A minimum rate that the operator has set also applies while nobody waits, with this window.
+CHOSEN_RATE_WINDOW_S = 30.0
+#: The default limit of connections from one address is not derived below this.
+CONNECTIONS_PER_ADDRESS_MIN = 1024
 
 
 def with_defaults(raw: Mapping[str, Any], given: Settings) -> Tables:
     """Return the tables with the settings that follow from others. given: the same tables, not validated yet."""
+    if isinstance(http := raw.get("http"), Mapping):
+        raw = merged({"http": _http_defaults(http, given.http)}, raw)
     cluster = raw.get("cluster")
     if not isinstance(cluster, Mapping):
         return dict(raw)
@@ -35,6 +41,15 @@ def with_defaults(raw: Mapping[str, Any], given: Settings) -> Tables:
     member = {"node": name, "address": address, "zone": given.node.zone}
     gossip = {"node": {"gossip_port": gossip_port_for(address)}}
     return merged(gossip, tables, {"node": {"name": name}, "cluster": {"members": [member]}})
+
+
+def _http_defaults(table: Mapping[str, Any], given: HttpSettings) -> dict[str, float]:
+    defaults: dict[str, float] = {}
+    if "body_rate_bytes_per_s_min" in table:
+        defaults["body_rate_window_s"] = CHOSEN_RATE_WINDOW_S
+    if "connections_max" in table:
+        defaults["connections_per_address_max"] = max(given.connections_max * 3 // 4, CONNECTIONS_PER_ADDRESS_MIN)
+    return defaults
 
 
 def own_address(node: NodeSettings) -> str:

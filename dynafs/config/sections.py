@@ -179,19 +179,20 @@ class HttpSettings(Section, frozen=True):
     """Maximum time from the first byte of a request to the end of its headers."""
     idle_timeout_s: Seconds = 75.0
     """Maximum time that a connection can stay open between requests."""
-    body_stall_timeout_s: Seconds = 60.0
+    body_stall_timeout_s: Seconds = 600.0
     """Maximum time without progress in an upload or download before it is aborted."""
     body_rate_bytes_per_s_min: Annotated[int, Meta(ge=1, le=1 << 30)] = 16 * KIB
-    """Minimum rate of an upload or download while the node waits for the client."""
-    body_rate_window_s: Seconds = 30.0
-    """A client is aborted when it is this far behind the minimum rate, or makes no progress for this long. While other
-    clients wait for memory, it is aborted sooner."""
+    """Minimum rate of an upload or download. While others wait for memory or connections, slower ones are aborted."""
+    body_rate_window_s: Annotated[float, Meta(ge=0, le=DAY_S)] = 0.0
+    """A client is aborted when it is this far behind the minimum rate, or makes no progress for this long, even if
+    nobody waits; 0: no limit. If you set the minimum rate, the default is 30."""
     connections_max: Count = 4096
-    """Maximum number of client connections. A further one replaces the oldest idle one, or gets 503 if none is idle.
+    """Maximum number of client connections. A further one replaces one that is idle or too slow, or else gets 503.
     The default is lowered to fit the hard limit of file descriptors."""
-    connections_per_address_max: Annotated[int, Meta(ge=0, le=1_000_000)] = 1024
+    connections_per_address_max: Annotated[int, Meta(ge=0, le=1_000_000)] = 3072
     """Maximum number of client connections from one address (IPv6: one /64); 0: no limit. Loopback addresses are
-    exempt. Use 0 if a reverse proxy on another machine connects for all clients."""
+    exempt. Use 0 if a reverse proxy on another machine connects for all clients. The default is three quarters of
+    connections_max, and at least 1024."""
     requests_per_s_per_address_max: Rate = 0
     """Requests per second of one address to this node, on average over 10 s; 0: no limit. Loopback addresses are
     exempt."""

@@ -59,6 +59,8 @@ async def body_of(request: web.BaseRequest, pace: Pace, size_bytes_min: int | No
                 if pace.is_behind:
                     pace.move(len(piece))
             else:
+                if isinstance(request, ClientRequest):
+                    request.client.wait_for(pace)
                 piece = await pace.receive(_next_piece(content))
             await waking.wait()
             await recheck(request)

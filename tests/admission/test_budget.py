@@ -201,6 +201,25 @@ def test_slow_clients_are_disconnected_while_others_wait(
     run_virtually(main())
 
 
+def test_only_the_slowest_client_is_disconnected_if_its_reservations_make_room() -> None:
+    """The older client is further behind in seconds, but it moves."""
+
+    async def main() -> None:
+        budget = ByteBudget("test", 4, 10.0)
+        weak = Caller("a", is_waited_for=True, lag_share=0.4)
+        await asyncio.sleep(100)
+        stalled = Caller("a", is_waited_for=True, lag_share=1.0)
+        for caller in (weak, stalled, weak, stalled):
+            await budget.take(1, caller)
+        await asyncio.sleep(10)
+        with pytest.raises(Overloaded):
+            await budget.take(2, Caller("a"), timeout_s=0.5)
+        assert stalled.cut_s is not None
+        assert weak.cut_s is None
+
+    run_virtually(main())
+
+
 def test_stalled_clients_stay_while_no_request_waits() -> None:
     """Memory that no other request needs may stay reserved."""
 

@@ -75,8 +75,8 @@ def test_fewer_connections_are_suggested_only_if_that_helps(tmp_path, monkeypatc
     ("limit", "assignments", "expected"),
     [
         (1024, (), (512, 256)),
-        (4096, (), (2816, 1024)),
-        (5376, (), (4096, 1024)),
+        (4096, (), (2816, 1408)),
+        (5376, (), (4096, 3072)),
         (1024, ("http.connections_per_address_max=0",), (512, 0)),
         (1024, ("http.connections_max=100",), (100, 1024)),
     ],

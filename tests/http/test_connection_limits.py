@@ -103,8 +103,9 @@ async def check_refusals(port: int) -> None:
     assert len(os.listdir("/proc/self/fd")) <= descriptors + len(crowd) + 64
 
 
-async def test_connections_with_requests_stay_and_a_further_one_gets_503(make_cluster, session: ClientSession) -> None:
+async def test_connections_with_requests_stay_and_a_further_one_gets_503(make_cluster, session, monkeypatch) -> None:
     """Uploads under way are not cut for a new connection, which is refused in words; their places are given back."""
+    monkeypatch.setattr("dynafs.http.connections.connection_limits.LAG_S_MAX", WAIT_S_MAX)
     cluster = make_cluster(http={"connections_max": 4}, count=1, n=1, r=1, w=1)
     await cluster.launch("n1")
     port, limits = cluster.http_ports["n1"], cluster.nodes["n1"].http.limits

@@ -12,6 +12,7 @@ from typing import Any, cast
 from aiohttp import EMPTY_PAYLOAD, StreamReader, web
 from aiohttp.http import RawRequestMessage
 
+from dynafs.admission.reservation import Transfer
 from dynafs.admission.scheduler import Scheduler
 from dynafs.admission.tickets import Ticket
 from dynafs.aiohttp_internals import HandlerInternals, Parsed
@@ -27,6 +28,7 @@ from dynafs.http.connections.tls.transport import TlsTransport
 from dynafs.http.overload import count_overload
 from dynafs.observe import metrics
 from dynafs.peers.waking import CATCH_UP_S, Waking
+from dynafs.threads.sockets import reset
 
 __all__ = ["UNSENT_SIZE_BYTES_MAX", "ClientConnection"]
 
@@ -165,7 +167,9 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         """Close the connection at once. reason: a short word for the metrics."""
         self._events.dropped(reason, self.address)
         self._is_cut = True
-        if self._socket is not None:
+        if self._socket is not None and self._reading is not None:
+            reset(self._socket)
+        elif self._socket is not None:
             self._socket.abort()
 
     def connection_lost(self, exc: BaseException | None) -> None:
@@ -311,8 +315,7 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         if isinstance(intake := self.held_parser, Intake):
             intake.release()  # the handler has left the rest of the body unread
         done = await super().finish_response(request, resp, start_time)
-        queued = self.queued_requests
-        if queued and resp.keep_alive:
+        if (queued := self.queued_requests) and resp.keep_alive:
             self._payload = queued[-1][1]
             return done
         self._become_idle()
@@ -359,6 +362,11 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         super().pause_writing()
         assert self._socket is not None
         self._reading = ReadingWatch(self._socket, self._settings, self.drop)
+        self.wait_for(self._reading)
+
+    def wait_for(self, transfer: Transfer) -> None:
+        """Note that a transfer waits for the client. If it is too slow, a new connection may take this one's place."""
+        self._limits.add_transfer(self, transfer)
 
     def resume_writing(self) -> None:
         """Stop checking: the client has read."""

@@ -1,8 +1,9 @@
 """Limits of client connections, and which connection is closed when a limit is reached.
 
 Rule: a connection without a request holds nothing that its client would miss, so at a limit the oldest of them is
-closed for the new one: first those that never sent a whole request, then those that wait between requests. Only when
-every connection has a request, the new one is refused. Header sections under way share one budget of bytes.
+closed for the new one: first those that never sent a whole request, then those that wait between requests. Next is
+the slowest of the transfers that are behind the minimum rate. Only when every connection has a request that keeps up,
+the new one is refused. Header sections under way share one budget of bytes.
 
 Pure bookkeeping: `ClientConnection` reports what happens to it, and closes when its `drop` is called.
 """
@@ -11,12 +12,15 @@ import ipaddress
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from dynafs.admission.reservation import LAG_S_MAX, Transfer, slowness
 from dynafs.config import network_of
 
 #: Refused connections that are not closed yet, besides those that are counted.
 REFUSED_MAX = 64
 #: A new connection has this long for its first request; then it is closed before connections that had one.
 FIRST_REQUEST_GRACE_S = 1.0
+#: Transfers are ranked at most this often, so that a flood of new connections does not sort thousands for each.
+RANKING_INTERVAL_S = 0.5
 
 
 class Limited(Protocol):
@@ -36,13 +40,32 @@ class _Group:
     fresh: dict[Limited, float] = field(default_factory=dict)
     #: connections between two requests
     idle: dict[Limited, None] = field(default_factory=dict)
+    #: {connection whose request has had to wait for the client: its progress}
+    transfers: dict[Limited, Transfer] = field(default_factory=dict)
+    #: those that were too slow at the last ranking, the slowest last
+    _ranking: list[Limited] = field(default_factory=list)
+    _next_ranking_s: float = 0.0
 
-    def oldest(self, now_s: float) -> Limited | None:
-        """Return the connection to close first, None when all have requests."""
+    def first_to_close(self, now_s: float) -> Limited | None:
+        """Return the connection to close first, None when all have requests that keep up."""
         fresh = next(iter(self.fresh), None)
         if fresh is not None and now_s - self.fresh[fresh] >= FIRST_REQUEST_GRACE_S:
             return fresh
-        return next(iter(self.idle), fresh)
+        return next(iter(self.idle), None) or self._slowest(now_s) or fresh
+
+    def _slowest(self, now_s: float) -> Limited | None:
+        if now_s >= self._next_ranking_s:
+            self._next_ranking_s = now_s + RANKING_INTERVAL_S
+            slow = filter(self._is_too_slow, self.transfers)
+            self._ranking = sorted(slow, key=lambda one: slowness(self.transfers[one]))
+        while self._ranking:
+            if self._is_too_slow(connection := self._ranking.pop()):
+                return connection
+        return None
+
+    def _is_too_slow(self, connection: Limited) -> bool:
+        transfer = self.transfers.get(connection)
+        return transfer is not None and transfer.is_waited_for and transfer.lag_s() >= LAG_S_MAX
 
 
 class ConnectionLimits:
@@ -109,6 +132,12 @@ class ConnectionLimits:
         if connection in self._members:
             self.receiving.add(connection)
 
+    def add_transfer(self, connection: Limited, transfer: Transfer) -> None:
+        """Judge the connection by this transfer, until it is idle or has another."""
+        if (address := self._members.get(connection)) is not None:
+            for group in self._groups(address):
+                group.transfers[connection] = transfer
+
     def end_request(self, connection: Limited) -> None:
         """Count the connection as idle, the youngest of them: all its requests have responses."""
         address = self._members.get(connection)
@@ -118,6 +147,8 @@ class ConnectionLimits:
             self.receiving.discard(connection)
         for group in self._groups(address):
             group.idle[connection] = None
+            if connection in group.transfers:
+                del group.transfers[connection]
 
     def add_pending(self, connection: Limited, size_bytes: int) -> None:
         """Count a part of a header section; close the oldest such connections while all parts are too large."""
@@ -137,6 +168,7 @@ class ConnectionLimits:
         self.receiving.discard(connection)
         for group in self._groups(address):
             group.count -= 1
+            group.transfers.pop(connection, None)
             group.fresh.pop(connection, None)
             group.idle.pop(connection, None)
         if address and not self.by_address[address].count:
@@ -162,10 +194,10 @@ class ConnectionLimits:
 
     def _make_room(self, group: _Group, now_s: float) -> bool:
         """Close the connection of the group that is the first to go; return whether there was one."""
-        oldest = group.oldest(now_s)
-        if oldest is not None:
-            self._drop(oldest, "made_room")
-        return oldest is not None
+        first = group.first_to_close(now_s)
+        if first is not None:
+            self._drop(first, "made_room")
+        return first is not None
 
     def _drop(self, connection: Limited, reason: str) -> None:
         self.remove(connection)

@@ -18,7 +18,7 @@ from dynafs.http.access.permit import recheck
 from dynafs.http.access.proxies import client_address
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outlet import Data, Sent, send_data, send_ranges
-from dynafs.http.connections.pace import Pace
+from dynafs.http.connections.pace import LOOK_EVERY_S, Pace
 from dynafs.http.errors import status_of
 from dynafs.http.failures import note_failure
 from dynafs.http.fields import Headers
@@ -33,9 +33,6 @@ from dynafs.threads.sockets import lender_of, reset, unacknowledged_bytes
 T = TypeVar("T")
 
 log = get_logger()
-
-#: Interval of checks how much a client has read.
-LOOK_EVERY_S = 0.5
 
 
 class Outflow(Pace):
@@ -251,7 +248,8 @@ class Outflow(Pace):
         # It can fall: the kernel's queue may hold an earlier response.
         self._taken_bytes = taken_bytes
         if self.is_waited_for:
-            if self.is_too_slow or self.lag_s() >= self._stall_timeout_s:
+            self._connection.wait_for(self)
+            if self.is_too_slow or self.has_stalled:
                 self.cut()
                 return
             if self._download is not None:

@@ -1,6 +1,7 @@
 """How fast a client sends and reads, and when a node stops waiting for it."""
 
 import asyncio
+import math
 from collections.abc import Awaitable
 
 from dynafs.config import HttpSettings
@@ -8,6 +9,8 @@ from dynafs.errors import BodyIncomplete, BodyTooSlow
 from dynafs.peers.waking import UNWATCHED, Waking
 
 TIMER_RESOLUTION_S = 0.001
+#: Interval of checks how much a client has read.
+LOOK_EVERY_S = 0.5
 
 
 class Pace:
@@ -15,11 +18,15 @@ class Pace:
 
     Only time in which this node is ready to read or has offered bytes counts. Waiting puts the client behind by that
     many seconds, bytes let it catch up at the least rate, and it is never ahead: a burst buys no pause.
+
+    Being behind ends a transfer only when a byte budget or the connection limits need room, or if the operator has set
+    a window. Otherwise the stall timeout is the only limit.
     """
 
     __slots__ = (
         "_expiry",
         "_lag_s",
+        "_moved_at_s",
         "_rate_bytes_per_s",
         "_since_s",
         "_stall_timeout_s",
@@ -37,8 +44,11 @@ class Pace:
         self._waking = UNWATCHED
         self._expiry: asyncio.TimerHandle | None = None
         self._rate_bytes_per_s = settings.body_rate_bytes_per_s_min
-        self._window_s, self._stall_timeout_s = settings.body_rate_window_s, settings.body_stall_timeout_s
+        self._window_s = settings.body_rate_window_s or math.inf
+        self._stall_timeout_s = settings.body_stall_timeout_s
         self._waited_s = self._lag_s = 0.0
+        #: what `waited_s` was when the client last sent or read something
+        self._moved_at_s = 0.0
         #: since when the node waits for the client, None while it does not
         self._since_s: float | None = None
         self._timeout: asyncio.Timeout | None = None
@@ -73,6 +83,7 @@ class Pace:
     def move(self, size_bytes: int) -> None:
         """Count bytes that the client sent or read."""
         self._count()
+        self._moved_at_s = self._waited_s
         self._lag_s = max(0.0, self._lag_s - size_bytes / self._rate_bytes_per_s)
 
     @property
@@ -82,8 +93,13 @@ class Pace:
 
     @property
     def is_too_slow(self) -> bool:
-        """Whether the client is further behind than the limit."""
+        """Whether the client is further behind than the operator's window allows."""
         return self.lag_s() >= self._window_s
+
+    @property
+    def has_stalled(self) -> bool:
+        """Whether the client has made no progress within the stall timeout."""
+        return self.waited_s() - self._moved_at_s >= self._stall_timeout_s
 
     def waited_s(self) -> float:
         """Return how long the node has waited for the client in total."""

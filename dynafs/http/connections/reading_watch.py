@@ -6,7 +6,8 @@ from contextlib import suppress
 from socket import IPPROTO_TCP
 
 from dynafs.config import HttpSettings
-from dynafs.threads.sockets import reset, unacknowledged_bytes
+from dynafs.http.connections.pace import LOOK_EVERY_S, Pace
+from dynafs.threads.sockets import unacknowledged_bytes
 
 #: Bytes of a response that the kernel takes before the client's window lets them go (TCP_NOTSENT_LOWAT of Linux).
 #: Without it the kernel keeps megabytes for each client that does not read, and the node spends its time on filling
@@ -24,32 +25,39 @@ def limit_unsent(transport: asyncio.BaseTransport) -> None:
             socket.setsockopt(IPPROTO_TCP, _TCP_NOTSENT_LOWAT, UNSENT_SIZE_BYTES_MAX)
 
 
-class ReadingWatch:
-    """Watches a connection whose write buffer is full, and resets it when the client reads nothing for too long."""
+class ReadingWatch(Pace):
+    """Watches a connection whose write buffer is full, and drops it when the client reads nothing for too long."""
 
-    __slots__ = ("_timeout_s", "_timer", "buffered_bytes")
+    __slots__ = ("_queued_bytes", "_timer", "buffered_bytes")
 
     def __init__(self, transport: asyncio.Transport, settings: HttpSettings, drop: Callable[[str], None]) -> None:
         """drop: see `ClientConnection.drop`. Only the timer refers to it, so that a stopped watch makes no cycle."""
+        super().__init__("", settings)
         # Later than the timeout of a download, whose log event has more details.
-        self._timeout_s = 1.25 * settings.body_stall_timeout_s
-        self._watch(transport, drop)
-
-    def _watch(self, transport: asyncio.Transport, drop: Callable[[str], None]) -> None:
+        self._stall_timeout_s = 1.25 * settings.body_stall_timeout_s + LOOK_EVERY_S
         #: what the kernel had not taken at the latest check
         self.buffered_bytes = transport.get_write_buffer_size()
-        self._timer = asyncio.get_running_loop().call_later(
-            self._timeout_s, self._check, transport, drop, unacknowledged_bytes(transport)
-        )
+        self._queued_bytes = unacknowledged_bytes(transport)
+        self.begin_wait()
+        self._schedule(transport, drop)
 
-    def _check(self, transport: asyncio.Transport, drop: Callable[[str], None], queued_bytes: int) -> None:
+    def _schedule(self, transport: asyncio.Transport, drop: Callable[[str], None]) -> None:
+        self._timer = asyncio.get_running_loop().call_later(LOOK_EVERY_S, self._check, transport, drop)
+
+    def _check(self, transport: asyncio.Transport, drop: Callable[[str], None]) -> None:
+        buffered_bytes = transport.get_write_buffer_size()
+        queued_bytes = unacknowledged_bytes(transport)
         # The kernel's queue was full, so it also grows only after a read.
-        if transport.get_write_buffer_size() < self.buffered_bytes or unacknowledged_bytes(transport) != queued_bytes:
-            self._watch(transport, drop)
-        else:
-            reset(transport)
+        if buffered_bytes < self.buffered_bytes or queued_bytes != self._queued_bytes:
+            self.move(max(self.buffered_bytes + self._queued_bytes - buffered_bytes - queued_bytes, 0))
+        self.buffered_bytes = buffered_bytes
+        self._queued_bytes = queued_bytes
+        if self.has_stalled:
             drop("client_stalled")
+        else:
+            self._schedule(transport, drop)
 
     def stop(self) -> None:
         """Check no more."""
         self._timer.cancel()
+        self.end_wait()
