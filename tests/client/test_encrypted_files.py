@@ -21,7 +21,7 @@ from dynafs.errors import ServerRefused, SiblingsFound
 from dynafs.files import FileName
 from dynafs.files.envelope import PLAIN_SIZE_BYTES as BLOCK
 from tests.cli.in_process import dynafs
-from tests.client.nodes import learned, owners_of
+from tests.client.nodes import learned, owners_of, serving_node
 from tests.support.commands import PIPE, start_command
 from tests.support.encrypted_files import (
     CUSTOMER_KEY,
@@ -220,6 +220,15 @@ async def test_earlier_release_accepts_the_files(nodes, client, own_bucket, loca
 @shares_cluster
 async def test_clients_get_no_address_of_a_node_without_the_key(nodes, client):
     assert sorted(one.node for one in (await client.placement(nodes.url())).nodes) == ["n1", "n2"]
+
+
+@shares_cluster
+async def test_client_of_a_node_without_the_key_writes_through_the_others(nodes, own_bucket):
+    async with DynafsClient(nodes.url("n3")) as client:
+        while await serving_node(client, "HEAD", "x") == "n3":
+            pass
+        await client.put(own_bucket, "x", DATA, headers=ENCRYPTED)
+        assert await client.get(own_bucket, "x") == DATA
 
 
 async def test_client_that_already_uses_a_node_without_the_key_turns_to_another(make_cluster, tmp_path):

@@ -21,9 +21,14 @@ _decoder = msgspec.json.Decoder(RingOwners)
 class Placement:
     """The owners of every file in one state of the ring."""
 
-    def __init__(self, ring: Ring, nodes: dict[str, OwnerNode]) -> None:
-        """nodes: {name: those that accept requests}."""
+    def __init__(self, ring: Ring, nodes: dict[str, OwnerNode], *, is_source_serving: bool = True) -> None:
+        """Keep the owners that one node has reported.
+
+        nodes: {name: those that accept requests}.
+        is_source_serving: False if that node asks clients to go elsewhere, as when it is drained or has no master key.
+        """
         self._ring, self._nodes = ring, nodes
+        self.is_source_serving = is_source_serving
 
     @classmethod
     def decode(cls, body: bytes, *, is_near: bool) -> Self:
@@ -37,7 +42,8 @@ class Placement:
             raise RingError(f"owners cannot be decoded: {error}") from None
         ring = Ring(table.epoch, table.n, tuple(Member(name, "") for name in names), rows)
         usable = (node for node in table.nodes if _is_serving(node) and (is_near or not is_loopback(node.http)))
-        return cls(ring, {node.node: node for node in usable})
+        is_source_serving = all(_is_serving(node) for node in table.nodes if node.node == table.seen_by)
+        return cls(ring, {node.node: node for node in usable}, is_source_serving=is_source_serving)
 
     @property
     def nodes(self) -> Collection[OwnerNode]:

@@ -1,8 +1,8 @@
 """Requests for files: reads go to owners of the file, writes to the address that the caller gave.
 
 Reads may be sent twice, so they are hedged. A write depends on the node that receives it, so an owner gets one only in
-place of a given address that does not answer. It goes to a second address only if the first one received nothing of it.
-When a write breaks off, the caller decides whether to repeat it.
+place of a given node that does not answer, is drained or lacks the master key. It goes to a second address only if the
+first one received nothing of it. When a write breaks off, the caller decides whether to repeat it.
 """
 
 import asyncio
@@ -127,7 +127,8 @@ class RoutedConnection(Connection):
         """Send a write to the first address that answers; they begin with the given one. Raises as `_send`."""
         now_s = asyncio.get_running_loop().time()
         has_answered = now_s < self._url_answers_until_s
-        if now_s < self._url_keyless_until_s:
+        is_declining = self._routing is not None and not (self._routing.is_given_serving or self._prefers_url)
+        if is_declining or now_s < self._url_keyless_until_s:
             addresses = [*addresses[1:], addresses[0]]
             has_answered = False
         while len(addresses) > 1:

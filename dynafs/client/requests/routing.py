@@ -80,6 +80,8 @@ class Routing:
         self._reachability: dict[OwnerNode, _Reachability] = {}
         self._probes: set[asyncio.Task[None]] = set()
         self._requests, self._turns = 0, count()
+        #: False while the node at the given address asks clients to go elsewhere.
+        self.is_given_serving = True
 
     def addresses(self, name: FileName) -> list[Address]:
         """Return the addresses for a file, in the order in which a read tries them.
@@ -165,6 +167,8 @@ class Routing:
                 except DynafsError:
                     continue
                 self._placement, self._learned_s, pause_s = placement, self._loop.time(), LEARN_PAUSE_S
+                if base == self._given:
+                    self.is_given_serving = placement.is_source_serving
                 self._reachability = {node: self._reachability.get(node, _Reachability()) for node in placement.nodes}
                 return
         finally:
