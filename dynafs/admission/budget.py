@@ -180,6 +180,11 @@ class ByteBudget:
         return self._size_bytes
 
     @property
+    def has_waiters(self) -> bool:
+        """Whether any request waits for bytes."""
+        return bool(self._queues)
+
+    @property
     def timeout_s(self) -> float:
         """How long a new request waits for its first bytes."""
         return self._timeout_s

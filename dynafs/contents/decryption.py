@@ -1,6 +1,7 @@
 """Downloads of encrypted files: each range is widened to whole blocks, decrypted and trimmed."""
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import aclosing
 
 from dynafs.admission.reservation import Client
 from dynafs.contents.download import ChunkSource, Download, Piece, SendCached
@@ -22,22 +23,27 @@ class DecryptingDownload(Download):
         version: Version,
         ranges: Sequence[tuple[int, int]],
         client: Client | None,
-        prefetcher: Prefetcher,
+        prefetcher: Prefetcher | None,
         key: FileKey,
     ) -> None:
         stored = [key.envelope.stored_range(*one) for one in ranges]
         super().__init__(source, name, version.as_stored, stored, client, prefetcher)
         self._decryptors = [RangeDecryptor(key, start, stop, uncleared_buffer) for start, stop in ranges]
+        self._plain_version = version
+        self._key = key
 
-    async def pieces(self, send_cached: SendCached | None = None) -> AsyncIterator[Piece]:  # noqa: ARG002
+    def _of_ranges(self, ranges: Sequence[tuple[int, int]]) -> Download:
+        return DecryptingDownload(
+            self._source, self._name, self._plain_version, ranges, self._client, self._prefetcher, self._key
+        )
+
+    async def pieces(self, send_cached: SendCached | None = None) -> AsyncGenerator[Piece, None]:  # noqa: ARG002
         """See `Download.pieces`. Stored blocks are never sent as they are. Also raises DecryptionFailed."""
-        try:
-            async for number, stored in super().pieces():
+        async with aclosing(super().pieces()) as pieces:
+            async for number, stored in pieces:
                 for start in range(0, len(stored), SLICE_SIZE_BYTES):
                     part = stored[start : start + SLICE_SIZE_BYTES]
                     if plain := await compute(len(part), self._decryptors[number].feed, part):
                         yield Piece(number, plain)
             for decryptor in self._decryptors:
                 decryptor.finish()
-        finally:
-            self.close()

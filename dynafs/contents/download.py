@@ -1,9 +1,8 @@
 """Downloads: byte ranges of one version as a stream of verified pieces."""
 
 import asyncio
-import itertools
 from collections import deque
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Sequence
 from functools import partial
 from typing import NamedTuple, Protocol
 
@@ -16,9 +15,6 @@ from dynafs.files import FileName, Version
 from dynafs.files.layout import SLICE_SIZE_BYTES, Span, read_size_bytes
 from dynafs.files.manifest import PAGE_CHUNKS
 from dynafs.ports.rows import CachedRange, ColdRange
-
-#: A client that needs longer for one chunk gets no further chunks fetched ahead.
-SLOW_S = 1.0
 
 #: Sends the first bytes of some ranges to the client, and returns how many; 0 if it cannot.
 SendCached = Callable[[Sequence[CachedRange]], Awaitable[int]]
@@ -35,6 +31,11 @@ class ChunkSource(Protocol):
     @property
     def prefers_whole_reads(self) -> bool:
         """Whether a download that begins now should read whole chunks instead of slices."""
+        ...
+
+    @property
+    def is_memory_scarce(self) -> bool:
+        """Whether a request waits for memory."""
         ...
 
     async def chunk_ids(self, name: FileName, version: Version, first: int, stop: int) -> tuple[bytes, ...]:
@@ -86,7 +87,7 @@ class Download:
 
     A chunk that several consecutive ranges touch is read once. Invariant: at most 1 + chunks_ahead fetches are open,
     and each has the bytes of its whole chunk reserved, which it may have to read to verify a part. Each slice of a
-    large chunk counts as a chunk here; see `read_size_bytes`.
+    large chunk counts as a chunk here; see `read_size_bytes`. Paced reads reserve less; see `resume`.
     """
 
     def __init__(
@@ -103,6 +104,7 @@ class Download:
         self._version = version
         self._ranges = ranges
         self._client = client
+        self._prefetcher = prefetcher
         manifest = version.manifest
         self._ahead: Iterator[list[tuple[int, Span]]] = iter(())
         self._lookahead: Lookahead | None = None
@@ -123,9 +125,7 @@ class Download:
         #: chunk ids of the current manifest page, and the number of its first chunk
         self._ids: Sequence[bytes] = ()
         self._ids_first = 0
-        #: the client's `waited_s` when the current chunk started
-        self._waited_before_s = 0.0
-        self._is_slow = False
+        self._is_paced = False
         #: whether any read so far had to wait for a disk or a peer
         self._has_waited = False
         self._pin: Pin | None = None
@@ -133,16 +133,48 @@ class Download:
     async def begin(self, pin: Pin | None = None) -> None:
         """Read the first chunk. pin: of the version, released at the end. Raises ChunkUnavailable, Overloaded."""
         self._pin = pin
+        await self._read_first(has_begun=False)
+
+    def detach_pin(self) -> Pin | None:
+        """Leave the release of the pin to the caller, who needs it to `resume`."""
+        pin, self._pin = self._pin, None
+        return pin
+
+    async def resume(self, ranges: Sequence[tuple[int, int]], *, is_paced: bool) -> "Download":
+        """Begin a download of further ranges for the same response. Raises like `begin`.
+
+        is_paced: the ranges are small parts of chunks, and reserve only their own size.
+        """
+        download = self._of_ranges(ranges)
+        await download._follow(self._ids, self._ids_first, is_paced=is_paced)  # noqa: SLF001  of this class
+        return download
+
+    def _of_ranges(self, ranges: Sequence[tuple[int, int]]) -> "Download":
+        return Download(self._source, self._name, self._version, ranges, self._client, self._prefetcher)
+
+    async def _follow(self, ids: Sequence[bytes], ids_first: int, *, is_paced: bool) -> None:
+        self._ids = ids
+        self._ids_first = ids_first
+        self._is_paced = is_paced
+        await self._read_first(has_begun=True)
+
+    @property
+    def is_memory_scarce(self) -> bool:
+        """Whether another request waits for memory."""
+        return self._source.is_memory_scarce
+
+    async def _read_first(self, *, has_begun: bool) -> None:
         if self._next_spans is not None:
             try:
-                await self._fetch_next(await self._source.take(_size_bytes(self._next_spans), self._client))
+                size_bytes = self._size_bytes(self._next_spans)
+                await self._fetch_next(await self._source.take(size_bytes, self._client, has_begun=has_begun))
                 await self._note_wait()
                 await asyncio.shield(self._fetches[0].body)
             except BaseException:
                 self.close()
                 raise
 
-    async def pieces(self, send_cached: SendCached | None = None) -> AsyncIterator[Piece]:
+    async def pieces(self, send_cached: SendCached | None = None) -> AsyncGenerator[Piece, None]:
         """Yield the bytes in order. Raises ChunkUnavailable; the caller must then abort the response.
 
         send_cached: gets runs of chunks that this node has in the page cache; the bytes that it sends are not yielded.
@@ -161,10 +193,8 @@ class Download:
                     await self._fetch_ahead()
                 fetch = self._fetches[0]
                 body = await asyncio.shield(fetch.body)
-                self._waited_before_s = self._client.waited_s() if self._client is not None else 0.0
                 for index, span in fetch.spans:
                     yield Piece(index, body[span.start - fetch.start : span.stop - fetch.start])
-                self._is_slow = self._waits_long()
                 reservation = self._fetches.popleft().reservation
                 del body, fetch
                 if send_cached is not None and not self._fetches:
@@ -202,32 +232,19 @@ class Download:
         self._look_ahead(self._fetches[0].spans[0][1].number)
 
     def _look_ahead(self, number: int) -> None:
-        # What is loaded for a slow client may be evicted before it is sent.
-        if self._has_waited and self._lookahead is not None and not self._is_slow:
+        if self._has_waited and self._lookahead is not None:
             self._lookahead.advance(number, self._ids, self._ids_first)
 
     async def _fetch_ahead(self) -> None:
-        while not self._is_slow and self._next_spans is not None and len(self._fetches) <= self._source.chunks_ahead:
-            reservation = self._source.try_take(_size_bytes(self._next_spans), self._client)
+        while self._next_spans is not None and len(self._fetches) <= self._source.chunks_ahead:
+            reservation = self._source.try_take(self._size_bytes(self._next_spans), self._client)
             if reservation is None:
                 return
             await self._fetch_next(reservation)
 
-    def drop_ahead(self) -> None:
-        """Drop the chunks fetched ahead if the client is slow; they are fetched again later."""
-        if not self._waits_long() or len(self._fetches) < 2:
-            return
-        dropped = list(self._fetches)[1:]
-        for fetch in dropped:
-            self._fetches.pop()
-            fetch.drop()
-            self._next_start -= _cover(fetch.spans).stop - fetch.start
-        rest = [self._next_spans] if self._next_spans is not None else []
-        self._ahead = itertools.chain([fetch.spans for fetch in dropped], rest, self._ahead)
-        self._next_spans = next(self._ahead)
-
-    def _waits_long(self) -> bool:
-        return self._client is not None and self._client.waited_s() - self._waited_before_s >= SLOW_S
+    def _size_bytes(self, spans: list[tuple[int, Span]]) -> int:
+        span = _cover(spans)
+        return span.stop - span.start if spans[0][1].is_whole or self._is_paced else read_size_bytes(span.size_bytes)
 
     async def _keep_one(self, reservation: Reservation) -> None:
         """Reuse the reservation of the last chunk for the next one, so that a started download continues. If the next
@@ -236,7 +253,7 @@ class Download:
         if self._next_spans is None or self._fetches:
             reservation.release()
             return
-        size_bytes = _size_bytes(self._next_spans)
+        size_bytes = self._size_bytes(self._next_spans)
         if reservation.lacks(size_bytes) or reservation.should_yield:
             reservation.release()
             reservation = await self._source.take(size_bytes, self._client, has_begun=True)
@@ -281,8 +298,3 @@ def _cover(spans: list[tuple[int, Span]]) -> Span:
     if len(spans) == 1:
         return first
     return first._replace(start=min(one.start for _, one in spans), stop=max(one.stop for _, one in spans))
-
-
-def _size_bytes(spans: list[tuple[int, Span]]) -> int:
-    span = spans[0][1]
-    return span.size_bytes if span.is_whole else read_size_bytes(span.size_bytes)

@@ -199,6 +199,11 @@ class FileReader:
         return max(self._chunks_ahead, self._chunks.reads_in_flight_min - 1)
 
     @property
+    def is_memory_scarce(self) -> bool:
+        """Whether a download waits for memory."""
+        return self._budget.has_waiters
+
+    @property
     def prefers_whole_reads(self) -> bool:
         """Whether a download that begins now should read whole chunks. They take more memory than slices."""
         return self._chunks.prefers_whole_reads and 2 * self._budget.held_bytes < self._budget.size_bytes

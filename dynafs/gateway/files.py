@@ -97,7 +97,7 @@ class FileGateway:
 
     def read_whole(
         self, name: FileName, version: Version, client: Client, wanted: ByteRange | None = None
-    ) -> Awaitable[tuple[Sequence[memoryview], Reservation] | None]:
+    ) -> Awaitable[tuple[list[memoryview], Reservation] | None]:
         """Read at most a chunk's length of a version, for the fast path; see `FileReader.read_whole`."""
         return self._files.read_whole(name, version, client, wanted)
 

@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import closing
 from functools import partial
 from secrets import token_hex
 from typing import NamedTuple
@@ -9,16 +10,20 @@ from typing import NamedTuple
 from aiohttp import web
 
 from dynafs.config import HttpSettings
-from dynafs.contents.download import Download, SendCached
 from dynafs.files import FileName, Version
 from dynafs.files.conditions import Conditions, Validators, needs_contents, select_ranges
+from dynafs.files.layout import SLICE_SIZE_BYTES
 from dynafs.files.ranges import ByteRange
 from dynafs.gateway import FileGateway
 from dynafs.http.access.audit import subject_of
+from dynafs.http.connections.feeder import Feeder
 from dynafs.http.connections.outflow import Outflow
 from dynafs.http.connections.outlet import Data
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.responses import not_modified_response, part_headers
+
+#: Beside this many downloads, another one begins paced: most of them are slow, and would drop their first slices.
+CROWD_COUNT = 128
 
 #: An API's choice among the ranges that a request selects. No ranges stand for the whole file.
 RangeRule = Callable[[Sequence[ByteRange]], Sequence[ByteRange]]
@@ -42,6 +47,7 @@ class Sender:
 
     def __init__(self, files: FileGateway, settings: HttpSettings) -> None:
         self._files, self._settings = files, settings
+        self._download_count = 0
 
     async def respond(
         self,
@@ -76,8 +82,7 @@ class Sender:
         ranges: Sequence[ByteRange] = (),
         customer_key: bytes | None = None,
     ) -> web.StreamResponse:
-        """Send the whole file, one range, or several as multipart/byteranges. Every chunk is read once. A HEAD may have
-        one range at most."""
+        """Send the whole file, one range, or several as multipart/byteranges. A HEAD may have one range at most."""
         if status < 400:  # not the error page of a website
             subject_of(request).version = version
         ranges = ranges or [ByteRange(0, version.size_bytes)]
@@ -95,25 +100,30 @@ class Sender:
             size_bytes += sum(map(len, frame.heads)) + len(frame.tail)
         response.content_length = size_bytes
         outflow = Outflow.of(request, self._settings, name)
-        download = await self._files.open(name, version, ranges, outflow, customer_key)
+        feeder = Feeder(outflow, version, ranges)
+        if self._download_count >= CROWD_COUNT and size_bytes > SLICE_SIZE_BYTES:
+            feeder.begin_paced()
+        self._download_count += 1
         try:
-            send_cached = partial(outflow.send_cached, request) if frame is None and outflow.has_outlet else None
-            return await outflow.send(request, response, _framed(download, frame, send_cached), download)
+            await feeder.open(lambda first: self._files.open(name, version, first, outflow, customer_key))
+            with closing(feeder):
+                if frame is None:
+                    take_turn = partial(outflow.take_turn, request)
+                    return await outflow.respond(request, response, partial(feeder.send, take_turn))
+                return await outflow.send(request, response, _framed(feeder, frame))
         finally:
-            download.close()
+            self._download_count -= 1
 
 
-async def _framed(download: Download, frame: _Multipart | None, send_cached: SendCached | None) -> AsyncIterator[Data]:
-    """Yield the data of a download, in the multipart frame if there is one."""
+async def _framed(feeder: Feeder, frame: _Multipart) -> AsyncIterator[Data]:
+    """Yield the data of several ranges in their multipart frame."""
     begun = -1
-    async for number, data in download.pieces(send_cached):
-        if frame is not None and number > begun:
+    async for number, data in feeder.pieces():
+        if number > begun:
             begun = number
             yield frame.heads[number]
         yield data
-        del data  # its reservation now covers other bytes
-    if frame is not None:
-        yield frame.tail
+    yield frame.tail
 
 
 async def whole(body: Data) -> AsyncIterator[Data]:

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from dynafs.admission.budget import ByteBudget
 from dynafs.admission.reservation import Client, Reservation
 from dynafs.causality import Stamp
-from dynafs.contents.download import SLOW_S, Download
+from dynafs.contents.download import Download
 from dynafs.files import FileName, Manifest, Version, VersionKind
 from dynafs.files.layout import Span
 from dynafs.files.ranges import ByteRange, merge_ranges
@@ -110,31 +110,6 @@ def test_chunks_are_fetched_ahead_once_a_read_has_had_to_wait() -> None:
     run_virtually(main())
 
 
-def test_slow_client_keeps_only_the_current_chunk() -> None:
-    """Chunks fetched ahead are dropped, and fetched again in order later."""
-
-    async def main() -> None:
-        source, taker = Chunks(bytes(range(80))), Reader()
-        download = Download(source, NAME, source.version, [(0, 80)], taker)
-        await download.begin()
-        got = b""
-        async for _, data in download.pieces():
-            await asyncio.sleep(0)
-            if len(got) == 2 * CHUNK:
-                assert source.budget.held_bytes == 3 * CHUNK
-                download.drop_ahead()
-                assert source.budget.held_bytes == 3 * CHUNK  # not slow yet
-                taker.total_s += SLOW_S
-                download.drop_ahead()
-            if len(got) in (2 * CHUNK, 3 * CHUNK):
-                assert source.budget.held_bytes == CHUNK
-            got += data
-        assert got == source.contents
-        assert source.budget.held_bytes == 0
-
-    run_virtually(main())
-
-
 def test_download_yields_to_an_address_with_less_reserved() -> None:
     """It waits again before its next chunk; without such a competitor it continues at once."""
 
@@ -183,7 +158,7 @@ def test_every_chunk_of_a_file_in_parts_is_reserved_in_full() -> None:
 
 
 def test_runs_and_pieces_add_up_to_the_range(monkeypatch, rng) -> None:
-    """Whatever is cached, however much of a run is sent, and whenever a slow client's fetches are dropped."""
+    """Whatever is cached, and however much of a run is sent."""
     monkeypatch.setattr("dynafs.contents.download.SLICE_SIZE_BYTES", CHUNK)
     monkeypatch.setattr("dynafs.contents.cached_runs.RUN_SIZE_BYTES", 3 * CHUNK)
     contents, sent_sizes = bytes(range(250)), []
@@ -203,8 +178,6 @@ def test_runs_and_pieces_add_up_to_the_range(monkeypatch, rng) -> None:
         await download.begin()
         async for _, data in download.pieces(send):
             got += data
-            client.total_s += rng.choice([0, 0, SLOW_S])
-            download.drop_ahead()
         assert got == contents[start:stop]
         assert source.budget.held_bytes == 0
 

@@ -19,7 +19,7 @@ from dynafs.api.keys import KeyGrant, UrlToSign
 from dynafs.api.times import iso_time
 from dynafs.api.uploads import NewUpload
 from dynafs.gateway.deletion import BATCHED_FILES_MAX
-from dynafs.http.connections.outflow import Outflow
+from dynafs.http.connections.feeder import Feeder
 from tests.contract.deployment import CHUNK_SIZE_BYTES
 from tests.contract.policies import document, on_path, refused
 from tests.contract.sessions import issued
@@ -317,7 +317,7 @@ async def test_download_from_the_page_cache_lasts_as_long_as_its_rights(one, mon
     for _ in range(2):
         assert await download(one, "native") == OLD
     with pytest.raises(ClientPayloadError):
-        await during(one, download(one, "native"), Outflow, "send_cached", revoke, skipped=1)
+        await during(one, download(one, "native"), Feeder, "_send_cached", revoke, skipped=1)
 
 
 @pytest.mark.parametrize("end", [revoke, take_grant])

@@ -90,7 +90,7 @@ async def test_unread_download_is_cut_with_one_event(make_cluster, session: Clie
         1,
     )
     downloads = cluster.nodes["n1"].services.downloads
-    await until(lambda: downloads.held_bytes)
+    await until(lambda: any(one["event"] == "download.aborted" for one in events))
     await until(lambda: not downloads.held_bytes)
     reply = [(e["event"], e.get("code")) for e in events if e["event"].startswith(("download", "http.refused"))]
     assert reply == [("download.aborted", "client_stalled")]

@@ -1,7 +1,7 @@
 """Clients that read a response, and that may read slowly or not at all."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 from typing import Self, TypeVar
 
@@ -9,7 +9,6 @@ from aiohttp import web
 from aiohttp.http import StreamWriter
 
 from dynafs.config import HttpSettings
-from dynafs.contents.download import Download
 from dynafs.errors import DynafsError
 from dynafs.errors.tracebacks import drop_tracebacks
 from dynafs.files import FileName
@@ -17,17 +16,16 @@ from dynafs.http.access.callers import share_of
 from dynafs.http.access.permit import recheck
 from dynafs.http.access.proxies import client_address
 from dynafs.http.connections.connection import ClientConnection
-from dynafs.http.connections.outlet import Data, Sent, send_data, send_ranges
+from dynafs.http.connections.outlet import Data, Sent, offer, room_bytes
 from dynafs.http.connections.pace import LOOK_EVERY_S, Pace
+from dynafs.http.connections.reading_watch import UNSENT_SIZE_BYTES_MAX, limit_unsent
 from dynafs.http.errors import status_of
 from dynafs.http.failures import note_failure
 from dynafs.http.fields import Headers
 from dynafs.http.recording.record import CLIENT_LEFT, Delivery
 from dynafs.http.request import ClientRequest
 from dynafs.observe.events import get_logger
-from dynafs.ports import CachedRange
 from dynafs.system import CYCLE_BACKSTOP
-from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN
 from dynafs.threads.sockets import lender_of, reset, unacknowledged_bytes
 
 T = TypeVar("T")
@@ -38,7 +36,16 @@ log = get_logger()
 class Outflow(Pace):
     """A client that reads a response. One that reads too slowly is cut off, with one event."""
 
-    __slots__ = ("_client", "_code", "_connection", "_download", "_fields", "_offered_bytes", "_taken_bytes", "_timer")
+    __slots__ = (
+        "_client",
+        "_code",
+        "_connection",
+        "_fields",
+        "_offered_bytes",
+        "_taken_bytes",
+        "_timer",
+        "_unsent_bytes_max",
+    )
 
     def __init__(
         self,
@@ -57,7 +64,7 @@ class Outflow(Pace):
         self._code = ""
         self._fields = {} if name is None else {"bucket": name.bucket, "path": name.path}
         self._offered_bytes = self._taken_bytes = 0
-        self._download: Download | None = None
+        self._unsent_bytes_max = UNSENT_SIZE_BYTES_MAX
         self._timer: asyncio.TimerHandle | None = None
 
     @classmethod
@@ -67,29 +74,38 @@ class Outflow(Pace):
         return cls(request.client, share_of(request), settings, request.headers, name)
 
     async def send(
-        self,
-        request: web.BaseRequest,
-        response: web.StreamResponse,
-        pieces: AsyncIterator[Data],
-        download: Download | None = None,
+        self, request: web.BaseRequest, response: web.StreamResponse, pieces: AsyncIterator[Data]
     ) -> web.StreamResponse:
-        """Send a body; return the response even when the connection ended before it was complete. download: where the
-        pieces come from."""
+        """Send a body; return the response even when the connection ended before it was complete.
+
+        pieces: must wait for the client themselves, as those of a `Feeder` do. Only they know what they hold meanwhile.
+        """
+
+        async def write_body() -> None:
+            async for data in pieces:
+                await self.take_turn(request)
+                await self._write(request, data)
+                del data  # the next piece may be long in coming
+
+        return await self.respond(request, response, write_body)
+
+    async def take_turn(self, request: web.BaseRequest) -> None:
+        """Wait until the next piece may be sent. Raises like `recheck`."""
+        await self._connection.ticket.next_turn()
+        await recheck(request)
+
+    async def respond(
+        self, request: web.BaseRequest, response: web.StreamResponse, write_body: Callable[[], Awaitable[None]]
+    ) -> web.StreamResponse:
+        """Like `send`, with a function that writes the body."""
         assert isinstance(request, ClientRequest)
-        self._download, has_ended = download, request.method == "HEAD"
+        has_ended = request.method == "HEAD"
         self._schedule()
         try:
             await response.prepare(request)
             if request.method == "HEAD":
                 return response
-            async for data in pieces:
-                await self._connection.ticket.next_turn()
-                await recheck(request)
-                if len(data) >= HANDED_SIZE_BYTES_MIN and response.content_length is not None and self.has_outlet:
-                    await self._send_large(request, response, data)
-                else:
-                    await self._write(response, data)
-                del data  # its reservation now covers other bytes
+            await write_body()
             await self._end(response)
             has_ended = not self._has_lost_data
         except DynafsError as error:
@@ -105,7 +121,6 @@ class Outflow(Pace):
             raise
         finally:
             request.delivery = self._delivery(response, has_ended=has_ended)
-            self._download = None  # it refers to its client
             if self._timer is not None:
                 self._timer.cancel()
         return response
@@ -136,44 +151,41 @@ class Outflow(Pace):
         transport = self._connection.transport
         return transport is not None and lender_of(transport) is not None
 
-    async def send_cached(self, request: web.BaseRequest, ranges: Sequence[CachedRange]) -> int:
-        """A `SendCached`, for use within `send`, in a response of known length. Raises like `recheck`, and
-        ConnectionError when the client is gone."""
-        await self._connection.ticket.next_turn()
-        await recheck(request)
-        return await self._send_in_thread(request, send_ranges, ranges)
+    @property
+    def buffered_bytes(self) -> int:
+        """What the transport has not passed to the kernel yet."""
+        transport = self._connection.transport
+        return 0 if transport is None else transport.get_write_buffer_size()
 
-    async def _send_large(self, request: web.BaseRequest, response: web.StreamResponse, data: Data) -> None:
-        if not await self._send_in_thread(request, send_data, data):
-            await self._write(response, data)
+    def room_bytes(self) -> int:
+        """Return about how much can be written without being buffered."""
+        transport = self._connection.transport
+        return 0 if transport is None or transport.is_closing() else room_bytes(transport, self._unsent_bytes_max)
 
-    async def _send_in_thread(
-        self, request: web.BaseRequest, begin: "Callable[[asyncio.Transport, T], asyncio.Future[Sent] | None]", what: T
-    ) -> int:
-        """Send through the outlet, behind all that was written; return how many bytes that has taken care of."""
-        transport = await self._flush()
-        if (job := begin(transport, what)) is None:
-            return 0
-        sent_bytes, rest = await job
-        size_bytes = sent_bytes + len(rest)
+    def limit_unsent(self, size_bytes: int) -> None:
+        """Set how much the kernel keeps for the client."""
+        transport = self._connection.transport
+        if size_bytes != self._unsent_bytes_max and transport is not None and not transport.is_closing():
+            self._unsent_bytes_max = size_bytes
+            limit_unsent(transport, size_bytes)
+
+    def offer(self, data: memoryview) -> int:
+        """Write as much as has room, and return how much that was. Raises ConnectionError when the client is gone."""
+        sent_bytes = offer(self._open_transport(), data, self._unsent_bytes_max)
+        self._open_transport()  # if the client has left, the write has only closed it
         self._offered_bytes += sent_bytes
-        request.writer.output_size += size_bytes
-        # With TLS, a job that the client kept waiting leaves ciphertext in the transport. Once that is gone, a thread
-        # can go on, and the rest is neither encrypted by the event loop nor held twice.
-        while len(rest) >= HANDED_SIZE_BYTES_MIN and transport.get_write_buffer_size():
-            if (job := send_data(await self._flush(), rest)) is None:
-                break
-            sent_bytes, rest = await job
-            self._offered_bytes += sent_bytes
-        if rest:
-            self._open_transport().write(rest)
-            self._open_transport()  # if the client left while the thread sent, the write has only closed it
-            self._offered_bytes += len(rest)
-        if rest or transport.get_write_buffer_size():
-            await self._flush()
-        return size_bytes
+        return sent_bytes
 
-    async def _flush(self) -> asyncio.Transport:
+    async def send_in_thread(
+        self, begin: "Callable[[asyncio.Transport, T], asyncio.Future[Sent] | None]", what: T
+    ) -> Sent:
+        """Send through the outlet, if a thread can have it. Raises ConnectionError when the client is gone."""
+        job = begin(self._open_transport(), what)
+        sent = Sent(0) if job is None else await job
+        self._offered_bytes += sent.size_bytes
+        return sent
+
+    async def flush(self) -> None:
         """Wait until the transport has sent all that it was given. Raises ConnectionError when the client is gone."""
         transport = self._open_transport()
         if transport.get_write_buffer_size():
@@ -185,7 +197,6 @@ class Outflow(Pace):
             finally:
                 self.end_wait()
             self._open_transport().set_write_buffer_limits(high, low)
-        return transport
 
     def _open_transport(self) -> asyncio.Transport:
         self._check()
@@ -194,33 +205,36 @@ class Outflow(Pace):
             raise ConnectionResetError("the client closed the connection")
         return transport
 
-    async def drain(self, offered_bytes: int) -> bool:
-        """Wait until the client has read most of what was written to its connection; return whether it is still there.
-        offered_bytes: how much that was."""
+    async def finish(self, offered_bytes: int, write_rest: Callable[[], Awaitable[None]]) -> bool:
+        """Complete a body on the fast path; return whether the client is still there.
+
+        offered_bytes: how much of it is already written to the connection.
+        """
         self._offered_bytes = offered_bytes
         self._schedule()
-        self.begin_wait()
         try:
-            await StreamWriter(self._connection, asyncio.get_running_loop()).drain()
+            await write_rest()
+        except DynafsError as error:
+            self._abort(error.code)
+            self._free(error)
+            return False
         except ConnectionError as error:
             self._free(error)
             return False
+        except Exception:
+            self._abort("internal_error")
+            raise
         finally:
-            self.end_wait()
             if self._timer is not None:
                 self._timer.cancel()
         return not (self.is_cut or self._has_lost_data)
 
-    async def _write(self, response: web.StreamResponse, data: Data) -> None:
-        """Write bytes and wait until the client has read most of them. Raises ConnectionError when it is gone."""
+    async def _write(self, request: web.BaseRequest, data: Data) -> None:
+        """Write bytes without waiting for the client. Raises ConnectionError when it is gone."""
+        assert isinstance(request.writer, StreamWriter)
         self._open_transport()
         self._offered_bytes += len(data)
-        self.begin_wait()
-        try:
-            await response.write(data)
-        finally:
-            self.end_wait()
-        self._check()
+        await request.writer.write(data, drain=False)
 
     async def _end(self, response: web.StreamResponse) -> None:
         """End the response."""
@@ -252,8 +266,6 @@ class Outflow(Pace):
             if self.is_too_slow or self.has_stalled:
                 self.cut()
                 return
-            if self._download is not None:
-                self._download.drop_ahead()
         self._schedule()
 
     def cut(self) -> None:

@@ -4,26 +4,32 @@ Problem: the event loop spent nearly all of a large download on copying bytes fr
 
 Rule: while the transport has nothing left to send, a thread may write to its socket. Chunks in the page cache are read,
 verified and sent there slice by slice, and so take no memory beyond one slice. When the client pauses, the thread
-returns, and the transport gets the unsent rest of the slice. So a slow client holds no thread, and the transport's
-flow control says when to go on.
+returns the unsent rest of the slice. So a slow client holds no thread. The event loop then offers that rest, of which
+the transport keeps only a tail, and its flow control says when to go on.
 
 Alternatives: sendfile(2) and splice(2) save a copy, but hand the kernel pages that it sends later. If a segment is
 damaged or truncated meanwhile, the client gets bytes that were never verified.
 """
 
 import asyncio
+import os
 from collections.abc import Sequence
+from contextlib import suppress
+from socket import SO_SNDBUF, SOL_SOCKET
 from typing import NamedTuple
 
 from dynafs.files.layout import SLICE_SIZE_BYTES
 from dynafs.ports import CachedRange
-from dynafs.threads.sockets import Lender, LentSocket, lender_of
+from dynafs.threads.sockets import Lender, LentSocket, lender_of, plain_descriptor, unacknowledged_bytes
 
 Data = bytes | bytearray | memoryview
 
+#: What the transport gets beyond the room in the kernel. No budget covers it, like other buffers of a connection.
+TAIL_SIZE_BYTES = 16 << 10
+
 
 class Sent(NamedTuple):
-    """What a thread has sent. rest: verified bytes that follow, for the transport."""
+    """What a thread has sent. rest: verified bytes that follow."""
 
     size_bytes: int
     rest: Data = b""
@@ -39,6 +45,35 @@ def send_data(transport: asyncio.Transport, data: Data) -> "asyncio.Future[Sent]
     """Like `send_ranges`, for bytes in memory."""
     lender = _free_lender(transport)
     return None if lender is None else lender.lend(_send_data, memoryview(data))
+
+
+def room_bytes(transport: asyncio.Transport, unsent_bytes_max: int) -> int:
+    """Return a low estimate of how much the kernel takes at once.
+
+    unsent_bytes_max: the value of `limit_unsent` for this connection.
+    """
+    if transport.get_write_buffer_size() or (socket := transport.get_extra_info("socket")) is None:
+        return 0
+    # The kernel counts its own overhead against the size of the buffer.
+    buffer_bytes: int = socket.getsockopt(SOL_SOCKET, SO_SNDBUF) * 7 // 8
+    return max(min(buffer_bytes, unsent_bytes_max) - unacknowledged_bytes(transport), 0)
+
+
+def offer(transport: asyncio.Transport, data: memoryview, unsent_bytes_max: int) -> int:
+    """Write what the kernel takes at once, and a tail; return how much that was. No reference to `data` remains.
+
+    unsent_bytes_max: see `room_bytes`.
+    """
+    sent_bytes = 0
+    if (descriptor := plain_descriptor(transport)) is None:
+        sent_bytes = min(room_bytes(transport, unsent_bytes_max), len(data))
+        transport.write(data[:sent_bytes])  # TLS keeps only ciphertext
+    elif not transport.get_write_buffer_size():
+        with suppress(OSError):  # the transport meets the same error with the tail
+            sent_bytes = os.write(descriptor, data)
+    if tail := bytes(data[sent_bytes : sent_bytes + TAIL_SIZE_BYTES]):
+        transport.write(tail)
+    return sent_bytes + len(tail)
 
 
 def _free_lender(transport: asyncio.Transport) -> Lender | None:

@@ -11,18 +11,19 @@ from dynafs.threads.sockets import unacknowledged_bytes
 
 #: Bytes of a response that the kernel takes before the client's window lets them go (TCP_NOTSENT_LOWAT of Linux).
 #: Without it the kernel keeps megabytes for each client that does not read, and the node spends its time on filling
-#: them. With less than a slice, such a client keeps its reservation, so a crowd of them gets in a few at a time.
-#: A third of this costs a download of 1 MiB a tenth more processor time.
+#: them. A third of this costs a download of 1 MiB a tenth more processor time.
 UNSENT_SIZE_BYTES_MAX = 768 << 10
+#: The same for a client that is known to be slow: a second of video.
+PACED_UNSENT_SIZE_BYTES_MAX = 256 << 10
 _TCP_NOTSENT_LOWAT = 25
 
 
-def limit_unsent(transport: asyncio.BaseTransport) -> None:
-    """Apply `UNSENT_SIZE_BYTES_MAX` to a connection."""
+def limit_unsent(transport: asyncio.BaseTransport, size_bytes: int = UNSENT_SIZE_BYTES_MAX) -> None:
+    """Limit the unsent bytes that the kernel keeps for a connection."""
     if (socket := transport.get_extra_info("socket")) is not None:
         # A kernel without this limit keeps more data.
         with suppress(OSError):
-            socket.setsockopt(IPPROTO_TCP, _TCP_NOTSENT_LOWAT, UNSENT_SIZE_BYTES_MAX)
+            socket.setsockopt(IPPROTO_TCP, _TCP_NOTSENT_LOWAT, size_bytes)
 
 
 class ReadingWatch(Pace):

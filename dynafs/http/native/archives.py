@@ -18,6 +18,7 @@ from dynafs.http.access.conditions import (
     VERSION_ID,
 )
 from dynafs.http.access.permissions import Access
+from dynafs.http.connections.feeder import Feeder
 from dynafs.http.connections.outflow import Outflow
 from dynafs.http.connections.outlet import Data
 from dynafs.http.native.history.past import time_of
@@ -184,16 +185,18 @@ class _Source:
         return version
 
     async def _contents(self, name: FileName, version: Version) -> AsyncIterator[Data]:
+        if self._outflow.buffered_bytes:
+            await self._outflow.flush()
         if version.inline is not None and version.envelope is None:
             yield version.inline
             return
-        everything = [ByteRange(0, version.size_bytes)]
-        download = await self._services.gateway.open(name, version, everything, self._outflow)
+        feeder = Feeder(self._outflow, version, [ByteRange(0, version.size_bytes)])
+        await feeder.open(lambda first: self._services.gateway.open(name, version, first, self._outflow))
         try:
-            async for _, data in download.pieces():
+            async for _, data in feeder.pieces():
                 yield data
         finally:
-            download.close()
+            feeder.close()
 
 
 def _names_of(text: str) -> list[str]:

@@ -187,9 +187,12 @@ class DirectConnection(ClientConnection):
             chunk, record, is_sent = response.chunk, response.record, False
             try:
                 with chunk.reservation:
-                    is_sent = self._write(response.data, *chunk.parts) and (
-                        not self.writing_paused or await chunk.client.drain(record.sent_bytes)
-                    )
+                    if chunk.fits:
+                        is_sent = self._write(response.data, *chunk.parts) and (
+                            not self.writing_paused or await chunk.client.finish(record.sent_bytes, chunk.client.flush)
+                        )
+                    else:
+                        is_sent = self._write(response.data) and await chunk.feed(self.ticket.next_turn)
             finally:
                 if not is_sent:
                     record.sent_bytes, record.cut = chunk.client.shortfall()

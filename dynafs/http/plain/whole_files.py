@@ -3,13 +3,12 @@ aiohttp's objects."""
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
-from typing import Generic, NamedTuple, Protocol, TypeVar
+from typing import Generic, Protocol, TypeVar
 
 import msgspec
 
-from dynafs.admission.reservation import Reservation
 from dynafs.errors import DynafsError, RangeNotSatisfiable
 from dynafs.files import FileName, Version
 from dynafs.files.conditions import Conditions, Validators, needs_contents
@@ -20,6 +19,7 @@ from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outflow import Outflow
 from dynafs.http.dialect import Dialect
 from dynafs.http.failures import count_failed_request
+from dynafs.http.plain.loaded_body import LoadedBody
 from dynafs.http.plain.plain_reads import PlainRead
 from dynafs.http.plain.ready import ReadyResponse, rendered
 from dynafs.http.recording.record import RequestRecord, Subject, is_refusal
@@ -28,19 +28,6 @@ from dynafs.http.responses import not_modified_fields
 from dynafs.services import Services
 
 Read = TypeVar("Read", bound=PlainRead)
-
-
-class Chunk(NamedTuple):
-    """At most a chunk's length of a file, in memory that is reserved until `client` has read it."""
-
-    parts: Sequence[memoryview]
-    reservation: Reservation
-    client: Outflow
-
-    @property
-    def size_bytes(self) -> int:
-        """Size of all parts."""
-        return sum(map(len, self.parts))
 
 
 class WholeResponse(msgspec.Struct, frozen=True):
@@ -52,7 +39,7 @@ class WholeResponse(msgspec.Struct, frozen=True):
 class ChunkResponse(WholeResponse, frozen=True):
     """One whose body follows `data`. The client may not take all of it, so the sender adds `record` to `requests`."""
 
-    chunk: Chunk
+    chunk: LoadedBody
     record: RequestRecord
     requests: RequestLog
 
@@ -131,7 +118,7 @@ class WholeFiles(Generic[Read]):
         except Exception as error:  # noqa: BLE001  it is logged
             record.error = requests.add_failure(error, record)
             status, fields, body = api.refusal(record.error, read, request_id)
-        chunk, inline = (body, b"") if isinstance(body, Chunk) else (None, body)
+        chunk, inline = (body, b"") if isinstance(body, LoadedBody) else (None, body)
         data = rendered(status, api.completed(fields, request_id) | read.page_fields, inline, is_head=is_head)
         if data is None:
             if chunk is not None:
@@ -147,7 +134,7 @@ class WholeFiles(Generic[Read]):
 
     async def _find(
         self, read: Read, record: RequestRecord, connection: ClientConnection
-    ) -> tuple[int, dict[str, str], bytes | Chunk] | None:
+    ) -> tuple[int, dict[str, str], bytes | LoadedBody] | None:
         """Return the status, the fields and the body of the response, None as `respond` does."""
         found = await self._api.find(read, record)
         if found is None:
@@ -179,7 +166,7 @@ class WholeFiles(Generic[Read]):
             return status, fields, b"".join([piece.data async for piece in download.pieces()])
         client = Outflow(connection, connection.ticket.client, self._settings, read.headers, name)
         loaded = await self._files.read_whole(name, version, client, wanted)
-        return None if loaded is None else (status, fields, Chunk(*loaded, client))
+        return loaded and (status, fields, LoadedBody(*loaded, client, self._files, name, version, start, stop))
 
 
 def _only_range(read: PlainRead, size_bytes: int) -> ByteRange | None:

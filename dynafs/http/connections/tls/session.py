@@ -5,7 +5,7 @@ from contextlib import suppress
 
 #: The most plaintext in a record (RFC 8446 section 5.1), and so the most that one call decrypts.
 RECORD_SIZE_BYTES = 16 << 10
-#: For one system call, and for one call that encrypts. A session's buffers never shrink, so more would cost memory.
+#: For one system call, and for one call that encrypts. A client that pauses leaves up to one batch in memory.
 BATCH_SIZE_BYTES = 256 << 10
 #: OpenSSL's input buffer is refilled with this much at a time.
 REFILL_SIZE_BYTES = 64 << 10
@@ -109,12 +109,15 @@ class Session:
 
     def encrypt(self, batch: bytes | bytearray | memoryview) -> bytes:
         """Return the records for a batch, behind any other output."""
+        records = []
         try:
             while batch and not self.has_failed:
-                batch = batch[self.tls.write(batch) :]
+                batch = batch[self.tls.write(batch[:RECORD_SIZE_BYTES]) :]
+                # OpenSSL's buffer never shrinks, so it must not collect the batch.
+                records.append(self._outgoing.read())
         except ssl.SSLError:
             self._fail()
-        return self._outgoing.read()
+        return b"".join(records) + self._outgoing.read()
 
     def close(self) -> bytes:
         """Return close_notify, behind any other output. The client's own is not awaited (RFC 8446 section 6.1)."""

@@ -192,7 +192,7 @@ class TlsTransport(Lender, asyncio.Transport, asyncio.Protocol):
             self._discard()
             return
         unsent, session.unsent = session.unsent, b""
-        self._send(unsent)
+        self._send(bytes(unsent))  # a view would keep the whole batch
         while self._held_output:
             self._encrypt(self._held_output.pop(0))
         self._control_writing()

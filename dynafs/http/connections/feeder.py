@@ -1,0 +1,218 @@
+"""Feeding a download to its client, so that a slow client holds almost no memory.
+
+Problem: a fast download needs whole slices, and more of them fetched ahead. A viewer keeps a slice for seconds, so a
+few dozen viewers would use up the budget.
+
+Rule: the transport gets only what the kernel takes, and a small tail whose departure signals new room. So all other
+bytes can be dropped, and they are once the client is slow. The download is then *paced*: it waits for room without a
+reservation, and reads just the range that fits. It returns to slices when the client no longer keeps it waiting. That
+takes twice as many bytes each time, so that little is read twice.
+
+Alternatives: a temporary file fails on a full disk. Small reads for all clients would slow the fast ones.
+"""
+
+import asyncio
+from collections import deque
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from contextlib import aclosing, suppress
+from functools import partial
+
+from dynafs.contents.download import Download, Piece
+from dynafs.files import Version
+from dynafs.files.layout import SLICE_SIZE_BYTES
+from dynafs.http.connections.outflow import Outflow
+from dynafs.http.connections.outlet import TAIL_SIZE_BYTES, send_data, send_ranges
+from dynafs.http.connections.reading_watch import PACED_UNSENT_SIZE_BYTES_MAX, UNSENT_SIZE_BYTES_MAX
+from dynafs.ports import CachedRange
+from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN
+
+#: A download is paced when it has waited this long for its client to take one slice.
+SLOW_S = 1.0
+#: The same while other requests wait for memory.
+SLOW_IF_SCARCE_S = 0.1
+#: Pacing ends when the waits for a slice are shorter than this.
+FAST_S = 0.05
+#: After a wait of this length for room, a shorter queue in the kernel is enough to bridge a read.
+LONG_WAIT_S = 0.25
+#: Paced reads end at multiples of this size, and exceed the room by no more.
+STEP_BYTES = 64 << 10
+
+#: Is awaited before each piece, and may raise to end the response.
+TakeTurn = Callable[[], Awaitable[None]]
+
+
+class _ClientIsSlowError(Exception):
+    """Unwinds all that holds unsent bytes."""
+
+
+class Feeder:
+    """Sends ranges of one version to one client. Sending raises ConnectionError, and like `Download.pieces`."""
+
+    def __init__(self, outflow: Outflow, version: Version, ranges: Sequence[tuple[int, int]]) -> None:
+        self._outflow = outflow
+        self._envelope = version.envelope
+        self._range_count = len(ranges)
+        self._unsent = deque(ranges)
+        self._is_paced = False
+        #: a paced client has to be fast for this many slices
+        self._trial_slices = 1
+        #: the bytes sent since the client's speed was last judged, and its `waited_s` at that time
+        self._measured_bytes = 0
+        self._waited_before_s = outflow.waited_s()
+        self._flushing: asyncio.Task[object] | None = None
+
+    def begin_paced(self) -> None:
+        """Treat the client as slow until it proves to be fast."""
+        self._is_paced = True
+        self._outflow.limit_unsent(PACED_UNSENT_SIZE_BYTES_MAX)
+
+    async def open(self, begin: Callable[[Sequence[tuple[int, int]]], Awaitable[Download]]) -> None:
+        """Make the first read, so that a failure can still get a status.
+
+        begin: starts a download of some ranges of the version.
+        """
+        try:
+            self._download = await begin(self._next_ranges())
+        except BaseException:
+            self._outflow.limit_unsent(UNSENT_SIZE_BYTES_MAX)
+            raise
+        self._pin = self._download.detach_pin()
+
+    def close(self) -> None:
+        """Release all that an opened feeder holds."""
+        self._download.close()
+        if self._pin is not None:
+            self._pin.release()
+        if self._flushing is not None:
+            self._flushing.cancel()
+        self._outflow.limit_unsent(UNSENT_SIZE_BYTES_MAX)
+
+    async def pieces(self) -> AsyncGenerator[Piece, None]:
+        """Yield the bytes as the connection has room for them, for a caller that frames and writes them."""
+        while True:
+            with suppress(_ClientIsSlowError):
+                async with aclosing(self._copy_download()) as copies:
+                    async for copy in copies:
+                        yield Piece(self._range_count - len(self._unsent), memoryview(copy))
+            if not await self._read_on():
+                return
+
+    async def _copy_download(self) -> AsyncGenerator[bytes, None]:
+        """Yield copies, because a view in the transport would keep its whole slice in memory."""
+        async with aclosing(self._download.pieces()) as pieces:
+            async for _, data in pieces:
+                start = 0
+                while start < len(data):
+                    await self._wait_holding(len(data) - start)
+                    stop = min(start + max(self._outflow.room_bytes(), TAIL_SIZE_BYTES), len(data))
+                    yield bytes(data[start:stop])
+                    self._advance(stop - start)
+                    start = stop
+                del data  # its reservation now covers other bytes
+
+    async def send(self, take_turn: TakeTurn) -> None:
+        """Write the bytes to the connection as they are. Requires a single range."""
+        await self._send_download(take_turn)
+        while await self._read_on():
+            await self._send_download(take_turn)
+        if self._outflow.buffered_bytes:
+            await self._flush()
+
+    async def send_loaded(self, parts: Sequence[memoryview]) -> None:
+        """Write first bytes that are already in memory, until the client turns out to be slow."""
+        with suppress(_ClientIsSlowError):
+            for part in parts:
+                await self._write(part, may_use_thread=False)
+
+    async def _send_download(self, take_turn: TakeTurn) -> None:
+        with suppress(_ClientIsSlowError):
+            send_cached = partial(self._send_cached, take_turn) if self._outflow.has_outlet else None
+            async with aclosing(self._download.pieces(send_cached)) as pieces:
+                async for _, data in pieces:
+                    await take_turn()
+                    await self._write(data, may_use_thread=not self._is_paced)
+                    del data  # its reservation now covers other bytes
+
+    async def _send_cached(self, take_turn: TakeTurn, ranges: Sequence[CachedRange]) -> int:
+        await take_turn()
+        await self._wait_holding(SLICE_SIZE_BYTES)
+        sent_bytes, rest = await self._outflow.send_in_thread(send_ranges, ranges)
+        self._advance(sent_bytes)
+        await self._write(memoryview(rest), may_use_thread=self._outflow.buffered_bytes > 0)
+        return sent_bytes + len(rest)
+
+    async def _write(self, data: memoryview, *, may_use_thread: bool) -> None:
+        while data:
+            await self._wait_holding(len(data))
+            sent_bytes = 0
+            if may_use_thread and len(data) >= HANDED_SIZE_BYTES_MIN:
+                sent_bytes, _ = await self._outflow.send_in_thread(send_data, data)
+            if sent_bytes < len(data):
+                sent_bytes += self._outflow.offer(data[sent_bytes:])
+            self._advance(sent_bytes)
+            data = data[sent_bytes:]
+
+    async def _wait_holding(self, size_bytes: int) -> None:
+        """Wait for room for some bytes that are in memory, unless they are few. Raises _ClientIsSlowError."""
+        outflow = self._outflow
+        if outflow.buffered_bytes and outflow.buffered_bytes + size_bytes > STEP_BYTES + TAIL_SIZE_BYTES:
+            began_s = outflow.waited_s() if self._is_paced else self._waited_before_s
+            # A task, because a cancelled wait of aiohttp cannot be repeated.
+            self._flushing = asyncio.create_task(outflow.flush())
+            self._flushing.add_done_callback(lambda done: done.cancelled() or done.exception())
+            while not self._flushing.done():
+                if outflow.waited_s() - began_s >= (SLOW_IF_SCARCE_S if self._download.is_memory_scarce else SLOW_S):
+                    self._slow_down()
+                    raise _ClientIsSlowError
+                await asyncio.wait((self._flushing,), timeout=SLOW_IF_SCARCE_S / 2)
+            await self._flush()
+
+    async def _flush(self) -> None:
+        await (self._flushing or self._outflow.flush())
+        self._flushing = None
+
+    def _slow_down(self) -> None:
+        if not self._is_paced:
+            self._is_paced = True
+            self._trial_slices *= 2
+
+    def _advance(self, sent_bytes: int) -> None:
+        if not sent_bytes:
+            return
+        start, stop = self._unsent.popleft()
+        if start + sent_bytes < stop:
+            self._unsent.appendleft((start + sent_bytes, stop))
+        self._measured_bytes += sent_bytes
+        if self._measured_bytes >= SLICE_SIZE_BYTES * (self._trial_slices if self._is_paced else 1):
+            self._judge_speed()
+
+    def _judge_speed(self) -> None:
+        waited_s = self._outflow.waited_s()
+        if self._is_paced and waited_s - self._waited_before_s < FAST_S * self._trial_slices:
+            self._is_paced = False
+            self._outflow.limit_unsent(UNSENT_SIZE_BYTES_MAX)
+        self._measured_bytes = 0
+        self._waited_before_s = waited_s
+
+    async def _read_on(self) -> bool:
+        """Wait for room while holding nothing, and begin the next read; return False if all is sent."""
+        if all(start == stop for start, stop in self._unsent):
+            return False
+        began_s = self._outflow.waited_s()
+        await self._flush()
+        if self._is_paced and self._outflow.waited_s() - began_s >= LONG_WAIT_S:
+            self._outflow.limit_unsent(PACED_UNSENT_SIZE_BYTES_MAX)
+        self._download = await self._download.resume(self._next_ranges(), is_paced=self._is_paced)
+        return True
+
+    def _next_ranges(self) -> Sequence[tuple[int, int]]:
+        if not self._is_paced:
+            return list(self._unsent)
+        start, stop = self._unsent[0]
+        end = start + self._outflow.room_bytes() + STEP_BYTES
+        if end >= stop:
+            return [(start, stop)]
+        # A block that a read ends in would be read again by the next one.
+        if self._envelope is not None:
+            return [(start, next(self._envelope.blocks(end, stop)).start)]
+        return [(start, end - end % STEP_BYTES)]

@@ -1,0 +1,96 @@
+"""Downloads whose clients read slowly or pause: what they hold, what they read, and what arrives."""
+
+import asyncio
+import io
+import socket
+import zipfile
+from contextlib import ExitStack
+from http.client import HTTPResponse
+
+import pytest
+
+from dynafs.contents.files import FileReader
+from dynafs.wire.segments import chunk_id_of
+from tests.support.compression import text
+from tests.support.encryption import ENCRYPTION, turn_encryption_on
+from tests.support.file_requests import get, put
+from tests.support.tls_switch import TLS
+from tests.support.waiting import WAIT_S_MAX, until
+
+MIB = 1 << 20
+PATH = "/v1/files/demo/film"
+
+
+@pytest.fixture
+def view():
+    """Begin a download from n1 with a small receive buffer, and return its response after the head."""
+
+    def begin(cluster, path=PATH, ranges=""):
+        connection = stack.enter_context(socket.socket())
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 32 << 10)
+        connection.settimeout(WAIT_S_MAX)
+        connection.connect(("127.0.0.1", cluster.http_ports["n1"]))
+        client = stack.enter_context(TLS.wrap(connection))
+        field = ranges and f"Range: bytes={ranges}\r\n"
+        client.sendall(f"GET {path} HTTP/1.1\r\nHost: localhost\r\n{field}\r\n".encode())
+        response = stack.enter_context(HTTPResponse(client))
+        response.begin()
+        return response
+
+    with ExitStack() as stack:
+        yield lambda *arguments, **options: asyncio.to_thread(begin, *arguments, **options)
+
+
+@pytest.mark.parametrize("form", ["plain", "remote", "compressed", "encrypted"])
+async def test_paused_downloads_hold_nothing_and_outlast_a_delete(make_cluster, session, view, form):
+    """They need more than the budget together, and take the general path, the fast one, a frame and an archive."""
+    count = 3 if form == "remote" else 1
+    cluster = make_cluster(count=count, n=1, r=1, w=1, limits={"download_bytes": 4 * MIB}, **ENCRYPTION)
+    await cluster.start()
+    if form == "encrypted":
+        await turn_encryption_on(cluster, for_all=True)
+    body = text(9 * MIB)
+    assert await put(session, cluster.file_url("demo/film"), body) == 201
+    if form == "compressed":
+        chunk_ids = [chunk_id_of(body[at : at + 4 * MIB]) for at in range(0, len(body), 4 * MIB)]
+        await cluster.nodes["n1"].store.move_chunks(chunk_ids, 1)
+    wanted = [(0, len(body)), (3_000_001, 8_000_000), (MIB, 2 * MIB), (3 * MIB + 999, 4 * MIB + 999)]
+    responses = [await view(cluster, ranges=f"{start}-{stop - 1}") for start, stop in wanted]
+    responses.append(await view(cluster, ranges="5-1999999,3000000-3000009,5000000-"))
+    responses.append(await view(cluster, "/v1/archives/demo"))
+    assert await get(session, cluster.file_url("demo/film")) == (200, body)
+    services = cluster.nodes["n1"].services
+    await until(lambda: not services.downloads.held_bytes)
+    async with session.delete(cluster.file_url("demo/film")) as deleted:
+        assert deleted.ok
+    assert services.files.pins.upload_ids()
+
+    *ranges, framed, archive = [await asyncio.to_thread(one.read) for one in responses]
+    assert ranges == [body[start:stop] for start, stop in wanted]
+    parts = framed.split(b"\r\n--" + responses[-2].headers.get_boundary().encode())[1:-1]
+    expected = [body[5:2_000_000], body[3_000_000:3_000_010], body[5_000_000:]]
+    assert [one.partition(b"\r\n\r\n")[2] for one in parts] == expected
+    assert zipfile.ZipFile(io.BytesIO(archive)).read("film") == body
+    await until(lambda: not services.files.pins.upload_ids())
+
+
+@pytest.mark.parametrize("is_encrypted", [False, True])
+async def test_viewer_in_a_crowd_has_each_byte_read_once(make_cluster, session, view, monkeypatch, rng, is_encrypted):
+    sizes = []
+    read_span = FileReader.read_span
+
+    def counted(self, name, version, chunk_id, span):
+        sizes.append(span.stop - span.start)
+        return read_span(self, name, version, chunk_id, span)
+
+    monkeypatch.setattr(FileReader, "read_span", counted)
+    monkeypatch.setattr("dynafs.http.download.CROWD_COUNT", 0, raising=False)
+    cluster = make_cluster(count=1, n=1, r=1, w=1, **ENCRYPTION)
+    await cluster.start()
+    await turn_encryption_on(cluster, for_all=is_encrypted)
+    body = rng.randbytes(MIB + 9999)
+    assert await put(session, cluster.file_url("demo/film"), body) == 201
+    response = await view(cluster)
+    assert sum(sizes) <= 0.6 * MIB
+    assert await asyncio.to_thread(response.read) == body
+    assert len(body) <= sum(sizes) < 1.01 * len(body)
