@@ -152,8 +152,20 @@ def decode(fragments: Mapping[int, Buffer]) -> Decoded | None:
     return None
 
 
+def rebuild_part(parts: dict[int, memoryview], slot: int) -> memoryview:
+    """Return a range of a quarter, unverified.
+
+    parts: {slot: the same range of its payload}, of four fragments.
+    """
+    size_bytes = min(map(len, parts.values()))
+    return memoryview(_assemble_payloads(parts, DATA_SLOTS * size_bytes))[slot * size_bytes :][:size_bytes]
+
+
 def _assemble(fragments: Mapping[int, Buffer], size_bytes: int) -> bytes | bytearray:
-    payloads = {slot: payload_of(body) for slot, body in fragments.items()}
+    return _assemble_payloads({slot: payload_of(body) for slot, body in fragments.items()}, size_bytes)
+
+
+def _assemble_payloads(payloads: dict[int, memoryview], size_bytes: int) -> bytes | bytearray:
     if (coder := _coder()) is None:
         return _assemble_by_driver(payloads, size_bytes)
     step = payload_size_bytes(size_bytes)

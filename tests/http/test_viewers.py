@@ -10,12 +10,15 @@ from http.client import HTTPResponse
 import pytest
 
 from dynafs.contents.files import FileReader
+from dynafs.coordinator.stripes.read import StripeReader
+from dynafs.ring.fragments import DATA_SLOTS, fragment_id, slot_of
 from dynafs.wire.segments import chunk_id_of
+from tests.support.coding import pieces, turn_code_on
 from tests.support.compression import text
 from tests.support.encryption import ENCRYPTION, turn_encryption_on
 from tests.support.file_requests import get, put
 from tests.support.tls_switch import TLS
-from tests.support.waiting import WAIT_S_MAX, until
+from tests.support.waiting import WAIT_S_MAX, until, until_equal
 
 MIB = 1 << 20
 PATH = "/v1/files/demo/film"
@@ -41,15 +44,17 @@ def view():
         yield lambda *arguments, **options: asyncio.to_thread(begin, *arguments, **options)
 
 
-@pytest.mark.parametrize("form", ["plain", "remote", "compressed", "encrypted"])
-async def test_paused_downloads_hold_nothing_and_outlast_a_delete(make_cluster, session, view, form):
+@pytest.mark.parametrize("form", ["plain", "remote", "compressed", "encrypted", "coded"])
+async def test_paused_downloads_hold_nothing_and_outlast_a_delete(make_cluster, session, view, rng, form):
     """They need more than the budget together, and take the general path, the fast one, a frame and an archive."""
-    count = 3 if form == "remote" else 1
-    cluster = make_cluster(count=count, n=1, r=1, w=1, limits={"download_bytes": 4 * MIB}, **ENCRYPTION)
+    shape = {} if form == "coded" else {"count": 3 if form == "remote" else 1, "n": 1, "r": 1, "w": 1}
+    cluster = make_cluster(**shape, limits={"download_bytes": 4 * MIB}, **ENCRYPTION)
     await cluster.start()
     if form == "encrypted":
         await turn_encryption_on(cluster, for_all=True)
-    body = text(9 * MIB)
+    if form == "coded":
+        await turn_code_on(cluster)
+    body = text(9 * MIB) if form == "compressed" else rng.randbytes(9 * MIB)
     assert await put(session, cluster.file_url("demo/film"), body) == 201
     if form == "compressed":
         chunk_ids = [chunk_id_of(body[at : at + 4 * MIB]) for at in range(0, len(body), 4 * MIB)]
@@ -94,3 +99,36 @@ async def test_viewer_in_a_crowd_has_each_byte_read_once(make_cluster, session, 
     assert sum(sizes) <= 0.6 * MIB
     assert await asyncio.to_thread(response.read) == body
     assert len(body) <= sum(sizes) < 1.01 * len(body)
+
+
+@pytest.mark.parametrize("is_parity_wrong", [False, True])
+async def test_small_reads_without_a_holder_decode_a_chunk_once(
+    make_cluster, session, monkeypatch, rng, is_parity_wrong
+):
+    """In a crowd, the decoded chunk is gone before the next read. What is rebuilt instead is verified, too."""
+    decodings = []
+    decode = StripeReader.decode
+    read_part = StripeReader._read_part
+
+    async def read_wrong_parity(self, request, lacking):
+        part = await read_part(self, request, lacking)
+        return part if slot_of(request.chunk_id) < DATA_SLOTS else memoryview(bytes(len(part)))
+
+    cluster = make_cluster()
+    await cluster.start()
+    await turn_code_on(cluster)
+    body = rng.randbytes(4 * MIB - 4321)
+    assert await put(session, cluster.file_url("demo/film"), body) == 201
+    await until_equal((6, 0), lambda: pieces(cluster))
+    (holder,) = cluster.nodes["n1"].services.cluster.owners(fragment_id(chunk_id_of(body), 3))
+    await cluster.stop(holder)
+    url = cluster.file_url("demo/film", next(one for one in cluster.names if one != holder))
+    await until(lambda: not any(one.services.cluster.is_up(holder) for one in cluster.nodes.values()))
+    monkeypatch.setattr("dynafs.coordinator.stripes.decoded.KEPT_BYTES_MAX", 0)
+    monkeypatch.setattr(StripeReader, "decode", lambda *arguments: decodings.append(1) or decode(*arguments))
+    if is_parity_wrong:
+        monkeypatch.setattr(StripeReader, "_read_part", read_wrong_parity)
+    for start in range(0, len(body), 200_000):
+        async with session.get(url, headers={"Range": f"bytes={start}-{start + 199_999}"}) as response:
+            assert await response.read() == body[start : start + 200_000]
+    assert len(decodings) > 1 if is_parity_wrong else len(decodings) == 1

@@ -9,23 +9,25 @@ from weakref import WeakValueDictionary
 from dynafs.admission.budget import ByteBudget
 from dynafs.coordinator.chunk_reads import ChunkBytes, HedgedChunkRead, HedgedRangeRead
 from dynafs.coordinator.stripes.coding import run_code
+from dynafs.coordinator.stripes.decoded import BLOCK_SIZE_BYTES, DecodedChunks, QuarterSums
 from dynafs.coordinator.stripes.suspects import Suspects
 from dynafs.errors import ChunkMismatch, ChunkUnavailable, DynafsError
+from dynafs.files.layout import SLICE_SIZE_BYTES
 from dynafs.jobs.tasks import gather_bounded, note_failure
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.ports import Store
-from dynafs.ring.fragments import DATA_SLOTS, SLOTS, Place, fragment_id
+from dynafs.ring.fragments import DATA_SLOTS, SLOTS, Place, fragment_id, slot_of
 from dynafs.timing.latency import HedgeDelay
-from dynafs.wire.erasure import Decoded, decode, encode
-from dynafs.wire.fragments import FragmentOrigin, quarters
+from dynafs.wire.erasure import Decoded, decode, encode, rebuild_part
+from dynafs.wire.fragments import FragmentOrigin, payload_size_bytes, quarters
 from dynafs.wire.messages.chunks import PieceRange, ReadChunk
 
 #: A holder that sends nothing is late after this multiple of the usual hedge delay. Doing without it costs a range four
 #: fragments, so this is later than for copies.
 LATE_FACTOR = 4
-#: Chunks that are being decoded for clients, and those kept for the further slices of their downloads.
-DECODING_BYTES_MAX, KEPT_BYTES_MAX = 32 << 20, 32 << 20
+#: Chunks that are being decoded for clients.
+DECODING_BYTES_MAX = 32 << 20
 
 
 class StripeReader:
@@ -34,8 +36,9 @@ class StripeReader:
     def __init__(self, cluster: Cluster, store: Store, latency: HedgeDelay) -> None:
         self._cluster, self._store, self._latency, self._suspects = cluster, store, latency, Suspects(cluster)
         self._decoding = ByteBudget("decode", DECODING_BYTES_MAX, SLOTS * cluster.timeout_s)
-        #: {chunk id: a lock that is held while it is decoded}, and the results, oldest first
-        self._locks, self._kept = WeakValueDictionary[bytes, asyncio.Lock](), dict[bytes, ChunkBytes]()
+        #: {chunk id: a lock that is held while it is decoded}
+        self._locks = WeakValueDictionary[bytes, asyncio.Lock]()
+        self._decoded = DecodedChunks()
 
     @property
     def _late_s(self) -> float:
@@ -105,16 +108,42 @@ class StripeReader:
         """Return a range for a client. The slices of a download share one decoding. Raises ChunkUnavailable,
         Overloaded."""
         chunk_id, size_bytes = origin
+        is_small = stop - start < min(size_bytes // 2, SLICE_SIZE_BYTES)
+        if is_small and (sums := self._decoded.sums(chunk_id)) is not None:
+            with suppress(ChunkUnavailable, TimeoutError):
+                parts = [ReadChunk(*one) for one in quarters(origin, start, stop)]
+                return b"".join([await self._rebuild(origin, one, sums, lacking) for one in parts])
         async with self._locks.setdefault(chunk_id, asyncio.Lock()):
-            if (body := self._kept.pop(chunk_id, None)) is None:
+            if (body := self._decoded.take(chunk_id)) is None:
                 with await self._decoding.take(size_bytes, may_cut=False):
                     body = (await self.decode(chunk_id, lacking)).body
             if stop < size_bytes:
-                self._kept[chunk_id] = body
-                while sum(map(len, self._kept.values())) > KEPT_BYTES_MAX:
-                    del self._kept[next(iter(self._kept))]
+                self._decoded.keep(chunk_id, body)
         # A copy: a view would keep more memory than the download has reserved.
         return body if stop - start == size_bytes else body[start:stop]
+
+    async def _rebuild(
+        self, origin: FragmentOrigin, wanted: ReadChunk, sums: QuarterSums, lacking: list[Place]
+    ) -> memoryview:
+        """Return a range of a quarter, if need be from the same range of four other fragments.
+
+        Raises ChunkUnavailable or TimeoutError if the whole chunk has to be decoded.
+        """
+        missing = {place.piece_id for place in lacking}
+        if wanted.chunk_id not in missing and not self._is_avoided(wanted.chunk_id):
+            return await self._read_part(wanted, lacking)
+        ids = [fragment_id(origin.chunk_id, slot) for slot in range(SLOTS)]
+        slots = sorted(self._by_cost(ids), key=lambda slot: ids[slot] in missing)[:DATA_SLOTS]
+        start = wanted.start - wanted.start % BLOCK_SIZE_BYTES
+        stop = min(wanted.stop + -wanted.stop % BLOCK_SIZE_BYTES, payload_size_bytes(origin.size_bytes))
+        with await self._decoding.take(DATA_SLOTS * (stop - start), may_cut=False):
+            reads = (self._read_part(ReadChunk(ids[slot], start, stop), lacking) for slot in slots)
+            parts = await gather_bounded(reads, DATA_SLOTS)
+        if all(len(part) == stop - start for part in parts):
+            blocks = rebuild_part(dict(zip(slots, parts, strict=True)), slot_of(wanted.chunk_id))
+            if sums.matches(slot_of(wanted.chunk_id), start, blocks):
+                return blocks[wanted.start - start : wanted.stop - start]
+        raise ChunkUnavailable(origin.chunk_id.hex(), {})
 
     def _by_cost(self, ids: Sequence[bytes]) -> list[int]:
         """Return the slots of a stripe in the order in which to fetch them."""
