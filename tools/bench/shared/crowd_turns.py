@@ -11,7 +11,7 @@ from multiprocessing.pool import AsyncResult
 from pathlib import Path
 
 from tools.bench.deployed.store import Store
-from tools.bench.machine import MIB, cpu_s, peak_resident_bytes
+from tools.bench.machine import KIB, MIB, cpu_s, peak_resident_bytes
 from tools.bench.peers.results import CaseFailed
 from tools.bench.shared.client import Client
 from tools.bench.shared.crowd_results import CrowdTurn, LightTurn
@@ -24,6 +24,7 @@ from tools.bench.shared.paced import Outcome, play_all, sleep_until
 LAG_S_MAX = 2
 #: The time in which a crowd's URLs are signed and its threads start.
 START_S = 0.5
+UNSENT_BYTES_MAX = 128 * KIB
 
 
 def beside_crowd(store: Store, files: Path, crowd: Crowd, duration_s: float) -> CrowdTurn:
@@ -32,7 +33,7 @@ def beside_crowd(store: Store, files: Path, crowd: Crowd, duration_s: float) -> 
     turn = CrowdTurn()
     _drop_page_cache(store.folder)
     used_s = cpu_s(store.pids())
-    with _playing(crowd, Client(store, files, is_same=True), duration_s) as playing:
+    with _short_send_queues(), _playing(crowd, Client(store, files, is_same=True), duration_s) as playing:
         began_s = time.monotonic()
         for number, clip in enumerate(CLIPS, 1):
             _probe(client, clip, turn)
@@ -78,6 +79,21 @@ def _playing(crowd: Crowd, owner: Client, duration_s: float) -> Iterator[AsyncRe
         playing = pool.apply_async(play_all, (crowd.role, plans, owner.store.authority))
         sleep_until(start_s + crowd.lead_s)
         yield playing
+
+
+@contextmanager
+def _short_send_queues() -> Iterator[None]:
+    """Limit the unsent bytes of every socket in the benchmark's network namespace.
+
+    A store with large send buffers would otherwise not feel a crowd's pace, and could exhaust the kernel's TCP memory.
+    """
+    setting = Path("/proc/sys/net/ipv4/tcp_notsent_lowat")
+    before = setting.read_text()
+    setting.write_text(str(UNSENT_BYTES_MAX))
+    try:
+        yield
+    finally:
+        setting.write_text(before)
 
 
 def _probe(client: Client, clip: str, turn: CrowdTurn) -> None:
