@@ -19,7 +19,7 @@ class ChunkBuffer:
         self._small: bytearray | None = None
         self.size_bytes = 0
 
-    def add(self, piece: bytes | memoryview) -> None:
+    def add(self, piece: Piece) -> None:
         """Append a piece without copying a large one: the memory behind a view must not change."""
         self.size_bytes += len(piece)
         if len(piece) >= PIECE_SIZE_BYTES_MIN or not self._pieces:

@@ -11,13 +11,14 @@ from dynafs.contents.claims import ChunkClaim, Claims
 from dynafs.contents.digests import BodyDigests, ExpectedDigest
 from dynafs.contents.lease import Lease, LeaseTerms
 from dynafs.contents.open_chunk import OpenChunk
+from dynafs.contents.parking import PARKED_SIZE_BYTES_MIN, Parking
 from dynafs.contents.pins import Pins
 from dynafs.contents.publish import WriteTarget
 from dynafs.contents.references import ReferenceNotifier
 from dynafs.coordinator.chunk_reads import ChunkBytes
 from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.coordinator.commit import UNSTAMPED
-from dynafs.errors import BodyIncomplete, RequestInvalid
+from dynafs.errors import BodyIncomplete, Overloaded, RequestInvalid
 from dynafs.files import Manifest, Version, VersionKind
 from dynafs.files.file_key import FileKey
 from dynafs.files.layout import SLICE_SIZE_BYTES
@@ -129,6 +130,7 @@ class Chunker:
         self._key = plan.target.name.key
         self._buffer = ChunkBuffer()
         self._chunk = OpenChunk(services.seats, services.spool, plan.body.client)
+        self._parking = Parking(services.seats, plan.body.client)
         self._slice_bytes = min(plan.chunk_size_bytes, SLICE_SIZE_BYTES)
         # The chunk that is arriving counts too, so that larger chunks take no more memory.
         fitting = (services.chunks_in_flight + 1) * self._slice_bytes // plan.chunk_size_bytes
@@ -152,6 +154,7 @@ class Chunker:
     async def __aexit__(self, *_: object) -> None:
         """Cancel what is still being stored."""
         tasks = [*self._sends] if self._renewal is None else [*self._sends, self._renewal]
+        tasks += self._parking.close()
         # A task that has failed or was cancelled holds its frames, and so its chunk and this chunker.
         self._sends, self._renewal = {}, None
         for task in tasks:
@@ -164,17 +167,33 @@ class Chunker:
 
     async def feed(self, piece: bytes) -> None:
         """Add the next bytes of the body, of any length."""
-        limit = self._slice_bytes
+        await self._parking.finish()
         view = memoryview(piece)
         if len(view) >= SLICE_SIZE_BYTES and await self._send_if_whole(view):
             return
-        while self._buffer.size_bytes + len(view) >= limit:
-            taken = limit - self._buffer.size_bytes
+        while len(view) >= (taken := self._slice_bytes - self._size_bytes % self._slice_bytes):
             await self._add(view[:taken])
             view = view[taken:]
             await self._end_slice()
         if view:
             await self._add(view)
+        may_be_inline = (self._plan.body.size_bytes or self._size_bytes) <= self._services.inline_limit_bytes
+        if self._buffer.size_bytes + self._chunk.kept_bytes >= PARKED_SIZE_BYTES_MIN and not may_be_inline:
+            self._parking.allow(self._park)
+
+    async def _park(self) -> None:
+        """Move all that has arrived of the chunk to the spool. Raises Overloaded."""
+        pieces = self._buffer.take_pieces()
+        try:
+            await self._chunk.park(pieces)
+        except Overloaded:
+            for piece in pieces:
+                self._buffer.add(piece)
+            raise
+        await self._digests.add(*pieces)
+        self._seat.empty()
+        parked_bytes = self._size_bytes % self._slice_bytes
+        self._seat.declare(max(self._plan.buffer_bytes(self._size_bytes - parked_bytes) - parked_bytes, 1))
 
     async def _send_if_whole(self, piece: memoryview) -> bool:
         """Fast path: send a piece that is exactly the next chunk, if the budget has room for it at once."""
@@ -263,6 +282,7 @@ class Chunker:
     async def finish(self) -> Version:
         """Return the draft of the version once W owners have stored each of its chunks. Raises BodyIncomplete,
         DigestMismatch."""
+        await self._parking.finish()
         plan = self._plan
         if plan.body.size_bytes is not None and self._size_bytes != plan.body.size_bytes:
             raise size_mismatch(self._size_bytes, plan.body.size_bytes)

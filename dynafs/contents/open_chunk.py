@@ -6,6 +6,7 @@ chunk in memory, larger chunks would leave room for fewer uploads.
 Rule: an upload is sure of memory only for the slice that is arriving. The earlier slices of its chunk stay in memory
 while the budget is mostly free, and otherwise wait in the spool. They go there before the upload waits for memory, so
 they cannot cause a deadlock. Id and checksum are computed on arrival, so owners reject what was damaged since.
+In a crowd, the start of the arriving slice goes there too (`parking`).
 
 Alternatives: shorter chunks on a busy node would make ETags and deduplication depend on the load.
 """
@@ -59,13 +60,14 @@ class OpenChunk:
         self._seats, self._spool, self._client = seats, spool, client
         #: the first slices, and those after them
         self._slots: list[int] = []
+        self._spooled_bytes = 0
         self._kept: deque[tuple[Sequence[Piece], Reservation]] = deque()
         self._sums, self.size_bytes = _Sums(), 0
 
     async def add(self, pieces: Sequence[Piece]) -> None:
-        """Add a whole slice that is not the last. Raises Overloaded."""
+        """Add the pieces that complete a slice, which is not the last. Raises Overloaded."""
         await compute(SLICE_SIZE_BYTES, self._sums.add, pieces)
-        self.size_bytes += SLICE_SIZE_BYTES
+        self.size_bytes += sum(map(len, pieces))
         if self._keep(pieces, KEPT_PERCENT_MAX):
             return
         try:
@@ -74,6 +76,20 @@ class OpenChunk:
         except Overloaded:
             if not self._keep(pieces, KEPT_WITHOUT_SPOOL_PERCENT_MAX):
                 raise
+
+    @property
+    def kept_bytes(self) -> int:
+        """How much of the chunk is in memory."""
+        return self.size_bytes - self._spooled_bytes
+
+    async def park(self, pieces: Sequence[Piece]) -> None:
+        """Move the chunk to the spool, and add pieces there that complete no slice. Raises Overloaded, and has then
+        added nothing."""
+        await self.spill()
+        if size_bytes := sum(map(len, pieces)):
+            await self._write(pieces)
+            await compute(size_bytes, self._sums.add, pieces)
+            self.size_bytes += size_bytes
 
     def _keep(self, pieces: Sequence[Piece], percent_max: int) -> bool:
         seats = self._seats
@@ -93,23 +109,26 @@ class OpenChunk:
 
     async def _write(self, pieces: Sequence[Piece]) -> None:
         try:
-            self._slots.append(await self._spool.write(pieces))
+            if offset := self._spooled_bytes % SLICE_SIZE_BYTES:
+                await self._spool.extend(self._slots[-1], offset, pieces)
+            else:
+                self._slots.append(await self._spool.write(pieces))
         except StoreError as error:
             raise Overloaded(f"the node has neither memory nor disk space for more uploads: {error.message}") from error
+        self._spooled_bytes += sum(map(len, pieces))
 
     async def finish(self, last: Sequence[Piece]) -> tuple[bytes, bytes | bytearray, int]:
         """Return the id, body and checksum of the chunk that ends with these pieces, and begin the next one. The caller
         has reserved memory for the body. Raises StoreError."""
         size_bytes = self.size_bytes + sum(map(len, last))
-        spooled_bytes = len(self._slots) * SLICE_SIZE_BYTES
         copied = [*chain.from_iterable(pieces for pieces, _ in self._kept), *last]
         if (body := _only_buffer(copied, size_bytes)) is not None:
             room, copied = memoryview(b""), []
         else:
             body = uncleared_buffer(size_bytes)
-            room = memoryview(body)[spooled_bytes:]
+            room = memoryview(body)[self._spooled_bytes :]
         if self._slots:
-            await self._spool.read(self._slots, memoryview(body))
+            await self._spool.read(self._slots, memoryview(body)[: self._spooled_bytes])
         chunk_id, checksum = await compute(size_bytes, self._sums.finish, last, room, copied)
         self.clear()
         return chunk_id, body, checksum
@@ -121,6 +140,7 @@ class OpenChunk:
         if self._slots:
             self._spool.release(self._slots)
         self._slots, self._sums, self.size_bytes = [], _Sums(), 0
+        self._spooled_bytes = 0
 
 
 def _only_buffer(pieces: Sequence[Piece], size_bytes: int) -> bytes | bytearray | None:

@@ -16,6 +16,10 @@ class Spool(Protocol):
         """Store the pieces of one slice, and return its slot. Raises StoreError."""
         ...
 
+    async def extend(self, slot: int, offset: int, pieces: Sequence[bytes | bytearray | memoryview]) -> None:
+        """Add pieces to a slot that holds the first `offset` bytes of its slice. Raises StoreError."""
+        ...
+
     async def read(self, slots: Sequence[int], room: memoryview) -> None:
         """Fill the start of `room` with slices; it may end within the last one. Raises StoreError."""
         ...

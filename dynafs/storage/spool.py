@@ -29,6 +29,8 @@ class DiskSpool:
         #: guards the file and its position
         self._lock = threading.Lock()
         self._slot_count, self._free = 0, list[int]()
+        #: {slot: the write into it that is under way}
+        self._writes: dict[int, asyncio.Future[None]] = {}
         self._gauge = metrics.bytes_in_flight.labels("upload spool")
 
     @property
@@ -40,14 +42,19 @@ class DiskSpool:
         """Store the pieces of one slice, and return its slot. Raises StoreError."""
         slot = self._free.pop() if self._free else self._new_slot()
         self._gauge.set(self.held_bytes)
-        writing = asyncio.ensure_future(self._disk.read(self._write, slot, pieces))
         try:
-            await asyncio.shield(writing)
+            await self.extend(slot, 0, pieces)
         except BaseException:
-            # A thread cannot be cancelled, and must not write into the slice of the slot's next user.
-            writing.add_done_callback(lambda _: self.release([slot]))
+            self.release([slot])
             raise
         return slot
+
+    async def extend(self, slot: int, offset: int, pieces: Sequence[bytes | bytearray | memoryview]) -> None:
+        """Add pieces to a slot that holds the first `offset` bytes of its slice. Raises StoreError."""
+        writing = asyncio.ensure_future(self._disk.read(self._write, slot * SLICE_SIZE_BYTES + offset, pieces))
+        self._writes[slot] = writing
+        writing.add_done_callback(lambda _: self._writes.pop(slot))
+        await asyncio.shield(writing)
 
     def _new_slot(self) -> int:
         if self._slot_count >= SLOTS_MAX:
@@ -58,11 +65,11 @@ class DiskSpool:
         self._slot_count += 1
         return self._slot_count - 1
 
-    def _write(self, slot: int, pieces: Sequence[bytes | bytearray | memoryview]) -> None:
+    def _write(self, position: int, pieces: Sequence[bytes | bytearray | memoryview]) -> None:
         try:
             with self._lock:
                 self._file = self._file or self._disk.temporary_file()
-                self._file.seek(slot * SLICE_SIZE_BYTES)
+                self._file.seek(position)
                 if any(self._file.write(piece) != len(piece) for piece in pieces):
                     raise StoreFull("the disk has no space for the spool")
         except OSError as error:
@@ -87,6 +94,11 @@ class DiskSpool:
 
     def release(self, slots: Sequence[int]) -> None:
         """Give slots back."""
+        for slot in slots:
+            if slot in self._writes:
+                # A thread cannot be cancelled, and must not write into the slice of the slot's next user.
+                self._writes[slot].add_done_callback(lambda _: self.release(slots))
+                return
         self._free += slots
         self._gauge.set(self.held_bytes)
         # A cancelled read may still wait for the disk. The event loop must not, so the next upload closes the file.

@@ -132,7 +132,7 @@ async def test_as_many_uploads_as_the_seats_have_mib_are_received_at_once(single
     seats, resume = single.nodes["n1"].services.seats, asyncio.Event()
     bodies = {single.file_url(f"demo/{number}"): os.urandom(4 * MIB + number * MIB // 2) for number in range(8)}
     uploads = [asyncio.create_task(put(session, url, paused(body, resume))) for url, body in bodies.items()]
-    await until(lambda: seats.held_bytes + store.spool.held_bytes == 28 * MIB)
+    await until(lambda: seats.held_bytes + store.spool.held_bytes >= 28 * MIB)
     uploads.pop().cancel()
     bodies.popitem()
     resume.set()
@@ -217,7 +217,7 @@ async def test_node_at_its_hard_mark_receives_as_many_uploads_for_its_peers(make
     await until(lambda: store.reached_mark() == "hard")
     bodies = {cluster.file_url(f"demo/{number}"): os.urandom(4 * MIB) for number in range(4)}
     uploads = [asyncio.create_task(put(session, url, paused(body, resume))) for url, body in bodies.items()]
-    await until(lambda: seats.held_bytes + store.spool.held_bytes == 14 * MIB or any(one.done() for one in uploads))
+    await until(lambda: seats.held_bytes + store.spool.held_bytes >= 14 * MIB or any(one.done() for one in uploads))
     resume.set()
     assert await asyncio.gather(*uploads) == [201] * 4
     for url, body in bodies.items():
