@@ -99,7 +99,11 @@ class Pace:
     @property
     def has_stalled(self) -> bool:
         """Whether the client has made no progress within the stall timeout."""
-        return self.waited_s() - self._moved_at_s >= self._stall_timeout_s
+        return self.stalled_s() >= self._stall_timeout_s
+
+    def stalled_s(self) -> float:
+        """Return how long the node has waited since the client's last progress."""
+        return self.waited_s() - self._moved_at_s
 
     def waited_s(self) -> float:
         """Return how long the node has waited for the client in total."""

@@ -34,8 +34,6 @@ class ReadingWatch(Pace):
     def __init__(self, transport: asyncio.Transport, settings: HttpSettings, drop: Callable[[str], None]) -> None:
         """drop: see `ClientConnection.drop`. Only the timer refers to it, so that a stopped watch makes no cycle."""
         super().__init__("", settings)
-        # Later than the timeout of a download, whose log event has more details.
-        self._stall_timeout_s = 1.25 * settings.body_stall_timeout_s + LOOK_EVERY_S
         #: what the kernel had not taken at the latest check
         self.buffered_bytes = transport.get_write_buffer_size()
         self._queued_bytes = unacknowledged_bytes(transport)
@@ -53,7 +51,8 @@ class ReadingWatch(Pace):
             self.move(max(self.buffered_bytes + self._queued_bytes - buffered_bytes - queued_bytes, 0))
         self.buffered_bytes = buffered_bytes
         self._queued_bytes = queued_bytes
-        if self.has_stalled:
+        # Later than the timeout of a download, whose log event has more details.
+        if self.stalled_s() >= 1.25 * self._stall_timeout_s + LOOK_EVERY_S:
             drop("client_stalled")
         else:
             self._schedule(transport, drop)
