@@ -7,7 +7,7 @@ Rule: a request takes a turn before it begins, and before each piece of a large 
 short quota of time, to the clients that have used the loop least. A turn is only a permission to go on: nothing is held
 afterwards, so a request that waits for a disk, a peer or its client keeps nobody else waiting, and none can deadlock.
 What its steps really take is charged to its client (`tickets`). A client that has used less than its share does not
-queue at all.
+queue at all, and its turn keeps iterations short for a moment. Only then, since short iterations are less efficient.
 
 Alternatives: a limit on requests in flight, like the seats of Kubernetes' API Priority and Fairness, would starve hard
 disks and distant sites, which need many. The virtual clock is that of fair queuing, and the quota is Seastar's.
@@ -22,17 +22,19 @@ from collections.abc import Callable, Hashable
 from dynafs.admission.thread_share import ThreadShare
 from dynafs.errors import Overloaded
 
-#: Time for the requests of one iteration: of a client that is alone, and so batches more, and of several.
-ALONE_QUOTA_S, SHARED_QUOTA_S = 0.05, 0.0003
+#: Time for the requests of one iteration: of a lone client, of several, and while a modest one is being served.
+ALONE_QUOTA_S, SHARED_QUOTA_S, SHORT_QUOTA_S = 0.05, 0.005, 0.0003
+#: A modest client gets short iterations for this long with each request, and with each MiB of a body.
+SHORT_S = 0.02
 #: Where other work makes iterations long, the quota is this part of the last one.
 ITERATION_SHARE = 0.25
 #: The node counts as shared for this long after the turns of two clients have followed each other.
 SHARED_S = 0.25
 #: How far a client's time can be behind the clock, and ahead of it. Neither idling nor working alone counts for long.
-CREDIT_S, DEBT_S = 0.01, 0.5
+CREDIT_S, DEBT_S = 0.01, 0.2
 #: The least that a turn costs, and the weight of the latest turns in a client's average.
 TURN_S_MIN, AVERAGE_WEIGHT = 0.00002, 0.25
-QUEUED_MAX, ACCOUNTS_MAX = 2048, 8192
+ACCOUNTS_MAX = 8192
 
 
 class Account:
@@ -43,39 +45,36 @@ class Account:
 
     def __init__(self) -> None:
         self.used_s = self._averaged_s = -math.inf
-        self._turn_s, self.turns = SHARED_QUOTA_S, 0
+        self._turn_s, self.turns = SHORT_QUOTA_S, 0
         self.firsts: deque[asyncio.Future[None]] = deque()
         self.pieces: deque[asyncio.Future[None]] = deque()
         self._is_piece_next = False
 
-    @property
-    def queued_count(self) -> int:
-        """How many of its turns wait."""
-        return len(self.firsts) + len(self.pieces)
-
-    def pop_next(self) -> "asyncio.Future[None]":
-        """Remove the turn to grant. The two kinds alternate, so that neither waits for all of the other."""
+    def next_queue(self) -> "deque[asyncio.Future[None]]":
+        """Return the queue to serve. The two kinds alternate, so that neither waits for all of the other."""
         queue = self.pieces if self.pieces and (self._is_piece_next or not self.firsts) else self.firsts
         self._is_piece_next = queue is self.firsts
-        return queue.popleft()
+        return queue
 
     def move_to(self, used_s: float) -> None:
         """Set the virtual time, which is no cost of any turn."""
         self.used_s = self._averaged_s = used_s
         self.turns = 0
 
-    def turn_s(self) -> float:
-        """Return what its next turn is likely to cost."""
+    def settle(self, used_s_max: float) -> tuple[float, float]:
+        """Cap the virtual time; return it, and what the next turn is likely to cost."""
         if self.turns:
             self._turn_s += AVERAGE_WEIGHT * ((self.used_s - self._averaged_s) / self.turns - self._turn_s)
-            self.move_to(self.used_s)
-        return self._turn_s
+        if self.turns or self.used_s > used_s_max:
+            self.move_to(min(self.used_s, used_s_max))
+        return self.used_s, self._turn_s
 
 
 class Scheduler:
     """The turns of one node's clients."""
 
-    def __init__(self, now_s: Callable[[], float], threads: ThreadShare) -> None:
+    def __init__(self, now_s: Callable[[], float], threads: ThreadShare, connections_max: int) -> None:
+        self._connections_max = connections_max
         self.now_s, self._threads = now_s, threads
         #: what requests have taken since turns were last granted from the queues
         self.spent_s = 0.0
@@ -84,8 +83,10 @@ class Scheduler:
         self._waiting: dict[Account, None] = {}
         self._last: Account | None = None
         self._clock_s = self._iteration_began_s = 0.0
-        self._last_s = self._shared_until_s = -math.inf
-        self._quota_s, self.queued_count = ALONE_QUOTA_S, 0
+        self._last_s = self._shared_until_s = self._short_until_s = -math.inf
+        self._quota_s = ALONE_QUOTA_S
+        #: the first turns that wait
+        self.queued_count = 0
 
     @property
     def is_shared(self) -> bool:
@@ -100,45 +101,34 @@ class Scheduler:
             account = self._accounts[client] = Account()
         return account
 
-    def turn(self, account: Account, *, is_piece: bool = False) -> "asyncio.Future[None] | None":
-        """Return None if a request may go on at once, else what it must await. That may be cancelled. A first turn
-        raises Overloaded if too many wait and this client has most of them."""
+    def turn(self, account: Account, *, is_piece: bool = False, weight: float = 1) -> "asyncio.Future[None] | None":
+        """Return None if a request may go on at once, else what it must await. A first turn may raise Overloaded."""
         now_s = self.now_s()
         if account is not self._last and now_s < self._last_s + SHARED_S:
             self._shared_until_s = now_s + SHARED_S
-            self._quota_s = SHARED_QUOTA_S
         self._last, self._last_s = account, now_s
-        if account not in self._waiting:
-            if not -CREDIT_S <= (ahead_s := account.used_s - self._clock_s) <= DEBT_S:
-                account.move_to(self._clock_s + (DEBT_S if ahead_s > 0 else -CREDIT_S))
-            if ahead_s < 0 or (self.spent_s < self._quota_s and not self._waiting):
-                account.used_s += TURN_S_MIN
-                account.turns += 1
-                return None
-        return self._enqueue(account, account.pieces if is_piece else account.firsts)
+        if account.used_s < self._clock_s and account not in self._waiting:
+            if account.used_s < self._clock_s - CREDIT_S:
+                account.move_to(self._clock_s - CREDIT_S)
+            if now_s < self._shared_until_s:
+                self._short_until_s = min(max(self._short_until_s, now_s) + weight * SHORT_S, self._shared_until_s)
+                self._quota_s = SHORT_QUOTA_S
+        elif self._waiting or self.spent_s >= self._quota_s:
+            return self._enqueue(account, is_piece=is_piece)
+        account.used_s += TURN_S_MIN
+        account.turns += 1
+        return None
 
-    def _enqueue(self, account: Account, queue: "deque[asyncio.Future[None]]") -> "asyncio.Future[None]":
+    def _enqueue(self, account: Account, *, is_piece: bool) -> "asyncio.Future[None]":
+        # Only requests whose connections were dropped can exceed the limit on connections.
+        if not is_piece and account.firsts and self.queued_count >= self._connections_max:
+            raise Overloaded("too many requests of this client are waiting; send fewer at a time")
         loop = asyncio.get_running_loop()
         if not self._waiting:
             self._dispatch_next(loop)
         self._waiting[account] = None
-        queue.append(turn := loop.create_future())
-        self.queued_count += 1
-        if self.queued_count > QUEUED_MAX:
-            self._refuse_one()
-        return turn
-
-    def _refuse_one(self) -> None:
-        """A request that has begun is never refused: it would be half done. The limit on connections bounds those."""
-        heaviest = max(self._waiting, key=lambda one: (one.queued_count, one.used_s))
-        if heaviest.firsts and not (turn := self._take(heaviest, heaviest.firsts.pop)).done():
-            turn.set_exception(Overloaded("too many requests of this client are waiting; send fewer at a time"))
-
-    def _take(self, account: Account, pop: Callable[[], "asyncio.Future[None]"]) -> "asyncio.Future[None]":
-        turn = pop()
-        self.queued_count -= 1
-        if not (account.firsts or account.pieces):
-            del self._waiting[account]
+        (account.pieces if is_piece else account.firsts).append(turn := loop.create_future())
+        self.queued_count += not is_piece
         return turn
 
     def _dispatch_next(self, loop: asyncio.AbstractEventLoop) -> None:
@@ -156,22 +146,29 @@ class Scheduler:
         if pause_s:
             loop.call_later(pause_s, self._dispatch_next, loop)
             return
-        self._quota_s = SHARED_QUOTA_S if is_shared or self._threads.is_moving() else ALONE_QUOTA_S
+        is_short = now_s < self._short_until_s or self._threads.is_moving()
+        self._quota_s = SHORT_QUOTA_S if is_short else SHARED_QUOTA_S if is_shared else ALONE_QUOTA_S
         self._grant(max(self._quota_s, ITERATION_SHARE * (now_s - self._iteration_began_s)))
         if self._waiting:
             self._dispatch_next(loop)
 
     def _grant(self, quota_s: float) -> None:
         """Grant at least one turn, and further ones for as long as they are likely to fit."""
-        due = [(one.used_s, place, one.turn_s(), one) for place, one in enumerate(self._waiting)]
+        self._clock_s = max(self._clock_s, min(one.used_s for one in self._waiting))
+        # A debt lasts until all others have used as much, and it may stem from a pause of the whole process.
+        used_s_max = self._clock_s + DEBT_S / len(self._waiting)
+        due = [(*one.settle(used_s_max), place, one) for place, one in enumerate(self._waiting)]
         heapq.heapify(due)
-        self._clock_s = max(self._clock_s, due[0][0])
         while due and quota_s > 0:
-            used_s, place, turn_s, account = heapq.heappop(due)
-            if not (turn := self._take(account, account.pop_next)).done():
+            used_s, turn_s, place, account = heapq.heappop(due)
+            queue = account.next_queue()
+            self.queued_count -= queue is account.firsts
+            if not (turn := queue.popleft()).done():
                 turn.set_result(None)
                 account.used_s += TURN_S_MIN
                 account.turns += 1
                 used_s, quota_s = used_s + turn_s, quota_s - turn_s
-            if account in self._waiting:
-                heapq.heappush(due, (used_s, place, turn_s, account))
+            if account.firsts or account.pieces:
+                heapq.heappush(due, (used_s, turn_s, place, account))
+            else:
+                del self._waiting[account]

@@ -9,6 +9,7 @@ from dynafs.admission.scheduler import Account, Scheduler
 from dynafs.threads.pool import OWNER
 
 T = TypeVar("T")
+_MIB = 1 << 20
 
 #: The ticket and the number of the request that a task works for. Tasks that outlive the request inherit it, too.
 _REQUEST: ContextVar[tuple["Ticket | None", int]] = ContextVar("request", default=(None, 0))
@@ -34,11 +35,9 @@ class Ticket:
         _REQUEST.set((self, self.number))
         return None if (turn := self.scheduler.turn(account)) is None else self._wait(turn)
 
-    async def next_turn(self) -> None:
-        """Wait until the request may do a further piece of its work."""
-        if self.account is None:
-            return
-        if (turn := self.scheduler.turn(self.account, is_piece=True)) is not None:
+    async def next_turn(self, size_bytes: int = _MIB) -> None:
+        """Wait until the request may do a further piece of its work, which moves about so many bytes."""
+        if self.account and (turn := self.scheduler.turn(self.account, is_piece=True, weight=size_bytes / _MIB)):
             await self._wait(turn)
 
     def end_request(self) -> None:
@@ -54,7 +53,6 @@ class Ticket:
             # The parts of a request wait at the same time, which counts once.
             began_s, self._waited_until_s = max(began_s, self._waited_until_s), self.scheduler.now_s()
             self.queued_s += self._waited_until_s - began_s
-            del turn  # the traceback of its error refers to this frame
 
 
 class Metered(Coroutine[Any, Any, T]):

@@ -48,10 +48,11 @@ async def body_of(request: web.BaseRequest, pace: Pace, size_bytes_min: int | No
     pace.excuse_pauses(waking)
     await invite_body(request)
     intake = None if content.is_eof() else _intake_of(request, size_bytes_min)
+    piece_size_bytes = 0
     try:
         while not content.at_eof():
             if intake is not None:
-                await cast("ClientRequest", request).client.ticket.next_turn()
+                await cast("ClientRequest", request).client.ticket.next_turn(piece_size_bytes)
             # Nothing changes the intake's buffer any more, so it can stand in for a copy.
             if intake is not None and (piece := cast("bytes", await intake.receive())):
                 pace.move(len(piece))
@@ -64,7 +65,7 @@ async def body_of(request: web.BaseRequest, pace: Pace, size_bytes_min: int | No
                 piece = await pace.receive(_next_piece(content))
             await waking.wait()
             await recheck(request)
-            if piece:
+            if piece_size_bytes := len(piece):
                 yield piece
             del piece  # no budget covers it while the node waits for the client
         if intake is not None:

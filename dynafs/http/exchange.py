@@ -58,7 +58,7 @@ class Exchange:
         self._settings, self._key_usage = services.settings.http, services.key_usage
         self._local_nodes = services.local_nodes
         self.waking = services.waking
-        self.scheduler = Scheduler(time.monotonic, ThreadShare(is_moving))
+        self.scheduler = Scheduler(time.monotonic, ThreadShare(is_moving), self._settings.connections_max)
         self.rates = RateLimits(self._settings)
         self._audit = AuditLog(services.settings, services.audit_logs, services.audit.latest)
         self.requests = RequestLog(services, self._audit)
@@ -175,8 +175,8 @@ class Exchange:
         """Let a request that was answered without a proven key wait for a turn of its address."""
         if request.get(CALLER) is None:
             client = client_of(self._settings, UNKNOWN, request.client, request.headers)
-            if (turn := request.client.ticket.first_turn(client)) is not None:
-                with suppress(Overloaded):  # another response would cost no less
+            with suppress(Overloaded):  # another response would cost no less
+                if (turn := request.client.ticket.first_turn(client)) is not None:
                     await turn
 
     def check_form(self, request: ClientRequest) -> None:

@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import math
 import time
 import weakref
 from collections import Counter
@@ -25,9 +26,9 @@ seeded = pytest.mark.parametrize("seed", range(5))
 class Node:
     """order: the client of each turn so far."""
 
-    def __init__(self, is_moving=bool):
+    def __init__(self, is_moving=bool, connections_max=4096):
         self.now_s, self.used_s, self.order = 0.0, Counter(), []
-        self.scheduler = Scheduler(lambda: self.now_s, ThreadShare(is_moving))
+        self.scheduler = Scheduler(lambda: self.now_s, ThreadShare(is_moving), connections_max)
 
     def work(self, client, cost_s):
         self.now_s += cost_s
@@ -110,13 +111,12 @@ async def test_requests_that_wait_hold_nothing_and_cost_nothing():
 
 
 @seeded
-async def test_no_way_of_ending_leaves_a_turn_behind(seed, monkeypatch):
+async def test_no_way_of_ending_leaves_a_turn_behind(seed):
     async def fail():
         raise ConnectionResetError
 
-    monkeypatch.setattr("dynafs.admission.scheduler.QUEUED_MAX", 30)
     random, requests = Random(seed), []
-    node = Node(lambda: random.random() < 0.05)
+    node = Node(lambda: random.random() < 0.05, connections_max=30)
     tickets = [Ticket(node.scheduler) for _ in range(300)]
     for ticket in tickets:
         requests.append(
@@ -133,17 +133,74 @@ async def test_no_way_of_ending_leaves_a_turn_behind(seed, monkeypatch):
     assert not any(await outcomes(node.request(number % 4) for number in range(28)))
 
 
-@seeded
-async def test_only_the_heaviest_client_is_refused(seed, monkeypatch):
-    monkeypatch.setattr("dynafs.admission.scheduler.QUEUED_MAX", 40)
-    node, clients = Node(), Random(seed).sample(["heavy"] * 100 + ["a", "b"] * 10, 120)
+@pytest.mark.parametrize("clients", [1, 7])
+async def test_nobody_is_refused_below_the_limit_on_connections(clients):
+    node = Node()
+    assert not any(await outcomes(node.request(number % clients) for number in range(4096)))
+
+
+async def test_requests_of_dropped_connections_neither_pile_up_nor_shut_others_out():
+    node = Node(connections_max=40)
+    clients = ["heavy"] * 100 + ["a", "b"] * 2
     requests = [node.request(client, 0.02) for client in clients]
     await asyncio.sleep(0)
-    assert node.scheduler.queued_count == 40
+    assert node.scheduler.queued_count <= 42
     assert {client for client, error in zip(clients, await outcomes(requests), strict=True) if error} == {"heavy"}
 
 
-async def test_parts_of_a_request_are_not_refused_and_their_waits_count_once(monkeypatch):
+@pytest.mark.parametrize(("clients", "hiccup_s"), [(200, 0.05), (20, 2)])
+async def test_a_hiccup_does_not_stall_the_client_that_it_hits(clients, hiccup_s):
+    node = Node()
+    others = [asyncio.create_task(node.connection(name, 0.002, math.inf)) for name in [*range(clients)] * 4]
+    try:
+        await iterate_until(lambda: node.now_s > 0.012 * clients)
+        await node.request("unlucky", hiccup_s)
+        began_s = node.now_s
+        await node.request("unlucky")
+        assert node.now_s - began_s < 1
+    finally:
+        for one in others:
+            one.cancel()
+        await outcomes(others)
+
+
+@pytest.mark.parametrize(("per_s", "piece_bytes"), [(7, 0), (40, 64 << 10)], ids=["requests", "20 Mbit/s"])
+async def test_a_light_neighbour_leaves_a_busy_client_most_of_its_rate(per_s, piece_bytes):
+    """An iteration of the loop costs half as much as a request here, so batching matters."""
+
+    async def served_s(per_s):
+        node = Node()
+        transfer = Ticket(node.scheduler)
+        transfer.first_turn("light")
+        work = [asyncio.create_task(node.connection("busy", 0.0003, 1)) for _ in range(32)]
+        while node.now_s < 1:
+            node.now_s += 0.00015
+            if len(work) - 32 < per_s * node.now_s:
+                light = transfer.next_turn(piece_bytes) if piece_bytes else node.request("light", 0.0003)
+                work.append(asyncio.ensure_future(light))
+            await asyncio.sleep(0)
+        await asyncio.gather(*work)
+        return node.used_s["busy"]
+
+    assert await served_s(per_s) > 0.85 * await served_s(0)
+
+
+async def test_the_steps_of_a_modest_request_wait_for_few_requests_of_a_flood():
+    async def take_steps():
+        await asyncio.sleep(0)  # for the turns that were granted before it came
+        began_s = node.now_s
+        for _ in range(20):
+            await asyncio.sleep(0)
+        return node.now_s - began_s
+
+    node = Node()
+    flood = asyncio.gather(*(node.connection("busy", 0.0003, 0.3) for _ in range(64)))
+    await iterate_until(lambda: node.now_s > 0.1)
+    assert await node.request("modest", then=take_steps) < 0.02
+    await flood
+
+
+async def test_parts_of_a_request_are_not_refused_and_their_waits_count_once():
     async def part():
         await next_turn()
         node.work("one", 0.01)
@@ -152,19 +209,17 @@ async def test_parts_of_a_request_are_not_refused_and_their_waits_count_once(mon
         await asyncio.gather(*(charged(part()) for _ in range(20)))
         return ticket.queued_s
 
-    monkeypatch.setattr("dynafs.admission.scheduler.QUEUED_MAX", 4)
-    node = Node()
+    node = Node(connections_max=4)
     ticket = Ticket(node.scheduler)
     assert 0 < await node.request("one", then=parts, ticket=ticket) <= node.now_s
 
 
-async def test_a_refusal_is_freed_without_the_garbage_collector(monkeypatch):
+async def test_a_refusal_is_freed_without_the_garbage_collector():
     async def refused(_held):
         with suppress(Overloaded):
             await Ticket(node.scheduler).first_turn("one")
 
-    monkeypatch.setattr("dynafs.admission.scheduler.QUEUED_MAX", 1)
-    node, held = Node(), weakref.WeakSet([body := asyncio.Event()])
+    node, held = Node(connections_max=1), weakref.WeakSet([body := asyncio.Event()])
     requests = [node.request("one", 1), node.request("one"), asyncio.create_task(refused(body))]
     del body
     gc.disable()

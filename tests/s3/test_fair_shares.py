@@ -82,7 +82,7 @@ async def test_wrong_signatures_queue_apart_from_the_key_that_they_claim(node):
 
 @pytest.mark.parametrize("method", ["GET", "PUT"])
 async def test_only_the_flood_is_told_to_slow_down(node, method, monkeypatch):
-    monkeypatch.setattr("dynafs.admission.scheduler.QUEUED_MAX", 8)
+    monkeypatch.setattr(node.scheduler, "_connections_max", 8)
     _, flood = await behind_flood(node, request(method, "/aaa/k", added=[FOR]), bearing(f"other.{SECRET}"))
     assert {(one.status, b"<Code>SlowDown<" in one.body) for one in flood} == {(200, False), (503, True)}
 
@@ -99,7 +99,7 @@ async def test_listings_and_bulk_deletes_beside_another_client_are_complete(node
     keys, listing = [f"n{number:02}" for number in range(30)], request("GET", f"/{bucket}?list-type=2&prefix=n")
     await asyncio.gather(*(send(node, request("PUT", f"/{bucket}/{key}")) for key in keys))
     monkeypatch.setattr("dynafs.admission.scheduler.SHARED_S", 1e9)
-    monkeypatch.setattr("dynafs.admission.scheduler.QUEUED_MAX", 4)
+    monkeypatch.setattr(node.scheduler, "_connections_max", 4)
     monkeypatch.setattr("dynafs.catalog.listing.SHARED_ROWS_MAX", 8)
     monkeypatch.setattr("dynafs.http.s3.listing.RENDERED_MAX", 7)
     assert await keys_in(listing) == keys
