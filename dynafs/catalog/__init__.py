@@ -7,6 +7,7 @@ node remembers them for a while. A listing asks each node for its share of the r
 quorum of its owners (`listing`, `row_pages`, `page_shares`). What can change about a bucket is in its record, too
 (`bucket_settings`); what everyone may do in it is a grant of the anonymous key (`public_access`). The size of a bucket
 is added up from counts that nodes keep (`usage`), and limited by a quota (`quotas`).
+Only so many pages are built at a time (`listing_slots`).
 
 Tested against a model of random files, deletes and silent nodes, and through HTTP.
 """

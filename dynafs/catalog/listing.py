@@ -26,7 +26,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import NamedTuple
 
-from dynafs.admission.tickets import is_shared, next_turn
+from dynafs.admission.tickets import charged, is_shared, next_turn
 from dynafs.catalog.listing_draft import GROWTH, Draft
 from dynafs.catalog.listing_draft import Listing as Listing  # noqa: PLC0414  a re-export
 from dynafs.catalog.page_round import Replies, fewest_owners
@@ -103,6 +103,10 @@ class ListingReader:
         self._cluster, self._records, self.rows_max = cluster, records, rows_max
         self._source = RowSource(cluster)
 
+    def step_rows(self, rows: int) -> int:
+        """Return how many of so many rows the current request should handle in one turn."""
+        return min(rows, SHARED_ROWS_MAX) if is_shared() and not self._cluster.has_distant_peer else rows
+
     async def page(
         self,
         bucket: str,
@@ -122,8 +126,7 @@ class ListingReader:
         draft = Draft(bucket, PathRange(prefix, delimiter, after, limit), limit + 1, with_markers=with_markers)
         rows_max = limit if limit == self.rows_max + LOOK_AHEAD_ROWS else self.rows_max
         while not draft.is_done:
-            is_short = is_shared() and not self._cluster.has_distant_peer
-            wanted = draft.wanted(min(rows_max, SHARED_ROWS_MAX) if is_short else rows_max)
+            wanted = draft.wanted(self.step_rows(rows_max))
             ask = partial(self._source.replies, wanted, policy, hears_all=hears_all)
             replies = await with_current_ring(self._cluster, ask)
             if not _take_same_rows(replies, draft):
@@ -140,10 +143,12 @@ class ListingReader:
         policy = read_quorum(self._cluster, policy)
         drafts = [Draft(bucket, paths, paths.limit, with_markers=with_markers) for paths in ranges]
         while pending := [draft for draft in drafts if not draft.is_done]:
-            wanted = one_round_of((draft.wanted(self.rows_max) for draft in pending), self._cluster.view)
+            await next_turn()
+            rows_max = self.step_rows(self.rows_max)
+            wanted = one_round_of((draft.wanted(rows_max) for draft in pending), self._cluster.view)
             found, heard = await with_current_ring(self._cluster, partial(self._source.pages_of_each, wanted, policy))
             merges = (
-                self._advance(_Round(one.request, pages, heard.view, policy, heard.unheard), draft)
+                charged(self._advance(_Round(one.request, pages, heard.view, policy, heard.unheard), draft))
                 for one, pages, draft in zip(wanted, found, pending, strict=False)
             )
             await gather_bounded(merges, min(len(wanted), MERGES_AT_ONCE))

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Sequence
 from os.path import commonprefix
 from typing import NamedTuple
 
+from dynafs.admission.tickets import next_turn
 from dynafs.catalog.listing import Listing, ListingReader
 from dynafs.catalog.row_pages import BEHIND
 from dynafs.files import FileName, Version
@@ -169,8 +170,10 @@ class VersionLister:
         found: list[ListedVersion] = []
         end = 0
         while end < len(seeks) and len(found) < wanted:
+            await next_turn()
             start, expected = end, len(found)
-            while end < len(seeks) and expected < wanted:
+            expected_max = expected + self._lister.step_rows(wanted - expected)
+            while end < len(seeks) and expected < expected_max:
                 expected += 1 + seeks[end].older
                 end += 1
             found += await self._read_runs(bucket, seeks[start:end], wanted - len(found), quorum, folders)

@@ -17,6 +17,7 @@ from dynafs.catalog.commit_modes import CommitModes
 from dynafs.catalog.file_acls import FileAclSwitch
 from dynafs.catalog.keyring import Keyring
 from dynafs.catalog.listing import ListingReader
+from dynafs.catalog.listing_slots import ListingSlots
 from dynafs.catalog.notifications import BucketNotifications
 from dynafs.catalog.policies import BucketPolicies
 from dynafs.catalog.policy_support import PolicySupport
@@ -97,6 +98,7 @@ class RequestServices(GroundServices):
         self.records = ReplicatedRecords(self.cluster, HedgeDelay(hedge_min_s), self.throttle, decider)
         stragglers = Stragglers(self.cluster, limits.upload_send_bytes)
         self.chunks = ReplicatedChunks(self.cluster, store, stragglers, HedgeDelay(hedge_min_s))
+        self.listing_slots = ListingSlots(self.settings.http.connections_max)
         self.lister = ListingReader(self.cluster, self.records, limits.listing_rows_max)
         self.committer = self._make_committer()
         self.commit_service = CommitService(self.cluster, self.committer, self.stamps)

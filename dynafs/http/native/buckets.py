@@ -34,6 +34,7 @@ from dynafs.http.access.callers import made_by
 from dynafs.http.access.conditions import (
     listing_facts,
 )
+from dynafs.http.access.listing_slot import in_listing_slot
 from dynafs.http.access.permissions import Access
 from dynafs.http.fields import write_condition_of
 from dynafs.http.native.cursors import cursor_of, position_of
@@ -220,6 +221,7 @@ class BucketRoutes:
         last = None if after is None and len(names) <= limit else start_after(names[limit - 1], prefix, delimiter)
         return names[:limit], cursor_of(last)
 
+    @in_listing_slot
     async def list_files(self, call: Call[str, FilesQuery, None]) -> web.StreamResponse:
         """List a bucket's files, a page at a time."""
         services, bucket, query = self._services, call.target, call.query

@@ -26,6 +26,7 @@ from dynafs.http.access.conditions import (
     listing_facts,
     metadata_facts,
 )
+from dynafs.http.access.listing_slot import in_listing_slot
 from dynafs.http.acls import acl_field_of_merge, acl_of_copy
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
@@ -124,6 +125,7 @@ class UploadRoutes:
         fields = session_field(token, session.name, Stamp.parse(done.result), is_available=is_available)
         return json_response(_result(done), 201, fields)
 
+    @in_listing_slot
     async def list_incomplete(self, call: Call[str, UploadsQuery, None]) -> web.StreamResponse:
         """List a bucket's incomplete uploads, a page at a time."""
         services, bucket, query = self._services, call.target, call.query

@@ -17,6 +17,7 @@ from dynafs.catalog.row_pages import BEHIND
 from dynafs.files import FileName, Version
 from dynafs.files.acls import acl_of
 from dynafs.files.name import PATH_SIZE_BYTES_MAX, common_prefix
+from dynafs.http.access.listing_slot import in_listing_slot
 from dynafs.http.acls import visible_acl
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import OWNER, S3Head, iso_times, xml_response
@@ -102,6 +103,7 @@ class ListingOperations:
     def __init__(self, services: Services) -> None:
         self._services = services
 
+    @in_listing_slot
     async def list_objects(self, call: S3Head) -> ReadyResponse:
         """List files, version 1."""
         query, marker = ListingQuery.of(call), call.parsed.query.get("marker", "")
@@ -120,6 +122,7 @@ class ListingOperations:
             },
         )
 
+    @in_listing_slot
     async def list_objects_v2(self, call: S3Head) -> ReadyResponse:
         """List files, version 2."""
         fields, query = call.parsed.query, ListingQuery.of(call)

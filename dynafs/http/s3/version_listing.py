@@ -2,10 +2,13 @@
 
 from aiohttp import web
 
+from dynafs.admission.tickets import next_turn
+from dynafs.catalog.listing import SHARED_ROWS_MAX
 from dynafs.files.history.ids import NULL_ID, check_version_id
 from dynafs.gateway.history import ListedVersion, Position, VersionListing
+from dynafs.http.access.listing_slot import in_listing_slot
 from dynafs.http.s3.call import S3Call, iso_time, xml_response
-from dynafs.http.s3.documents import Markup, escaped, rendered
+from dynafs.http.s3.documents import Markup, escaped
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.etags import shown_etag
 from dynafs.http.s3.listing import OWNER_ELEMENT, ListingQuery, metadata_of, wants_metadata
@@ -19,6 +22,7 @@ class VersionListingOperations:
     def __init__(self, services: Services) -> None:
         self._services = services
 
+    @in_listing_slot
     async def list_versions(self, call: S3Call) -> web.StreamResponse:
         """List a page of versions. Each file of an unversioned bucket is a null version."""
         query, fields = ListingQuery.of(call), call.parsed.query
@@ -31,7 +35,7 @@ class VersionListingOperations:
                 "KeyMarker": query.encode(key_marker),
                 "VersionIdMarker": id_marker,
                 **await self._next_markers(call.bucket, query, page.after),
-                "Version": Markup("".join([await self._element(call, query, one) for one in page.versions])),
+                "Version": await self._elements(call, query, page.versions),
                 "CommonPrefixes": [{"Prefix": query.encode(prefix)} for prefix in page.prefixes],
             },
         )
@@ -56,11 +60,19 @@ class VersionListingOperations:
         next_id = after.version_id if has_id else NULL_ID
         return {"NextKeyMarker": query.encode(after.path), "NextVersionIdMarker": next_id}
 
+    async def _elements(self, call: S3Call, query: ListingQuery, versions: list[ListedVersion]) -> Markup:
+        elements: list[str] = []
+        for start in range(0, len(versions), SHARED_ROWS_MAX):
+            if start:
+                await next_turn()
+            elements += [await self._element(call, query, one) for one in versions[start : start + SHARED_ROWS_MAX]]
+        return Markup("".join(elements))
+
     async def _element(self, call: S3Call, query: ListingQuery, listed: ListedVersion) -> str:
         version = listed.version
         common = (
             f"<Key>{escaped(query.encode(listed.path))}</Key><VersionId>{listed.version_id}</VersionId>"
-            f"<IsLatest>{rendered(listed.is_latest)}</IsLatest>"
+            f"<IsLatest>{'true' if listed.is_latest else 'false'}</IsLatest>"
             f"<LastModified>{iso_time(version.modified_ms)}</LastModified>{OWNER_ELEMENT}"
         )
         if listed.is_marker:

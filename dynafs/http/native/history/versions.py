@@ -3,12 +3,15 @@
 from aiohttp import web
 
 from dynafs.access import Action
+from dynafs.admission.tickets import next_turn
 from dynafs.api.versions import VersionEntry, VersionPage
+from dynafs.catalog.listing import SHARED_ROWS_MAX
 from dynafs.files import FileName
 from dynafs.gateway.history import Position, VersionListing
 from dynafs.http.access.conditions import (
     listing_facts,
 )
+from dynafs.http.access.listing_slot import in_listing_slot
 from dynafs.http.access.permissions import Access
 from dynafs.http.native.cursors import cursor_of, resumed
 from dynafs.http.native.history.locks import visible_lock
@@ -23,9 +26,11 @@ class VersionRoutes:
     """Lists versions and delete markers, a page at a time."""
 
     def __init__(self, services: Services) -> None:
+        self._services = services
         self._history = services.history
         self._rows_max = services.settings.limits.listing_rows_max
 
+    @in_listing_slot
     async def of_bucket(self, call: Call[str, VersionsQuery, None]) -> web.StreamResponse:
         """List those below a prefix."""
         bucket, query = call.target, call.query
@@ -38,6 +43,7 @@ class VersionRoutes:
             page = await self._history.list_versions(bucket, query.prefix, query.delimiter, after, limit)
         return await self._response(access, bucket, page)
 
+    @in_listing_slot
     async def of_file(self, call: Call[FileName, HistoryQuery, None]) -> web.StreamResponse:
         """List those of exactly one path."""
         access = call.access.given(listing_facts("", call.query.limit))
@@ -48,7 +54,9 @@ class VersionRoutes:
 
     async def _response(self, access: Access, bucket: str, page: VersionListing) -> web.StreamResponse:
         entries = []
-        for one in page.versions:
+        for number, one in enumerate(page.versions, 1):
+            if number % SHARED_ROWS_MAX == 0:
+                await next_turn()
             version = await as_listed(access, Action.LIST_VERSIONS, bucket, one.path, one.version)
             lock = await visible_lock(access, FileName(bucket, one.path), version)
             entries.append(

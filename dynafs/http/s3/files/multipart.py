@@ -14,6 +14,7 @@ from dynafs.files.conditions import parse_date
 from dynafs.files.ranges import ByteRange
 from dynafs.files.version import CHECKSUM_TYPE_FIELD, checksum_field
 from dynafs.gateway import BodyInfo, Write
+from dynafs.http.access.listing_slot import in_listing_slot
 from dynafs.http.fields import Headers
 from dynafs.http.s3.call import (
     OWNER,
@@ -210,6 +211,7 @@ class MultipartOperations:
             raise NotFound("upload", upload_id) from None
         return web.Response(status=204)
 
+    @in_listing_slot
     async def list_parts(self, call: S3Call) -> web.StreamResponse:
         """List the parts that are stored."""
         upload_id, session = await self._find(call)
@@ -249,6 +251,7 @@ class MultipartOperations:
             headers=await abortion_of(self._services, session.name, session.began_unix_ms),
         )
 
+    @in_listing_slot
     async def list_uploads(self, call: S3Call) -> web.StreamResponse:
         """List the uploads of a bucket that are not complete."""
         await self._services.buckets.find(call.bucket)
