@@ -82,8 +82,10 @@ class Scheduler:
         #: the accounts with a queue, as an ordered set
         self._waiting: dict[Account, None] = {}
         self._last: Account | None = None
+        #: the modest client that began a request last; iterations are short until that ends, or for `SHARED_S`
+        self.served: Account | None = None
         self._clock_s = self._iteration_began_s = 0.0
-        self._last_s = self._shared_until_s = self._short_until_s = -math.inf
+        self._last_s = self._served_s = self._shared_until_s = self._short_until_s = -math.inf
         self._quota_s = ALONE_QUOTA_S
         #: the first turns that wait
         self.queued_count = 0
@@ -113,6 +115,8 @@ class Scheduler:
             if now_s < self._shared_until_s:
                 self._short_until_s = min(max(self._short_until_s, now_s) + weight * SHORT_S, self._shared_until_s)
                 self._quota_s = SHORT_QUOTA_S
+                if not is_piece:
+                    self.served, self._served_s = account, now_s
         elif self._waiting or self.spent_s >= self._quota_s:
             return self._enqueue(account, is_piece=is_piece)
         account.used_s += TURN_S_MIN
@@ -146,7 +150,8 @@ class Scheduler:
         if pause_s:
             loop.call_later(pause_s, self._dispatch_next, loop)
             return
-        is_short = now_s < self._short_until_s or self._threads.is_moving()
+        is_serving = self.served is not None and now_s < self._served_s + SHARED_S
+        is_short = is_serving or now_s < self._short_until_s or self._threads.is_moving()
         self._quota_s = SHORT_QUOTA_S if is_short else SHARED_QUOTA_S if is_shared else ALONE_QUOTA_S
         self._grant(max(self._quota_s, ITERATION_SHARE * (now_s - self._iteration_began_s)))
         if self._waiting:

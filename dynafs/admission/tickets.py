@@ -42,6 +42,8 @@ class Ticket:
 
     def end_request(self) -> None:
         """Forget the client: a proxy sends the requests of many over one connection."""
+        if self.scheduler.served is self.account:
+            self.scheduler.served = None
         self.account, self.queued_s = None, 0.0
         self.number += 1
 

@@ -185,9 +185,12 @@ async def test_a_light_neighbour_leaves_a_busy_client_most_of_its_rate(per_s, pi
     assert await served_s(per_s) > 0.85 * await served_s(0)
 
 
-async def test_the_steps_of_a_modest_request_wait_for_few_requests_of_a_flood():
+@pytest.mark.parametrize("disk_s", [0, 0.08])
+async def test_the_steps_of_a_modest_request_wait_for_few_requests_of_a_flood(disk_s):
     async def take_steps():
         await asyncio.sleep(0)  # for the turns that were granted before it came
+        written_s = node.now_s + disk_s
+        await iterate_until(lambda: node.now_s >= written_s)
         began_s = node.now_s
         for _ in range(20):
             await asyncio.sleep(0)
