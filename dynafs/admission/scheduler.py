@@ -17,7 +17,8 @@ import asyncio
 import heapq
 import math
 from collections import deque
-from collections.abc import Callable, Hashable
+from collections.abc import Callable
+from functools import lru_cache
 
 from dynafs.admission.thread_share import ThreadShare
 from dynafs.errors import Overloaded
@@ -78,7 +79,7 @@ class Scheduler:
         self.now_s, self._threads = now_s, threads
         #: what requests have taken since turns were last granted from the queues
         self.spent_s = 0.0
-        self._accounts: dict[Hashable, Account] = {}
+        self.account_of: Callable[[str], Account] = lru_cache(ACCOUNTS_MAX)(lambda _client: Account())
         #: the accounts with a queue, as an ordered set
         self._waiting: dict[Account, None] = {}
         self._last: Account | None = None
@@ -94,14 +95,6 @@ class Scheduler:
     def is_shared(self) -> bool:
         """Whether several clients use the node."""
         return self.now_s() < self._shared_until_s
-
-    def account_of(self, client: Hashable) -> Account:
-        """Return the account of a client."""
-        if (account := self._accounts.get(client)) is None:
-            if len(self._accounts) >= ACCOUNTS_MAX:
-                self._accounts = {name: one for name, one in self._accounts.items() if one in self._waiting}
-            account = self._accounts[client] = Account()
-        return account
 
     def turn(self, account: Account, *, is_piece: bool = False, weight: float = 1) -> "asyncio.Future[None] | None":
         """Return None if a request may go on at once, else what it must await. A first turn may raise Overloaded."""
