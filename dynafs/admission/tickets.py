@@ -35,7 +35,7 @@ class Ticket:
         _REQUEST.set((self, self.number))
         return None if (turn := self.scheduler.turn(account)) is None else self._wait(turn)
 
-    async def next_turn(self, size_bytes: int = _MIB) -> None:
+    async def next_turn(self, size_bytes: int) -> None:
         """Wait until the request may do a further piece of its work, which moves about so many bytes."""
         if self.account and (turn := self.scheduler.turn(self.account, is_piece=True, weight=size_bytes / _MIB)):
             await self._wait(turn)
@@ -114,7 +114,7 @@ async def next_turn() -> None:
     """Let other clients go first before a further part of a long request."""
     if (ticket := _current()) is not None:
         await asyncio.sleep(0)  # a step is charged when it ends
-        await ticket.next_turn()
+        await ticket.next_turn(_MIB)
 
 
 def is_shared() -> bool:

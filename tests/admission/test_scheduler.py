@@ -44,7 +44,7 @@ class Node:
             self.work(client, cost_s)
             for _ in range(pieces):
                 await asyncio.sleep(0)
-                await ticket.next_turn()
+                await ticket.next_turn(1 << 20)
                 self.work("piece", cost_s)
             return None if then is None else await then()
 

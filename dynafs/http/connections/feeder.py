@@ -37,8 +37,8 @@ LONG_WAIT_S = 0.25
 #: Paced reads end at multiples of this size, and exceed the room by no more.
 STEP_BYTES = 64 << 10
 
-#: Is awaited before each piece, and may raise to end the response.
-TakeTurn = Callable[[], Awaitable[None]]
+#: Is awaited before each piece, with its likely size, and may raise to end the response.
+TakeTurn = Callable[[int], Awaitable[None]]
 
 
 class _ClientIsSlowError(Exception):
@@ -53,6 +53,8 @@ class Feeder:
         self._envelope = version.envelope
         self._range_count = len(ranges)
         self._unsent = deque(ranges)
+        #: how much of the cached ranges the client took last time
+        self._cached_bytes = SLICE_SIZE_BYTES
         self._is_paced = False
         #: a paced client has to be fast for this many slices
         self._trial_slices = 1
@@ -129,14 +131,15 @@ class Feeder:
             send_cached = partial(self._send_cached, take_turn) if self._outflow.has_outlet else None
             async with aclosing(self._download.pieces(send_cached)) as pieces:
                 async for _, data in pieces:
-                    await take_turn()
+                    await take_turn(len(data))
                     await self._write(data, may_use_thread=not self._is_paced)
                     del data  # its reservation now covers other bytes
 
     async def _send_cached(self, take_turn: TakeTurn, ranges: Sequence[CachedRange]) -> int:
-        await take_turn()
+        await take_turn(self._cached_bytes)
         await self._wait_holding(SLICE_SIZE_BYTES)
         sent_bytes, rest = await self._outflow.send_in_thread(send_ranges, ranges)
+        self._cached_bytes = sent_bytes + len(rest)
         self._advance(sent_bytes)
         await self._write(memoryview(rest), may_use_thread=self._outflow.buffered_bytes > 0)
         return sent_bytes + len(rest)

@@ -83,15 +83,15 @@ class Outflow(Pace):
 
         async def write_body() -> None:
             async for data in pieces:
-                await self.take_turn(request)
+                await self.take_turn(request, len(data))
                 await self._write(request, data)
                 del data  # the next piece may be long in coming
 
         return await self.respond(request, response, write_body)
 
-    async def take_turn(self, request: web.BaseRequest) -> None:
+    async def take_turn(self, request: web.BaseRequest, size_bytes: int) -> None:
         """Wait until the next piece may be sent. Raises like `recheck`."""
-        await self._connection.ticket.next_turn()
+        await self._connection.ticket.next_turn(size_bytes)
         await recheck(request)
 
     async def respond(
