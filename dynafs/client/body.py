@@ -25,6 +25,9 @@ class Body:
 
     async def pieces(self) -> AsyncIterator[bytes]:
         """Yield the bytes in order."""
+        if self.size_bytes is None:
+            # aiohttp holds the headers back until the first piece, and a node closes a connection without a request.
+            yield b""
         try:
             async for piece in self._pieces:
                 yield piece

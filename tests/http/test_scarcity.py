@@ -7,6 +7,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from dynafs.client import DynafsClient
 from dynafs.config import HttpSettings
 from dynafs.config.defaults import with_defaults
 from dynafs.config.loading import draft_settings
@@ -69,6 +70,19 @@ def test_stall_timeout_and_chosen_limits_apply_while_nobody_waits(http, pauses_s
 )
 def test_one_address_may_have_most_connections(http, count) -> None:
     assert settings_of(http).connections_per_address_max == count
+
+
+async def test_client_outlasts_a_source_that_begins_after_the_idle_timeout(make_cluster) -> None:
+    cluster = make_cluster(**SINGLE, http={"idle_timeout_s": 1.0})
+    await cluster.start()
+
+    async def dump():
+        await asyncio.sleep(2.5)
+        yield b"late"
+
+    async with DynafsClient(cluster.url()) as client:
+        await client.put("d", "dump", dump())
+        assert await client.get("d", "dump") == b"late"
 
 
 async def test_download_below_the_minimum_rate_has_not_stalled(make_cluster, session) -> None:
