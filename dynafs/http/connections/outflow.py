@@ -17,7 +17,7 @@ from dynafs.http.access.permit import recheck
 from dynafs.http.access.proxies import client_address
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outlet import Data, Sent, offer, room_bytes
-from dynafs.http.connections.pace import LOOK_EVERY_S, Pace
+from dynafs.http.connections.pace import Pace
 from dynafs.http.connections.reading_watch import UNSENT_SIZE_BYTES_MAX, limit_unsent
 from dynafs.http.errors import status_of
 from dynafs.http.failures import note_failure
@@ -250,7 +250,7 @@ class Outflow(Pace):
             raise ConnectionResetError("the client was cut off: it read too slowly")
 
     def _schedule(self) -> None:
-        self._timer = asyncio.get_running_loop().call_later(LOOK_EVERY_S, self._look)
+        self._timer = asyncio.get_running_loop().call_later(self.next_look_s(), self._look)
 
     def _look(self) -> None:
         transport = self._connection.transport

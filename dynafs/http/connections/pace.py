@@ -11,6 +11,8 @@ from dynafs.peers.waking import UNWATCHED, Waking
 TIMER_RESOLUTION_S = 0.001
 #: Interval of checks how much a client has read.
 LOOK_EVERY_S = 0.5
+#: The interval grows to this while a client reads nothing, which thousands may do for minutes.
+STALLED_LOOK_EVERY_S = 4.0
 
 
 class Pace:
@@ -104,6 +106,10 @@ class Pace:
     def stalled_s(self) -> float:
         """Return how long the node has waited since the client's last progress."""
         return self.waited_s() - self._moved_at_s
+
+    def next_look_s(self) -> float:
+        """Return the delay until the next check how much the client has read."""
+        return min(max((self._waited_s - self._moved_at_s) / 2, LOOK_EVERY_S), STALLED_LOOK_EVERY_S)
 
     def waited_s(self) -> float:
         """Return how long the node has waited for the client in total."""

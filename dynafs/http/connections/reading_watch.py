@@ -41,7 +41,7 @@ class ReadingWatch(Pace):
         self._schedule(transport, drop)
 
     def _schedule(self, transport: asyncio.Transport, drop: Callable[[str], None]) -> None:
-        self._timer = asyncio.get_running_loop().call_later(LOOK_EVERY_S, self._check, transport, drop)
+        self._timer = asyncio.get_running_loop().call_later(self.next_look_s(), self._check, transport, drop)
 
     def _check(self, transport: asyncio.Transport, drop: Callable[[str], None]) -> None:
         buffered_bytes = transport.get_write_buffer_size()
