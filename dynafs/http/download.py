@@ -101,11 +101,11 @@ class Sender:
         response.content_length = size_bytes
         outflow = Outflow.of(request, self._settings, name)
         feeder = Feeder(outflow, version, ranges)
-        if self._download_count >= CROWD_COUNT and size_bytes > SLICE_SIZE_BYTES:
-            feeder.begin_paced()
+        is_in_crowd = self._download_count >= CROWD_COUNT and size_bytes > SLICE_SIZE_BYTES
+        open_feeder = feeder.open_paced if is_in_crowd else feeder.open
         self._download_count += 1
         try:
-            await feeder.open(lambda first: self._files.open(name, version, first, outflow, customer_key))
+            await open_feeder(lambda first: self._files.open(name, version, first, outflow, customer_key))
             with closing(feeder):
                 if frame is None:
                     take_turn = partial(outflow.take_turn, request)

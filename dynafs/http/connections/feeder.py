@@ -39,6 +39,8 @@ STEP_BYTES = 64 << 10
 
 #: Is awaited before each piece, with its likely size, and may raise to end the response.
 TakeTurn = Callable[[int], Awaitable[None]]
+#: Starts a download of some ranges of the version.
+BeginDownload = Callable[[Sequence[tuple[int, int]]], Awaitable[Download]]
 
 
 class _ClientIsSlowError(Exception):
@@ -63,22 +65,25 @@ class Feeder:
         self._waited_before_s = outflow.waited_s()
         self._flushing: asyncio.Task[object] | None = None
 
-    def begin_paced(self) -> None:
-        """Treat the client as slow until it proves to be fast."""
+    async def open(self, begin: BeginDownload) -> None:
+        """Make the first read, so that a failure can still get a status."""
+        self._download = await begin(list(self._unsent))
+        self._pin = self._download.detach_pin()
+
+    async def open_unread(self, begin: BeginDownload) -> None:
+        """Like `open`, but only pin the version."""
+        await self.open(lambda _: begin(()))
+
+    async def open_paced(self, begin: BeginDownload) -> None:
+        """Like `open`, but treat the client as slow until it proves to be fast."""
+        await self.open_unread(begin)
         self._is_paced = True
         self._outflow.limit_unsent(PACED_UNSENT_SIZE_BYTES_MAX)
-
-    async def open(self, begin: Callable[[Sequence[tuple[int, int]]], Awaitable[Download]]) -> None:
-        """Make the first read, so that a failure can still get a status.
-
-        begin: starts a download of some ranges of the version.
-        """
         try:
-            self._download = await begin(self._next_ranges())
+            self._download = await self._download.resume(self._next_ranges(), is_paced=True)
         except BaseException:
-            self._outflow.limit_unsent(UNSENT_SIZE_BYTES_MAX)
+            self.close()
             raise
-        self._pin = self._download.detach_pin()
 
     def close(self) -> None:
         """Release all that an opened feeder holds."""

@@ -43,8 +43,7 @@ class LoadedBody(NamedTuple):
             return
         self.parts[0] = self.parts[0][sent_bytes:]
         feeder = Feeder(self.client, self.version, [(self.start + sent_bytes, self.stop)])
-        # A download without ranges reads nothing, but pins the version and can be resumed.
-        await feeder.open(lambda _: self.files.open(self.name, self.version, (), self.client))
+        await feeder.open_unread(lambda ranges: self.files.open(self.name, self.version, ranges, self.client))
         with closing(feeder):
             await feeder.send_loaded(self.parts)
             self.parts.clear()
