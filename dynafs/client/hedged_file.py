@@ -90,7 +90,7 @@ class HedgedFile(RemoteFile):
             is_same = spare.headers.get(VERSION) == self.version
             if is_same and spare.headers.get("Content-Range", "").startswith(f"bytes {span}/"):
                 piece = await spare.content.read(PIECE_SIZE_BYTES)
-                self._response, spare = spare, self._response
+                spare = self._continue_with(spare)
                 return piece
             if self.can_restart and spare.status in (206, 300, 404, 416):
                 raise _Replaced

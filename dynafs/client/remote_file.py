@@ -66,6 +66,12 @@ class RemoteFile:
         except (aiohttp.ClientError, TimeoutError) as error:
             raise ServerUnreachable(f"the download broke off: {reason_of(error)}") from error
 
+    def _continue_with(self, response: aiohttp.ClientResponse) -> aiohttp.ClientResponse:
+        """Take the remaining bytes from another response, and return the previous one."""
+        previous = self._response
+        self._response = response
+        return previous
+
     def _arriving(self) -> AsyncIterator[bytes]:
         return self._response.content.iter_chunked(PIECE_SIZE_BYTES)
 
