@@ -24,6 +24,8 @@ from dynafs.http.responses import not_modified_response, part_headers
 
 #: Beside this many downloads, another one begins paced: most of them are slow, and would drop their first slices.
 CROWD_COUNT = 128
+#: The same beside this many that are known to be slow.
+SLOW_CROWD_COUNT = 12
 
 #: An API's choice among the ranges that a request selects. No ranges stand for the whole file.
 RangeRule = Callable[[Sequence[ByteRange]], Sequence[ByteRange]]
@@ -47,7 +49,10 @@ class Sender:
 
     def __init__(self, files: FileGateway, settings: HttpSettings) -> None:
         self._files, self._settings = files, settings
-        self._download_count = 0
+        self._feeders: set[Feeder] = set()
+
+    def _has_crowd(self) -> bool:
+        return len(self._feeders) >= CROWD_COUNT or sum(one.is_slow for one in self._feeders) >= SLOW_CROWD_COUNT
 
     async def respond(
         self,
@@ -101,9 +106,9 @@ class Sender:
         response.content_length = size_bytes
         outflow = Outflow.of(request, self._settings, name)
         feeder = Feeder(outflow, version, ranges)
-        is_in_crowd = self._download_count >= CROWD_COUNT and size_bytes > SLICE_SIZE_BYTES
+        is_in_crowd = size_bytes > SLICE_SIZE_BYTES and self._has_crowd()
         open_feeder = feeder.open_paced if is_in_crowd else feeder.open
-        self._download_count += 1
+        self._feeders.add(feeder)
         try:
             await open_feeder(lambda first: self._files.open(name, version, first, outflow, customer_key))
             with closing(feeder):
@@ -112,7 +117,7 @@ class Sender:
                     return await outflow.respond(request, response, partial(feeder.send, take_turn))
                 return await outflow.send(request, response, _framed(feeder, frame))
         finally:
-            self._download_count -= 1
+            self._feeders.remove(feeder)
 
 
 async def _framed(feeder: Feeder, frame: _Multipart) -> AsyncIterator[Data]:

@@ -65,6 +65,11 @@ class Feeder:
         self._waited_before_s = outflow.waited_s()
         self._flushing: asyncio.Task[object] | None = None
 
+    @property
+    def is_slow(self) -> bool:
+        """Whether the download is paced, and its client has kept it waiting."""
+        return self._is_paced and self._outflow.waited_s() >= SLOW_IF_SCARCE_S
+
     async def open(self, begin: BeginDownload) -> None:
         """Make the first read, so that a failure can still get a status."""
         self._download = await begin(list(self._unsent))
