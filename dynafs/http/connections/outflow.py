@@ -86,6 +86,8 @@ class Outflow(Pace):
                 await self.take_turn(request, len(data))
                 await self._write(request, data)
                 del data  # the next piece may be long in coming
+            if self.buffered_bytes:
+                await self.flush()
 
         return await self.respond(request, response, write_body)
 
