@@ -25,13 +25,18 @@ def visit(node, address, token, method="GET"):
     return request(method, "/v1/files/aaa/k", fields, scheme="", body=bytes(200_000)).send(node.cluster.url())
 
 
-async def test_wrong_keys_delay_only_the_visitor_who_sent_them(node, monkeypatch):
+@pytest.mark.parametrize(
+    ("first", "same", "other"),
+    [("192.0.2.1", "192.0.2.1", "192.0.2.2"), ("2001:db8::1", "2001:db8::2", "2001:db8:0:1::1")],
+    ids=["IPv4", "IPv6"],
+)
+async def test_wrong_keys_delay_only_the_visitor_who_sent_them(node, monkeypatch, first, same, other):
     monkeypatch.setattr("dynafs.http.access.audit.WRONG_KEY_DELAY_S", 3600)
     for _ in range(WRONG_KEYS_MAX):
-        await visit(node, "192.0.2.1", "wrong")
+        await visit(node, first, "wrong")
     # What precedes the proxy's own entry is only the visitor's claim.
-    guess = asyncio.create_task(visit(node, "192.0.2.3, 192.0.2.1", "wrong"))
-    typo = asyncio.create_task(visit(node, "192.0.2.2", "wrong"))
+    guess = asyncio.create_task(visit(node, f"192.0.2.3, {same}", "wrong"))
+    typo = asyncio.create_task(visit(node, other, "wrong"))
     await until(typo.done)
     assert typo.result().status == 401
     assert not (await asyncio.wait([guess], timeout=0.1))[0]

@@ -25,7 +25,7 @@ from dynafs.access.signed_url import SIGNATURE_FIELDS, SIGNED_AT
 from dynafs.catalog.access_keys import AccessKeys, KnownKey
 from dynafs.catalog.buckets import MAKER
 from dynafs.catalog.sessions import Sessions
-from dynafs.config import HttpSettings
+from dynafs.config import HttpSettings, network_of
 from dynafs.errors import DynafsError, QuorumError, RequestInvalid, SessionRefused, Unauthorized
 from dynafs.gateway.authorization import NO_KEY, ROOT_KEY
 from dynafs.http.access.proxies import Peer, client_address
@@ -87,9 +87,12 @@ def client_of(settings: HttpSettings, caller: Caller, peer: Peer, headers: Heade
     """Return the name of a request's client, by which time and memory are shared and wrong keys are counted.
 
     A client is a proven key at an address. A session counts as its parent key, and a request without a valid key as the
-    anonymous one. Behind a trusted proxy, the address is the forwarded one.
+    anonymous one. Behind a trusted proxy, the address is the forwarded one. Without a key, an IPv6 address counts as
+    its /64, because a host can take a new one for each guess.
     """
     address = client_address(settings, peer.address, headers) if settings.trusted_proxies else peer.address
+    if not caller.is_known and ":" in address:
+        address = network_of(address)
     return f"{caller.key.id} {address}"
 
 
