@@ -72,6 +72,17 @@ def test_one_address_may_have_most_connections(http, count) -> None:
     assert settings_of(http).connections_per_address_max == count
 
 
+@pytest.mark.everyday
+async def test_cutting_an_upload_that_is_already_ending_does_not_fail_the_caller() -> None:
+    pace = Pace("a", HttpSettings())
+    receiving = asyncio.create_task(pace.receive(asyncio.Future()))
+    await asyncio.sleep(0)
+    while not receiving.done():
+        pace.cut()
+        await asyncio.sleep(0)
+    assert isinstance(receiving.exception(), BodyTooSlow)
+
+
 async def test_client_outlasts_a_source_that_begins_after_the_idle_timeout(make_cluster) -> None:
     cluster = make_cluster(**SINGLE, http={"idle_timeout_s": 1.0})
     await cluster.start()

@@ -41,7 +41,7 @@ class Pace:
     )
 
     def __init__(self, address: str, settings: HttpSettings) -> None:
-        """address: of the client, without its port."""
+        """address: the name of the client; see `Client`."""
         self.address = address
         self._waking = UNWATCHED
         self._expiry: asyncio.TimerHandle | None = None
@@ -124,7 +124,10 @@ class Pace:
     def cut(self) -> None:
         """Stop waiting for the client, because others need the room. Subclasses for downloads override this."""
         self.is_cut = True
-        if self._timeout is not None:
+        self._end_receive()
+
+    def _end_receive(self) -> None:
+        if self._timeout is not None and not self._timeout.expired():
             self._timeout.reschedule(asyncio.get_running_loop().time())
 
     async def receive(self, read: Awaitable[bytes]) -> bytes:
@@ -153,8 +156,8 @@ class Pace:
         left_s = due_s - self._waking.awake_s()
         if left_s > TIMER_RESOLUTION_S:
             self._expiry = loop.call_later(left_s, self._expire_at, due_s)
-        elif self._timeout is not None and not self._timeout.expired():
-            self._timeout.reschedule(loop.time())
+        else:
+            self._end_receive()
 
     def _error(self) -> BodyIncomplete:
         if self.is_cut:
