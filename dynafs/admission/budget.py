@@ -1,4 +1,4 @@
-"""Byte budgets: limit the memory of concurrent requests, and share it between client addresses.
+"""Byte budgets: limit the memory of concurrent requests, and share it between clients.
 
 Problem: a client that reserves memory without sending or reading blocks all others. Five uploads of one byte each must
 not reserve five whole chunks, and forty downloads that read nothing must not block the budget for a minute.
@@ -7,17 +7,17 @@ Rule: 1. A reservation grows with the bytes that arrive, not with those announce
 2. Growth that completes a reservation's declared size is granted as soon as it fits, because those bytes are released
 soon. Other growth is granted only if all requests that make progress can still complete one after another (the banker's
 algorithm, see `sharing`). So a full budget never deadlocks.
-3. Among waiting requests, those that have bytes reserved come before new ones, then those of the address with the
-smallest reservations; requests of one address keep their order. One address may use the whole budget while no other
-waits. Only the bytes of an address count, not its connections; many addresses count as many clients.
-4. While a request waits, slow clients that block it are disconnected, the slowest first, and no more than it
-takes to make room: any client that is LAG_S_MAX behind the minimum rate; and, if its address has more reserved than the
-waiting one would have, any client that is LAG_ABOVE_SHARE_S_MAX behind or needs longer than HOLD_S_MAX for its reserved
+3. Among waiting requests, those that have bytes reserved come before new ones, then those of the client with the
+smallest reservations; requests of one client keep their order. One client may use the whole budget while no other
+waits. Only the bytes of a client count, not its connections. A client is a key at an address.
+4. While a request waits, slow transfers that block it are disconnected, the slowest first, and no more than it
+takes to make room: any that is LAG_S_MAX behind the minimum rate; and, if its client has more reserved than the
+waiting one would have, any that is LAG_ABOVE_SHARE_S_MAX behind or needs longer than HOLD_S_MAX for its reserved
 bytes. So a client at the minimum rate with no more than its share is never disconnected.
 5. A request waits for as long as the node makes progress, which behind a slow link can be minutes. Its timeout runs
 only while no bytes are released and none wait for peers or the disk: when clients alone hold the budget up.
 
-Alternatives: a fixed quarter per address wastes the rest when all clients come through one proxy. Reserving a whole
+Alternatives: a fixed quarter per client wastes the rest when all requests come through one proxy. Reserving a whole
 chunk per upload is simple, but five idle connections would block all uploads.
 
 Tested by examples, and by hypothesis with tiny budgets and many uploads in virtual time.
@@ -34,7 +34,7 @@ from dynafs.observe import metrics
 
 #: Interval at which waiting requests check for slow clients to disconnect.
 CHECK_INTERVAL_S = 0.5
-#: In a longer queue of one address they check less often: thousands of timers would slow all other clients.
+#: In a longer queue of one client they check less often: thousands of timers would slow all other clients.
 LONG_QUEUE_COUNT, LONG_QUEUE_INTERVAL_S = 64, 2.5
 
 
@@ -46,11 +46,11 @@ class ByteBudget:
         self.held_bytes = 0
         metrics.bytes_in_flight.labels(name).set_function(lambda: self.held_bytes)
         self._reservations: dict[Reservation, None] = {}
-        #: {client address: reserved bytes}
+        #: {client: reserved bytes}
         self._held_by: dict[str, int] = {}
         #: {declared size, rounded up to a power of two: number of reservations}
         self._declared: dict[int, int] = {}
-        #: {client address: its waiting requests, in order}
+        #: {client: its waiting requests, in order}
         self._queues: dict[str, dict[_Waiter, None]] = {}
         self._growing_count = 0
         self._checked_s = 0.0
@@ -94,7 +94,7 @@ class ByteBudget:
         return reservation
 
     def should_yield(self, reservation: Reservation) -> bool:
-        """Return whether another client address waits that has fewer bytes reserved than this one, or any request is
+        """Return whether another client waits that has fewer bytes reserved than this one, or any request is
         overdue: it would otherwise wait for the end of a whole download."""
         own_bytes = self._held_by.get(reservation.address, 0) - reservation.held_bytes
         return any(

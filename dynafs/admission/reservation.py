@@ -8,7 +8,7 @@ from dynafs.admission.sharing import Demand
 
 #: A client this far behind the minimum rate may be disconnected while other requests wait.
 LAG_S_MAX = 5.0
-#: The same limit for a client whose address has more bytes reserved than a waiting one.
+#: The same limit for a client that has more bytes reserved than a waiting one.
 LAG_ABOVE_SHARE_S_MAX = 1.0
 #: Such a client may also be disconnected when the node has waited this long for it with the current bytes reserved.
 HOLD_S_MAX = 5.0
@@ -171,7 +171,7 @@ class Reservation:
         return client not in waiting and (client is None or not client.is_waited_for)
 
     def may_be_cut(self, is_above_share: bool) -> bool:  # noqa: FBT001
-        """Return whether its client is slow enough to be disconnected. is_above_share: its address has more bytes
+        """Return whether its client is slow enough to be disconnected. is_above_share: the client has more bytes
         reserved than a waiting one."""
         client = self.client
         if client is None or not self._may_cut or self._is_cut or not self.held_bytes:
