@@ -24,7 +24,7 @@ def check_all_up(cluster: Cluster, doing: str) -> None:
 
 def check_none_hidden(cluster: Cluster, doing: str, quorum: QuorumPolicy, default: QuorumPolicy) -> None:
     """Raise NotSafe if a member that is away may have the only record of a file in a bucket with this quorum."""
-    if (away := cluster.view.away) and quorum.may_hide(default, cluster.view.n):
+    if (away := cluster.view.away) and quorum.may_hide_writes(default, cluster.view.n):
         why = "has consistency 'available'" if quorum.is_available else "acknowledges writes at too few replicas"
         names = ", ".join(sorted(away))
         raise NotSafe(doing, [f"the bucket {why}, so {names} may have the only record of an object; {BRING_BACK}"])

@@ -167,7 +167,7 @@ class BucketQuorums:
 
 def _is_thinning(now: StoredPolicy, wanted: StoredPolicy) -> bool:
     """Return whether a change lowers a strong bucket's W to less than a majority."""
-    return not now.is_available and wanted.w < QuorumPolicy(now.n, now.r, now.w).holders
+    return not now.is_available and wanted.w < QuorumPolicy(now.n, now.r, now.w).copies_min
 
 
 def _doing(bucket: str) -> str:

@@ -31,7 +31,7 @@ from dynafs.errors import (
     ReadQuorumLost,
 )
 from dynafs.files import BucketPolicy, FileName, Record, StoredPolicy, Version, VersionKind, acls
-from dynafs.files.bucket_fields import CREATED, GUARD, GUESSED, KNOWN_SINCE, MADE_DURING, created_ms
+from dynafs.files.bucket_fields import CREATED, GUESSED, KNOWN_SINCE, MADE_DURING, MAY_DENY, created_ms
 from dynafs.files.name import ROWS_PREFIX, SYSTEM_BUCKETS
 from dynafs.files.notifications import CHANGING, Rules, rules_of
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
@@ -214,7 +214,7 @@ class Buckets:
         return bucket not in self._known or self._known[bucket].may_have_acls
 
     def is_unguarded(self, bucket: str) -> bool:
-        """Return whether a bucket is known, without a read, to have no `GUARD`."""
+        """Return whether a bucket is known, without a read, to have no `MAY_DENY`."""
         known = self._known.get(bucket)
         return known is not None and known.is_unguarded
 
@@ -264,7 +264,7 @@ class Buckets:
             versioning = None if doubt or state.versioning.switch_id else state.versioning
             # A single copy may come from a restored disk, so it is not trusted for good.
             is_sure = lost is None or not ring.has_policies or self.is_unguarded(bucket)
-            is_unguarded = is_sure and GUARD not in version.metadata
+            is_unguarded = is_sure and MAY_DENY not in version.metadata
             is_settled = CHANGING not in version.metadata and not (lost and ring.has_wire_6 and not policy.is_available)
             rules = rules_of(version.metadata) if is_settled else None
             may_have_acls = acls.SETTING in version.metadata
@@ -393,7 +393,7 @@ class Buckets:
         """
         cluster = self._cluster
         view = cluster.view
-        if not view.away or quorum.is_available or not quorum.may_hide(self.own_quorum, view.n):
+        if not view.away or quorum.is_available or not quorum.may_hide_writes(self.own_quorum, view.n):
             return ""
         told = await cluster.ask_all(filter(cluster.is_up, view.required), LearnRing(), encode_ring_state(view.state))
         is_fenced = all(len(one.difference(told.replies)) < quorum.at(len(one)).sources for one in view.owner_sets)

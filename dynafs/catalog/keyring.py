@@ -82,7 +82,7 @@ class Keyring:
         view = self._register.view
         if view is self._known_off_in and self._register.is_trusted:
             return False
-        is_off = not self.stored.wrapped and self._cluster.knows_announcements
+        is_off = not self.stored.wrapped and self._cluster.knows_confirmed_ring_states
         self._known_off_in = view if is_off else None
         return not is_off
 

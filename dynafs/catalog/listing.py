@@ -323,7 +323,7 @@ def _nodes_to_ask(of: _Round, one: _Candidate, nodes: list[str]) -> list[str]:
         return unknown if unknown and not _is_settled(of, one, merged.newest) else []
     if len(owners) >= of.quorum.r and all(node in one.known for node in owners):
         return []
-    holders = of.view.possible_holders(one.place)
+    holders = of.view.owners_and_fallbacks(one.place)
     return [node for node in nodes if node in holders and node not in one.known]
 
 

@@ -2,7 +2,7 @@
 
 Problem: a node that cannot read the record must not overlook a Deny, yet must keep serving buckets that have none.
 
-Rule: before a bucket gets its first Deny, all owners of its record store the mark `GUARD`, and all members drop the
+Rule: before a bucket gets its first Deny, all owners of its record store the mark `MAY_DENY`, and all members drop the
 bucket from their caches. So a node that knows a bucket without the mark follows grants and reads nothing. With the
 mark, or where only an Allow could help, it needs a recent quorum read. The mark is removed with the last Deny.
 
@@ -29,7 +29,7 @@ from dynafs.catalog.public_access import PublicAccess
 from dynafs.errors import BucketInUse, NotFound, Overloaded, PolicyInvalid, PublicAccessBlocked, ReadQuorumLost
 from dynafs.files import acls
 from dynafs.files.acl_controls import LEGACY_POLICY, switches_of
-from dynafs.files.bucket_fields import GUARD
+from dynafs.files.bucket_fields import MAY_DENY
 from dynafs.files.write_condition import WriteCondition
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Clock
@@ -109,7 +109,7 @@ class BucketPolicies:
             return _Entry(KnownRules(), drops)
         if state.lost is None:
             rules = rules_of(bucket, state.version.metadata)
-        elif GUARD in state.version.metadata:
+        elif MAY_DENY in state.version.metadata:
             raise state.lost
         else:
             rules = BucketRules(file_acls="private-only") if acls.SETTING in state.version.metadata else NO_RULES
@@ -181,9 +181,11 @@ class BucketPolicies:
         """Make all members expect a Deny, and return the mark that stands for this."""
         self.support.check_first_deny(f"bucket {bucket}")
         mark = f'"{self._clock.random_bytes(GUARD_SIZE_BYTES).hex()}"'
-        settings = await self._settings.update(bucket, lambda old: {GUARD: old.get(GUARD, mark)}, at_all_owners=True)
+        settings = await self._settings.update(
+            bucket, lambda old: {MAY_DENY: old.get(MAY_DENY, mark)}, at_all_owners=True
+        )
         await drain_all_members(self._cluster, f"changing the policy of bucket {bucket}", bucket)
-        return settings[GUARD]
+        return settings[MAY_DENY]
 
 
 class _Change(NamedTuple):
@@ -207,7 +209,7 @@ class _Change(NamedTuple):
         policy = self.policy
         changes = {POLICY: msgspec.json.encode(policy.text).decode() if policy else ""}
         if not (policy and policy.has_deny):
-            return changes | {GUARD: ""}
-        if settings.get(GUARD) != guard and not (GUARD in settings and rules_of(self.bucket, settings).has_deny):
+            return changes | {MAY_DENY: ""}
+        if settings.get(MAY_DENY) != guard and not (MAY_DENY in settings and rules_of(self.bucket, settings).has_deny):
             raise _Unguarded
         return changes

@@ -23,7 +23,7 @@ class UpgradeGate:
 
     def may_be_enabled(self, feature: GatedFeature) -> bool:
         """Return whether the flag is set, or this node could have missed it."""
-        return feature.flag.is_set(self._cluster.view.state) or not self._cluster.knows_announcements
+        return feature.flag.is_set(self._cluster.view.state) or not self._cluster.knows_confirmed_ring_states
 
     def check(self, feature: GatedFeature) -> None:
         """Raise NotSafe if the flag is not set, and a member is down or too old. Changes nothing."""

@@ -158,7 +158,7 @@ class TimeLimits:
     def unreleased_grace_s(self) -> float:
         """The grace of a reference that no release has reached, and on which an upload of any node may still count.
 
-        It outlasts the longest lease, and a commit that is sent in the last moment of that. A gateway that freezes
+        It outlasts the longest lease, and a commit that is sent in the last moment of that. An entry node that freezes
         just then can delay its commit until the connection is closed.
         """
         frozen_s = max(self._longest_silence_s - _forwarding_s(self.longest_request_s), 0.0)

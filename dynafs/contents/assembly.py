@@ -15,7 +15,7 @@ from dynafs.contents.claims import ChunkClaim, Claims
 from dynafs.contents.files import FileReader
 from dynafs.contents.lease import Lease, LeaseTerms
 from dynafs.contents.outcomes import Outcomes
-from dynafs.contents.publish import Guard, Held, Publisher, WriteTarget
+from dynafs.contents.publish import CommitWrapper, Held, Publisher, WriteTarget
 from dynafs.contents.references import RELEASED_IDS_MAX, ReferenceNotifier, all_chunk_ids
 from dynafs.coordinator.backdated_delete import BackdatedDeleter
 from dynafs.coordinator.chunks import ReplicatedChunks
@@ -94,9 +94,9 @@ class Assembly:
         target = self._target
         await self._services.chunks.store(chunk_id, self._upload_id, target.name.key, body, target.policy)
 
-    async def commit(self, draft: Version, guard: Guard | None = None) -> Receipt:
+    async def commit(self, draft: Version, commit_wrapper: CommitWrapper | None = None) -> Receipt:
         """Make the draft the newest version of the target. Raises what `Publisher.publish` raises."""
-        target = self._target._replace(guard=guard)
+        target = self._target._replace(commit_wrapper=commit_wrapper)
         draft = msgspec.structs.replace(
             draft, stamp=UNSTAMPED, upload_id=self._upload_id, keeps_both=target.keeps_both, history=None
         )

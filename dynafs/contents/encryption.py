@@ -11,7 +11,7 @@ from dynafs.admission.chunk_buffer import ChunkBuffer, Piece
 from dynafs.contents.chunker import EncryptionPlan, UploadPlan, size_mismatch
 from dynafs.contents.digests import BodyDigests
 from dynafs.files import Version
-from dynafs.files.envelope import NONCE_SIZE_BYTES, OVERHEAD_BYTES, PLAIN_SIZE_BYTES, stored_size_bytes
+from dynafs.files.envelope import NONCE_SIZE_BYTES, OVERHEAD_BYTES, PLAINTEXT_SIZE_BYTES, stored_size_bytes
 from dynafs.files.version import ETAG_DIGEST, etag_of
 from dynafs.ports import Clock
 from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN, compute
@@ -80,9 +80,9 @@ class BodyEncryptor:
         await self._digests.add(*pieces)
         size_bytes = len(self._rest) + sum(map(len, pieces))
         if not is_last:
-            size_bytes -= size_bytes % PLAIN_SIZE_BYTES
+            size_bytes -= size_bytes % PLAINTEXT_SIZE_BYTES
         # The clock is for the event loop alone.
-        nonces = [self._clock.random_bytes(NONCE_SIZE_BYTES) for _ in range(0, size_bytes, PLAIN_SIZE_BYTES)]
+        nonces = [self._clock.random_bytes(NONCE_SIZE_BYTES) for _ in range(0, size_bytes, PLAINTEXT_SIZE_BYTES)]
         stored = uncleared_buffer(size_bytes + OVERHEAD_BYTES * len(nonces))
         await compute(size_bytes, partial(self._encrypt, pieces, nonces, memoryview(stored), is_last=is_last))
         # Nothing changes the buffer any more, so it can stand in for a copy.
@@ -104,7 +104,7 @@ class BodyEncryptor:
         if self._plain_etag is not None:
             self._plain_etag.add(piece)
         view = memoryview(piece)
-        while len(view) >= (lacking_bytes := PLAIN_SIZE_BYTES - len(self._rest)):
+        while len(view) >= (lacking_bytes := PLAINTEXT_SIZE_BYTES - len(self._rest)):
             yield self._rest + view[:lacking_bytes] if self._rest else view[:lacking_bytes]
             view, self._rest = view[lacking_bytes:], bytearray()
         self._rest += view

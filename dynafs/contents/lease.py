@@ -8,10 +8,11 @@ Rule: references are renewed after half the grace, and the commit must end withi
 overdue does not begin, is cancelled, or is not acknowledged. The wall clock counts, too: the monotonic one stops while
 a machine is suspended. An owner whose own grace is too short for that waits longer (`config.time_limits`).
 
-Alternatives: owners could refuse a commit after a time in its message, but a gateway whose clock is behind could then
-store no file. A request that a frozen gateway sends when it wakes meets a connection that its peer has long closed.
+Alternatives: owners could refuse a commit after a time in its message, but an entry node whose clock is behind could
+then store no file. A request that a frozen entry node sends when it wakes meets a connection that its peer has long
+closed.
 
-Tested in the simulator, with a gateway that stands still until its chunks are collected.
+Tested in the simulator, with an entry node that stands still until its chunks are collected.
 """
 
 import asyncio

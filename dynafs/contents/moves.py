@@ -185,11 +185,11 @@ async def _delete_copied(
             raise FileChanged(str(source.name))
         await _delete_only(services, source, version, moved.context)
     except NotFound:
-        await services.publisher.announce_again(source)  # an earlier attempt or another client has deleted it
+        await services.publisher.resend_event(source)  # an earlier attempt or another client has deleted it
     except PreconditionFailed as error:
         if error.evidence["etag"] is not None:  # without one, another client has deleted it
             raise FileChanged(str(source.name)) from None
-        await services.publisher.announce_again(source)
+        await services.publisher.resend_event(source)
 
 
 def _delete_only(

@@ -41,7 +41,7 @@ from dynafs.quorum import QuorumPolicy
 #: Awaited before a commit, which may come long after its request was authorized. It raises to refuse the write.
 Recheck = Callable[[], Awaitable[None]]
 #: Runs the commit of a draft, or raises to refuse it.
-Guard = Callable[[Version, Commit], Awaitable[Receipt]]
+CommitWrapper = Callable[[Version, Commit], Awaitable[Receipt]]
 
 
 class WriteTarget(NamedTuple):
@@ -69,7 +69,7 @@ class WriteTarget(NamedTuple):
     event: str = ""
     actor: FindActor = Actor
     is_joined: bool = False
-    guard: Guard | None = None
+    commit_wrapper: CommitWrapper | None = None
 
 
 class Held(NamedTuple):
@@ -150,7 +150,7 @@ class Publisher:
             return commit()
         return self._outcomes.write_once(target.request._replace(cause=cause), target.name, draft, commit)
 
-    async def announce_again(self, target: WriteTarget, upload_id: bytes = b"") -> None:
+    async def resend_event(self, target: WriteTarget, upload_id: bytes = b"") -> None:
         """See `Announcement.repeat`."""
         if self.events.is_wanted(target.name.bucket):
             announcement = await self.events.prepare(target.name, Cause(target.event, target.actor()), target.policy)
@@ -165,8 +165,8 @@ class Publisher:
     ) -> Receipt:
         await self._check_quota(target, draft.size_bytes)
         offer = partial(self._offer, target, draft, context)
-        if target.guard is not None:
-            offer = partial(target.guard, draft, offer)
+        if target.commit_wrapper is not None:
+            offer = partial(target.commit_wrapper, draft, offer)
         return await (offer() if lease is None else lease.commit(offer, target.policy))
 
     def _offer(self, target: WriteTarget, draft: Version, context: Awaitable[Context] | None) -> Awaitable[Receipt]:

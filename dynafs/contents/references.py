@@ -220,7 +220,7 @@ class ReferenceNotifier:
     ) -> dict[bytes, WriteFold]:
         if policy.is_available:
             w = policy.at(view.ring.n).w
-            ring_version, folds = 0, {one: WriteFold(w, view.possible_holders(one)) for one in ids}
+            ring_version, folds = 0, {one: WriteFold(w, view.owners_and_fallbacks(one)) for one in ids}
         else:
             ring_version, folds = view.version, {one: WriteFold.of(policy, view.writers(one)) for one in ids}
         batches: dict[str, list[tuple[bytes, ...]]] = {}

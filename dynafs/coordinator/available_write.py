@@ -18,7 +18,7 @@ from dynafs.errors import (
     Overloaded,
     TooManySiblings,
 )
-from dynafs.files.history.plain_writes import plain_write_refused
+from dynafs.files.history.unversioned_writes import unversioned_write_refused
 from dynafs.files.name import FileName
 from dynafs.files.version import EMPTY, Record
 from dynafs.membership.cluster import Cluster
@@ -109,7 +109,7 @@ class AvailableWriter:
                 held = held.merge(others)
             if any(one.has_history for one in held.versions):
                 self._gate.forget(FileName.from_key(key).bucket)
-                raise plain_write_refused(key)
+                raise unversioned_write_refused(key)
             if held.time_max < stamp.time:
                 return stamp, held
             above = held.time_max

@@ -97,7 +97,7 @@ class BatchDeleter:
         except DynafsError:
             return {}
         with gate as versioning:
-            if versioning.is_versioned or not self._stamps.is_checked:
+            if versioning.is_versioned or not self._stamps.is_clock_accepted:
                 return {}
             for key, context in contexts.items():
                 if context is None:
@@ -125,7 +125,7 @@ class BatchDeleter:
         differing = await self._confirm(batch, ConfirmRecords(wall_ms, version), msgspec.msgpack.encode(digests))
         if differing is None:
             return {}
-        self._stamps.note_checked(offset_ms)
+        self._stamps.note_clock_accepted(offset_ms)
         return {
             key: contexts[key] for number, key in enumerate(batch.keys) if number not in differing and key in contexts
         }

@@ -78,7 +78,7 @@ class BlindWriter:
             self._may_skip_read
             and policy.at(view.n).is_least_majority
             and view.is_stable
-            and self._stamps.is_checked
+            and self._stamps.is_clock_accepted
             and all(map(cluster.is_up, owners := view.owners_of_key(key)))
             and cluster.membership.draining.isdisjoint(owners)
         )

@@ -54,7 +54,7 @@ class HedgedChunkRead:
         return [node for node, code in self.failures.items() if node in owners and code in self.LACKING]
 
     @property
-    def is_moving(self) -> bool:
+    def is_progressing(self) -> bool:
         """Whether it only waits for busy disks or the link, which a further request would load even more."""
         queue_s = min(QUEUE_FACTOR * self._cluster.disk_latency.recent_s(), self._cluster.limits.pause_s)
         if self._cluster.loop.time() - self._asked_s < queue_s:
@@ -67,7 +67,7 @@ class HedgedChunkRead:
         """Return the first good copy. Raises ChunkUnavailable."""
         self._cluster.hedges.count_read()
         if len(self._untried) == 1:
-            return await self._read_only_copy()
+            return await self._read_sole_copy()
         may_send = True
         try:
             while self._untried or self._running:
@@ -79,7 +79,7 @@ class HedgedChunkRead:
                 body = await self._wait_one()
                 if body is not None:
                     return body
-                may_send = len(self._running) < running or (not self.is_moving and self._may_hedge(due_s))
+                may_send = len(self._running) < running or (not self.is_progressing and self._may_hedge(due_s))
         finally:
             for task in self._running:
                 # A task may have finished together with the winner; its result is not needed.
@@ -88,7 +88,7 @@ class HedgedChunkRead:
                 task.cancel()
         raise ChunkUnavailable(self._chunk_id.hex(), self.failures)
 
-    async def _read_only_copy(self) -> ChunkBytes:
+    async def _read_sole_copy(self) -> ChunkBytes:
         """Read from the one node that may have the piece. Without a hedge, that needs no task and no timer."""
         node = self._ask_next()
         try:

@@ -96,7 +96,7 @@ class CommitService:
         policy.check()
         place = file_hash(request.key)
         if self._cluster.me not in (
-            self._cluster.possible_holders(place) if policy.is_available else self._cluster.owners(place)
+            self._cluster.owners_and_fallbacks(place) if policy.is_available else self._cluster.owners(place)
         ):
             current = self._cluster.view.version
             raise (RingOutdated if request.ring_version < current else RingBehind)(

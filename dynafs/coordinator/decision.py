@@ -39,7 +39,7 @@ from dynafs.errors import (
     RingOutdated,
     WriteQuorumLost,
 )
-from dynafs.files.history.plain_writes import plain_write_refused
+from dynafs.files.history.unversioned_writes import unversioned_write_refused
 from dynafs.files.version import EMPTY, NO_VERSIONS, Record, Version
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Answer, Clock
@@ -107,24 +107,24 @@ class Decider:
 
     async def _decide_by(self, goal: Goal, deadline_s: float, view: RingView) -> CommitDecision:
         took_s = 0.0
-        if goal.is_fresh:
+        if goal.needs_new_stamp:
             self._exceed_future_promise(goal)
         for attempt in range(ATTEMPTS_MAX):
             await pause_before(attempt, took_s, self._clock)
             if goal.gives_way and attempt < GIVING_WAY_ATTEMPTS:
                 await self._give_way(goal.key, deadline_s)
             started_s = self._cluster.loop.time()
-            if not self._stamps.is_checked:
+            if not self._stamps.is_clock_accepted:
                 await self._check_clock(goal, view)
             offset_ms = self._stamps.offset_ms
             stamp = await self._stamps.next(above=goal.above)
             goal.above = stamp.time
-            if not self._stamps.is_checked:
+            if not self._stamps.is_clock_accepted:
                 continue  # the clock has jumped ahead since
-            standing = await self._prepare(goal, stamp, view)
-            if standing is not None and goal.policy.at(view.n).readers > 1:
-                self._stamps.note_checked(offset_ms)
-            if standing is not None and (decision := await self._settle(goal, stamp, standing, view)) is not None:
+            promised = await self._prepare(goal, stamp, view)
+            if promised is not None and goal.policy.at(view.n).readers > 1:
+                self._stamps.note_clock_accepted(offset_ms)
+            if promised is not None and (decision := await self._settle(goal, stamp, promised, view)) is not None:
                 return decision
             took_s, goal.is_contended = self._cluster.loop.time() - started_s, True
             if started_s + took_s > deadline_s or (goal.gives_up and not goal.offered):
@@ -165,7 +165,7 @@ class Decider:
             await QuorumReader(self._cluster, what, view, SLOW_S, None).run()
         except ReadQuorumLost as error:
             raise _lost(goal, view, list(error.answered), error.failures) from error
-        self._stamps.note_checked(offset_ms)
+        self._stamps.note_clock_accepted(offset_ms)
 
     async def _prepare(self, goal: Goal, stamp: Stamp, view: RingView) -> PromisedState | None:
         """Return what R owners hold that have promised the stamp, None if a later promise is in the way. During a ring
@@ -183,35 +183,35 @@ class Decider:
             _check_is_contended(goal, view, fold)
             goal.above = max(goal.above, *(promised_time(error) for error in promises.errors.values()))
             return None
-        return _standing(promises.replies, goal, view)
+        return _promised_state(promises.replies, goal, view)
 
-    async def _settle(self, goal: Goal, stamp: Stamp, standing: PromisedState, view: RingView) -> CommitDecision | None:
+    async def _settle(self, goal: Goal, stamp: Stamp, promised: PromisedState, view: RingView) -> CommitDecision | None:
         """Judge what stands, and store the result. Returns None if other writes were in the way."""
-        stamp = named_stamp(goal.key, stamp, [*(one.actor for one in goal.offered), *standing.context])
-        newest, taken = standing.version, goal.taken(standing.lineage)
-        wanted = None if taken is not None else await goal.wanted(standing, stamp)
+        stamp = named_stamp(goal.key, stamp, [*(one.actor for one in goal.offered), *promised.context])
+        newest, taken = promised.version, goal.effective_offer(promised.lineage)
+        wanted = None if taken is not None else await goal.wanted(promised, stamp)
         if wanted is not None:
             if not self._cluster.may_commit:
                 raise _lost(goal, view, [], {self._cluster.me: RingChanged.code})
             if wanted.history is None and newest is not None and newest.has_history:
-                raise plain_write_refused(goal.key)
-            version = standing.followed_by(self._stamps.dated(goal.key, wanted, stamp), stamp)
+                raise unversioned_write_refused(goal.key)
+            version = promised.followed_by(self._stamps.dated(goal.key, wanted, stamp), stamp)
             goal.offer(version)
-            record = standing.record(version)
+            record = promised.record(version)
             # No client writes a plain tombstone where there is no record; see `promised_records`.
             if not version.is_file and (version.history is not None or newest is None):
                 record = _noting_no_versions(goal.key, record, view)
             acked = await self._accept(goal, record, view)
-            return None if acked is None else CommitDecision(standing.record(version), is_written=True, stored_on=acked)
+            return None if acked is None else CommitDecision(promised.record(version), is_written=True, stored_on=acked)
         is_written = taken is not None
         if newest is None:
-            return CommitDecision(EMPTY, is_written, standing.holders)
+            return CommitDecision(EMPTY, is_written, promised.up_to_date)
         is_last = is_written or not goal.offered or newest.stamp > max(goal.offered)
-        if standing.is_held and is_last and not goal.is_fresh:
-            return CommitDecision(standing.record(taken or newest), is_written, standing.holders)
-        newest = standing.followed_by(self._stamps.dated(goal.key, newest, stamp), stamp)
-        stored_on = await self._accept(goal, _noting_no_versions(goal.key, standing.record(newest), view), view)
-        return None if stored_on is None else CommitDecision(standing.record(taken or newest), is_written, stored_on)
+        if promised.is_at_write_quorum and is_last and not goal.needs_new_stamp:
+            return CommitDecision(promised.record(taken or newest), is_written, promised.up_to_date)
+        newest = promised.followed_by(self._stamps.dated(goal.key, newest, stamp), stamp)
+        stored_on = await self._accept(goal, _noting_no_versions(goal.key, promised.record(newest), view), view)
+        return None if stored_on is None else CommitDecision(promised.record(taken or newest), is_written, stored_on)
 
     async def _accept(self, goal: Goal, record: Record, view: RingView) -> list[str] | None:
         """Store a decided record; return the nodes that have it, None if other writes were in the way."""
@@ -247,8 +247,10 @@ async def _prepare_shared(shared: SharedRounds, goal: Goal, stamp: Stamp, view: 
         _go_alone(goal, view, None if found is None else found.fold)
         return None
     # R owners have this record, and rounds are shared only if R is at least W.
-    record, is_held = found.record, True
-    return PromisedState(record.newest, record.context, is_held, found.fold.acked, found.clocks_ms, found.reached_ms)
+    record, is_at_write_quorum = found.record, True
+    return PromisedState(
+        record.newest, record.context, is_at_write_quorum, found.fold.acked, found.clocks_ms, found.reached_ms
+    )
 
 
 async def _accept_shared(shared: SharedRounds, goal: Goal, record: Record, view: RingView) -> list[str] | None:
@@ -277,26 +279,26 @@ def _noting_no_versions(key: bytes, record: Record, view: RingView) -> Record:
     return Record(join(record.context, {NO_VERSIONS: version.stamp.time}), record.versions)
 
 
-def _standing(replies: Mapping[str, Answer[RecordReply]], goal: Goal, view: RingView) -> PromisedState:
+def _promised_state(replies: Mapping[str, Answer[RecordReply]], goal: Goal, view: RingView) -> PromisedState:
     records = {node: decode_record(reply.body) for node, reply in replies.items()}
     clocks_ms = {node: reply.message.wall_ms for node, reply in replies.items() if reply.message.wall_ms}
     versions = {
         node: record.newest
         for node, record in records.items()
-        if not any(one.withstands(record) for one in records.values())
+        if not any(one.rejects_unversioned(record) for one in records.values())
     }
     newest = max((one for one in versions.values() if one is not None), key=lambda one: one.stamp, default=None)
     context: Context = {}
     if (kept := kept_bucket(goal.key, records.values())) is not None:
         newest, context = kept, {kept.stamp.actor: kept.stamp.time}
-    holders = [node for node, one in versions.items() if newest is None or (one and one.stamp == newest.stamp)]
+    up_to_date = [node for node, one in versions.items() if newest is None or (one and one.stamp == newest.stamp)]
     held = WriteFold.of(goal.policy, view.writers(file_hash(goal.key)))
-    for node in holders:
+    for node in up_to_date:
         held.add_ack(node)
     for record in records.values():
         context = join(context, record.context)
     reached_ms = max([reply.message.reached_ms for reply in replies.values()], default=0)
-    return PromisedState(newest, context, held.verdict is Verdict.MET, holders, clocks_ms, reached_ms)
+    return PromisedState(newest, context, held.verdict is Verdict.MET, up_to_date, clocks_ms, reached_ms)
 
 
 def _check_is_contended(goal: Goal, view: RingView, fold: WriteFold) -> None:

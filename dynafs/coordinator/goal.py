@@ -33,7 +33,8 @@ class CommitDecision(NamedTuple):
 class Goal:
     """What to decide, and the stamps under which it was offered so far.
 
-    is_blind: the judge writes the same version whatever stands. is_fresh: a version that stays must get a new stamp.
+    is_blind: the judge writes the same version whatever stands. needs_new_stamp: a version that stays must get a new
+    stamp.
     is_forced: as in StoreRecord.
     """
 
@@ -49,14 +50,14 @@ class Goal:
         judge: Judge,
         *,
         is_blind: bool = False,
-        is_fresh: bool = False,
+        needs_new_stamp: bool = False,
         is_forced: bool = False,
     ) -> None:
         self.key = key
         self.policy = policy
         self.judge = judge
         self.is_blind = is_blind
-        self.is_fresh = is_fresh
+        self.needs_new_stamp = needs_new_stamp
         self.is_forced = is_forced
         #: {stamp: the version offered under it}
         self.offered: dict[Stamp, Version] = {}
@@ -67,10 +68,10 @@ class Goal:
         #: whether another write was in the way of an attempt
         self.is_contended = False
 
-    async def wanted(self, standing: "PromisedState", stamp: Stamp) -> Version | None:  # noqa: ARG002  for subclasses
+    async def wanted(self, promised: "PromisedState", stamp: Stamp) -> Version | None:  # noqa: ARG002  for subclasses
         """Return the version to write under a promised stamp, None to leave the one that stands. May take one request
         timeout at most."""
-        return self.judge(standing.version)
+        return self.judge(promised.version)
 
     def offer(self, version: Version, *, is_unread: bool = False) -> None:
         """Note that the owners get this version now. is_unread: its stamp was made without reading R owners."""
@@ -83,11 +84,11 @@ class Goal:
         """Make all further stamps greater than a hybrid time."""
         self.above = max(self.above, time)
 
-    def require_fresh(self) -> None:
+    def require_new_stamp(self) -> None:
         """Give a version that stays a new stamp."""
-        self.is_fresh = True
+        self.needs_new_stamp = True
 
-    def taken(self, lineage: Lineage) -> Version | None:
+    def effective_offer(self, lineage: Lineage) -> Version | None:
         """Return the offered version that took effect below a version with this lineage, None if there is none. Raises
         OutcomeUnknown."""
         if not self.offered:
@@ -105,13 +106,13 @@ class Goal:
 
 
 class PromisedState(NamedTuple):
-    """What the owners that promised hold. version: the newest, None if the file never existed. is_held: W owners have
-    it. context: of all their records. clocks_ms: {owner: its wall clock}. reached_ms: see `AgreedTime`."""
+    """What the owners that promised hold. version: the newest, None if the file never existed. is_at_write_quorum: W
+    owners have it. context: of all their records. clocks_ms: {owner: its wall clock}. reached_ms: see `AgreedTime`."""
 
     version: Version | None
     context: Context
-    is_held: bool
-    holders: list[str]
+    is_at_write_quorum: bool
+    up_to_date: list[str]
     clocks_ms: Mapping[str, int]
     reached_ms: int
 

@@ -73,7 +73,7 @@ class NonOwnerWriter:
         view = cluster.view
         if view.n == 1 or not view.is_stable:
             return False
-        return cluster.knows_announcements and cluster.all_support(ReadSummary, unknown="new")
+        return cluster.knows_confirmed_ring_states and cluster.all_support(ReadSummary, unknown="new")
 
     async def write(self, commit: CommitRequest, context: Awaitable[Context] | Context | None) -> Receipt | None:
         """Store a blind or conditional write in an unversioned bucket. Raises what `Committer.commit_if` does.
@@ -82,7 +82,7 @@ class NonOwnerWriter:
         """
         if not self.may_coordinate or self._needs_replica(commit.draft):
             return None
-        if isinstance(context, dict) and self._stamps.is_checked:
+        if isinstance(context, dict) and self._stamps.is_clock_accepted:
             summary = Summary(context)
         else:
             summary = await self._read(commit.key, commit.policy)
@@ -98,7 +98,7 @@ class NonOwnerWriter:
             return await self._write_strong(commit, summary)
 
     async def _write_strong(self, commit: CommitRequest, summary: Summary) -> Receipt | None:
-        if not self._stamps.is_checked:
+        if not self._stamps.is_clock_accepted:
             return None  # the clock has jumped since the owners checked it
         if commit.condition is None:
             started_s = self._cluster.loop.time()
@@ -127,12 +127,12 @@ class NonOwnerWriter:
         offset_ms = self._stamps.offset_ms
         summary = await read_summary(self._cluster, key, policy, self._stamps.wall_ms())
         if not policy.is_available:
-            self._stamps.note_checked(offset_ms)
+            self._stamps.note_clock_accepted(offset_ms)
         return summary
 
     async def _can_stamp(self, policy: QuorumPolicy) -> bool:
         """Return whether this node's clock and disk let it make a stamp without a long wait."""
-        if not (policy.is_available or self._stamps.is_checked):
+        if not (policy.is_available or self._stamps.is_clock_accepted):
             return False
         return await self._stamps.is_ready_within(self._cluster.limits.straggling_s)
 

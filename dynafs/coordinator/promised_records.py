@@ -53,11 +53,11 @@ class PromisedRecords:
             policy = await self._quorum_of(FileName.from_key(key))
             if not policy.is_available:
                 least = upkeep_quorum(self._cluster, key, policy)
-                decision = await self._decider.decide(Goal(key, least, keep, is_fresh=True))
+                decision = await self._decider.decide(Goal(key, least, keep, needs_new_stamp=True))
                 if decision.record.newest is None:
                     # Nothing was stored above the promise: the version is at another owner, or only at a fallback.
                     everywhere = policy.asking(r=ALL_OWNERS)
-                    await self._decider.decide(Goal(key, everywhere, _keep_or_bury, is_fresh=True))
+                    await self._decider.decide(Goal(key, everywhere, _keep_or_bury, needs_new_stamp=True))
                 log.info("record.freed", key=file_key(key).decode(errors="replace"))
         except DynafsError as error:
             log.debug("record.still_promised", key=file_key(key).decode(errors="replace"), code=error.code)

@@ -132,7 +132,7 @@ class ReplicatedRecords:
         if policy.is_available:
             return await self._finish_available(key, plan, fold, policy)
         held = WriteFold.of(policy, view.writers(file_hash(key)))
-        for node in plan.holders:
+        for node in plan.up_to_date:
             held.add_ack(node)
         if plan.record.newest is not None and held.verdict is not Verdict.MET:
             try:
@@ -164,7 +164,7 @@ class ReplicatedRecords:
         stale = tuple(node for node in plan.stale if node in owners)
         # A member that went out during the read may have sent the record.
         if stale and self._cluster.view.away.isdisjoint(fold.answered):
-            self._repair_later(key, RepairPlan(plan.record, plan.holders, stale))
+            self._repair_later(key, RepairPlan(plan.record, plan.up_to_date, stale))
         return plan.record
 
     async def read_context(self, key: bytes, policy: QuorumPolicy, wall_ms: int) -> dict[str, int]:
@@ -217,7 +217,7 @@ class ReplicatedRecords:
             raise ReadQuorumLost(fold.w, fold.acked, fold.failed)
         if not plan.stale:
             return  # with R below W, every read makes sure of owners that it has not asked
-        repaired = [node for node in fold.acked if node not in plan.holders]
+        repaired = [node for node in fold.acked if node not in plan.up_to_date]
         metrics.records_repaired.inc(len(repaired))
         log.info("record.repaired", key=file_key(key).decode(errors="replace"), nodes=repaired)
 

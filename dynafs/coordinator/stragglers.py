@@ -79,10 +79,12 @@ class Stragglers:
         hint = StoreHint(owner, request.key, request.chunk_id, request.upload_id)
         self._ask_next(iter(sorted(writer.fold.acked, key=self._cluster.me.__ne__)), hint)
 
-    def _ask_next(self, holders: Iterator[str], hint: StoreHint, failed: "asyncio.Future[Any] | None" = None) -> None:
+    def _ask_next(
+        self, candidates: Iterator[str], hint: StoreHint, failed: "asyncio.Future[Any] | None" = None
+    ) -> None:
         if failed is not None:
             note_failure(failed)
             if failed.cancelled() or failed.exception() is None:
                 return
-        if (node := next(holders, None)) is not None:
-            self._cluster.call(node, hint).add_done_callback(partial(self._ask_next, holders, hint))
+        if (node := next(candidates, None)) is not None:
+            self._cluster.call(node, hint).add_done_callback(partial(self._ask_next, candidates, hint))

@@ -12,7 +12,7 @@ KNOWN_SINCE = "known_since_unix_ms"
 #: The `ring.absence.absence_ids` at the bucket's creation, with spaces between them; only if its W is low.
 MADE_DURING = "made_during_absences"
 #: Present while the bucket's access policy may have a Deny; see `catalog.policies`.
-GUARD = "policy_guard"
+MAY_DENY = "policy_guard"
 
 
 def created_ms(version: Version) -> int:

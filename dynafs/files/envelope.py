@@ -16,7 +16,7 @@ KEY_SIZE_BYTES, SALT_SIZE_BYTES = 32, 16
 NONCE_SIZE_BYTES, TAG_SIZE_BYTES = 12, 16
 OVERHEAD_BYTES = NONCE_SIZE_BYTES + TAG_SIZE_BYTES
 BLOCK_SIZE_BYTES = 64 << 10
-PLAIN_SIZE_BYTES = BLOCK_SIZE_BYTES - OVERHEAD_BYTES
+PLAINTEXT_SIZE_BYTES = BLOCK_SIZE_BYTES - OVERHEAD_BYTES
 #: In place of the id of a store key.
 CUSTOMER_KEY_ID = 0
 
@@ -26,7 +26,7 @@ PartRun = tuple[int, int, int]
 
 def stored_size_bytes(size_bytes: int) -> int:
     """Return the size of the blocks of one part."""
-    return size_bytes + OVERHEAD_BYTES * -(-size_bytes // PLAIN_SIZE_BYTES)
+    return size_bytes + OVERHEAD_BYTES * -(-size_bytes // PLAINTEXT_SIZE_BYTES)
 
 
 class Block(NamedTuple):
@@ -78,9 +78,9 @@ class Envelope(msgspec.Struct, frozen=True, array_like=True):
             run_stop, stored_bytes = run_start + count * size_bytes, stored_size_bytes(size_bytes)
             while start < min(stop, run_stop):
                 index, offset = divmod(start - run_start, size_bytes)
-                number, skipped = divmod(offset, PLAIN_SIZE_BYTES)
+                number, skipped = divmod(offset, PLAINTEXT_SIZE_BYTES)
                 stored_start = stored_run_start + index * stored_bytes + number * BLOCK_SIZE_BYTES
-                block_bytes = min(PLAIN_SIZE_BYTES, size_bytes - number * PLAIN_SIZE_BYTES)
+                block_bytes = min(PLAINTEXT_SIZE_BYTES, size_bytes - number * PLAINTEXT_SIZE_BYTES)
                 yield Block(first + index, number, start - skipped, stored_start, block_bytes)
                 start += block_bytes - skipped
             if start >= stop:

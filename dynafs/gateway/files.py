@@ -89,7 +89,7 @@ class FileGateway:
         """Start a download; see `FileReader.open`. Also raises like `FileKeys.of`."""
         return self._files.open(name, version, ranges, client, self._keys.of(version.envelope, customer_key))
 
-    def unlock(self, version: Version, customer_key: bytes | None) -> Version:
+    def with_customer_key(self, version: Version, customer_key: bytes | None) -> Version:
         """Check the key of a request that describes a file; return the version with readable checksums. Raises like
         `customer_file_key`."""
         key = customer_file_key(version.envelope, customer_key)
@@ -125,7 +125,7 @@ class FileGateway:
         """Store a file. source: its contents; as bytes only up to the inline limit. Raises what `Planner.plan` and
         `Uploader.upload` raise."""
         planner, uploader = self._planner, self._uploader
-        async with (guard := planner.guard(write)) as policy:
+        async with (guard := planner.protect_bucket(write)) as policy:
             if type(source) is not bytes:  # a body can take longer than the return of this node
                 write = write._replace(recheck=partial(guard.recheck, write.recheck))
             key = await planner.key(write) if write.encryption or self._keys.keyring.may_be_on else None
@@ -149,7 +149,7 @@ class FileGateway:
             source_id = record.files[0].version_id or source_id
             return record
 
-        async with self._planner.guard(write) as policy:
+        async with self._planner.protect_bucket(write) as policy:
             target = await self._planner.target(write._replace(event=write.event and COPY), policy)
             store = partial(self._copier.store, source, write.encryption, self._planner.chunk_size_bytes(policy))
             receipt = await copy_file(
@@ -190,13 +190,13 @@ class FileGateway:
             return Written(await publisher.delete(target), policy.is_available)
         except (NotFound, PreconditionFailed) as error:
             if error.evidence.get("etag") is None:  # no file: success in S3, and for any client that is retrying
-                await publisher.announce_again(target)
+                await publisher.resend_event(target)
             raise
 
-    async def announce_again(self, write: Write, version: Version | None) -> None:
+    async def resend_event(self, write: Write, version: Version | None) -> None:
         """Send the event of a write that turns out to be done: of this version, or with None of a delete."""
         target = await self._planner.target(write, await self._buckets.find(write.name.bucket))
-        await self._assembly.publisher.announce_again(target, version.upload_id if version else b"")
+        await self._assembly.publisher.resend_event(target, version.upload_id if version else b"")
 
     async def change(
         self, name: FileName, change: Change, override: QuorumOverride = NO_OVERRIDE, actor: FindActor = Actor
@@ -210,14 +210,14 @@ class FileGateway:
         if not isinstance(change, Purge | SetTags | SetAcl):
             check_lockable(name.bucket, versioning)
         elif not versioning.is_versioned:
-            return await self._change_plain(name, change, override, actor)
+            return await self._change_unversioned(name, change, override, actor)
         commit = partial(self._assembly.committer.change, name.key, change, quorum)
         if isinstance(change, Purge) and (events := self._assembly.publisher.events).is_wanted(name.bucket):
             announcement = await events.prepare(name, Cause(DELETE, actor()), quorum)
             return (await announcement.of_removal(commit, change.version_id)).version
         return (await commit()).version
 
-    async def _change_plain(
+    async def _change_unversioned(
         self, name: FileName, change: Purge | SetTags | SetAcl, override: QuorumOverride, actor: FindActor
     ) -> Version:
         if isinstance(change, SetTags | SetAcl):
@@ -230,9 +230,9 @@ class FileGateway:
             version = await self.newest(name, change.version_id)
         except NotFound:
             if change.version_id == NULL_ID:
-                await self.announce_again(write, None)
+                await self.resend_event(write, None)
             raise
-        if change.guard is not None:
+        if change.required_state is not None:
             raise PreconditionFailed("version", version.etag)
         await self.delete(write)
         return version

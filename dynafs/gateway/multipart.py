@@ -27,7 +27,7 @@ class MultipartGateway:
         """Begin an upload; return its id and its state. body: of the whole file. See `UploadSession` for the other
         parameters. Raises QuotaExceeded, LockNotEnabled, RetentionInvalid."""
         # A bucket that is being deleted waits for this, and then deletes its listed uploads.
-        async with self._planner.guard(write) as policy:
+        async with self._planner.protect_bucket(write) as policy:
             await self._planner.check_lock(write)
             key = await self._planner.key(write)
             session = UploadSession(
@@ -51,7 +51,7 @@ class MultipartGateway:
         """Make the file out of its parts; return the upload with its result, and whether its bucket is available.
         Raises what `UploadSessions.complete` raises."""
         # An upload does not bring back a bucket that was deleted after it began.
-        async with self._planner.guard(write._replace(creates_bucket=False)) as policy:
+        async with self._planner.protect_bucket(write._replace(creates_bucket=False)) as policy:
             target = await self._planner.target(write._replace(event=COMPLETE), policy)
             if session.lock is not None:
                 # It was checked when the upload began; its date may have passed since.

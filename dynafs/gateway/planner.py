@@ -9,7 +9,7 @@ from dynafs.contents.publish import WriteTarget
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import RequestInvalid
 from dynafs.files import FileName, StoredPolicy
-from dynafs.files.envelope import BLOCK_SIZE_BYTES, PLAIN_SIZE_BYTES
+from dynafs.files.envelope import BLOCK_SIZE_BYTES, PLAINTEXT_SIZE_BYTES
 from dynafs.files.file_key import FileKey
 from dynafs.files.history.locks import NO_LOCK
 from dynafs.files.history.rule import check_lockable
@@ -34,7 +34,7 @@ class Planner:
         self._writes, self._buckets, self._clock = writes, writes.buckets, clock
         self._records, self._chunk_size_bytes, self.keys = records, chunk_size_bytes, keys
 
-    def guard(self, write: Write) -> BucketWrite:
+    def protect_bucket(self, write: Write) -> BucketWrite:
         """Return a context in which the bucket of a write cannot be deleted. Its value is the bucket's policy."""
         return self._writes.of(write.name.bucket, is_new=write.creates_bucket and write.lock == NO_LOCK)
 
@@ -78,7 +78,7 @@ class Planner:
         chunk_size_bytes = self.chunk_size_bytes(policy)
         limit = FILE_CHUNKS_MAX * chunk_size_bytes
         if key is not None:
-            limit = limit // BLOCK_SIZE_BYTES * PLAIN_SIZE_BYTES
+            limit = limit // BLOCK_SIZE_BYTES * PLAINTEXT_SIZE_BYTES
         if (body.size_bytes or 0) > limit:
             message = f"an object of {body.size_bytes} bytes is too large; the limit in this bucket is {limit}"
             raise RequestInvalid("Content-Length", message, size_bytes_max=limit)

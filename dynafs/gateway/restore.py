@@ -120,7 +120,7 @@ class Restorer(NamedTuple):
             # An earlier attempt, or another restore, may have done it.
             current, current_id = await self._current(name)
             if await self._is_restored(file, current):
-                await self.gateway.announce_again(write, current)
+                await self.gateway.resend_event(write, current)
                 return current_id
             raise
         return written.receipt.version.version_id

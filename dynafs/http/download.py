@@ -19,7 +19,7 @@ from dynafs.http.access.audit import subject_of
 from dynafs.http.connections.feeder import Feeder
 from dynafs.http.connections.outflow import Outflow
 from dynafs.http.connections.outlet import Data
-from dynafs.http.plain.ready import ReadyResponse
+from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.responses import not_modified_response, part_headers
 
 #: Beside this many downloads, another one begins paced: most of them are slow, and would drop their first slices.

@@ -31,9 +31,9 @@ from dynafs.http.access.proxies import Peer
 from dynafs.http.access.rate_limits import ADMIT_AGAIN, RateLimits
 from dynafs.http.bucket_errors import with_bucket
 from dynafs.http.failures import count_failed_request, note_failure
+from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.fields import Headers
 from dynafs.http.heartbeat import Heartbeat
-from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.recording.record import CLIENT_LEFT, RequestRecord, Subject
 from dynafs.http.request import ClientRequest
 from dynafs.http.request_log import RequestLog

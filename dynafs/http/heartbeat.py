@@ -12,7 +12,7 @@ from typing import NamedTuple
 from aiohttp import HttpVersion11, web
 
 from dynafs.admission.delay import on_delay
-from dynafs.http.plain.ready import ReadyResponse
+from dynafs.http.fast_path.ready import ReadyResponse
 
 #: Between spaces in a body.
 SPACE_INTERVAL_S = 2.0
@@ -94,8 +94,8 @@ class Heartbeat:
         return begun
 
 
-class PlainHeartbeat:
-    """The same for a plain write, which has a task of its own and is delayed only once it has its body."""
+class FastPathHeartbeat:
+    """The same for a fast-path write, which has a task of its own and is delayed only once it has its body."""
 
     __slots__ = ("_connection", "_is_stopped", "_timer", "has_sent_interim")
 

@@ -96,7 +96,7 @@ class ClientRequest(RequestInternals, web.BaseRequest):
         return completed(fields, self.request_id)
 
     @property
-    def is_plain(self) -> bool:
+    def fits_fast_path(self) -> bool:
         """Whether its response is of HTTP/1.1 and needs no Connection field: the connection stays open."""
         return self.version == HttpVersion11 and self.keep_alive
 

@@ -97,7 +97,7 @@ class Cluster:
         return self.me in view.nodes and self.me not in view.away
 
     @property
-    def knows_announcements(self) -> bool:
+    def knows_confirmed_ring_states(self) -> bool:
         """Whether this node has every ring state that all members have confirmed. One outside the ring is not told, and
         one with a new or restored disk may have lost it."""
         return self.is_in and self._register.is_reliable
@@ -216,9 +216,9 @@ class Cluster:
         away = self._register.view.away
         return next((node for node in self.owners(hash_bytes) if self.is_up(node) and node not in away), None)
 
-    def possible_holders(self, hash_bytes: bytes) -> tuple[str, ...]:
+    def owners_and_fallbacks(self, hash_bytes: bytes) -> tuple[str, ...]:
         """Return all nodes that may hold copies: the owners, then as many fallbacks."""
-        return self.view.possible_holders(hash_bytes)
+        return self.view.owners_and_fallbacks(hash_bytes)
 
     def fallbacks(self, hash_bytes: bytes) -> tuple[str, ...]:
         """Return the nodes that may stand in for owners."""

@@ -30,7 +30,7 @@ from msgspec.structs import replace
 from dynafs.causality import Stamp
 from dynafs.contents.lease import Lease, LeaseTerms
 from dynafs.contents.outcomes import WATCHED_MAX, Outcomes, RequestKey
-from dynafs.contents.publish import Guard, WriteTarget
+from dynafs.contents.publish import CommitWrapper, WriteTarget
 from dynafs.coordinator.forwarding import Receipt, may_be_written
 from dynafs.coordinator.promised_records import QuorumOf
 from dynafs.coordinator.records import ReplicatedRecords
@@ -86,8 +86,9 @@ class Arbiter:
         #: {revision with attempts: when this node first read it}, so that an abort that is retried does not wait anew
         self._seen_since_s: OrderedDict[bytes, float] = OrderedDict()
 
-    async def prepare(self, upload_id: str, target: WriteTarget) -> Guard:
-        """Return the guard for the commit of an upload's file. Raises NotFound if the upload has ended, QuorumError."""
+    async def prepare(self, upload_id: str, target: WriteTarget) -> CommitWrapper:
+        """Return the wrapper for the commit of an upload's file. Raises NotFound if the upload has ended,
+        QuorumError."""
         stored, before = await asyncio.gather(self._read_open(upload_id), self._newest_stamp(target))
         return partial(self._commit, stored, before, target.policy)
 
@@ -189,7 +190,7 @@ class Arbiter:
         versions: list[Version] = []
         try:
             # Fallbacks come first, since they drop what they have handed to an owner.
-            for node in reversed(view.possible_holders(file_hash(key))):
+            for node in reversed(view.owners_and_fallbacks(file_hash(key))):
                 versions += decode_record((await self._cluster.call(node, ReadRecord(key, whole=True))).body).versions
         except DynafsError:
             return False

@@ -252,7 +252,7 @@ class UploadSessions:
         if (found := await self._arbiter.committed(session)) is not None:
             version, policy = found
             target = WriteTarget(session.name, policy, event=COMPLETE)
-            await self._services.publisher.announce_again(target, version.upload_id)
+            await self._services.publisher.resend_event(target, version.upload_id)
             await self._finish(upload_id, session.completed(Receipt(version, [])), numbers)
             raise NotFound("upload", upload_id)
         # First the upload, so that none can be completed with some of its parts.

@@ -73,14 +73,14 @@ class QuorumPolicy:
         return max(self.r, self.w)
 
     @property
-    def holders(self) -> int:
+    def copies_min(self) -> int:
         """The fewest owners that may hold a version which was acknowledged or returned to a client."""
         return min(self.w, self.w_min or self.w, majority_of(self.n))
 
     @property
     def sources(self) -> int:
         """The fewest owners that are sure to have every such version among them."""
-        return self.n + 1 - self.holders
+        return self.n + 1 - self.copies_min
 
     @property
     def for_reads(self) -> "QuorumPolicy":
@@ -100,10 +100,10 @@ class QuorumPolicy:
         """Return the same for a ring with n copies."""
         return self.at(n).needed
 
-    def may_hide(self, default: "QuorumPolicy", n: int) -> bool:
+    def may_hide_writes(self, default: "QuorumPolicy", n: int) -> bool:
         """Return whether an acknowledged write can be on members alone that are out. Those leave every partition the
         owners that the cluster's default quorums need."""
-        return self.is_available or self.at(n).holders <= n - default.needed_at(n)
+        return self.is_available or self.at(n).copies_min <= n - default.needed_at(n)
 
     @property
     def is_least_majority(self) -> bool:

@@ -16,10 +16,10 @@ ABSENT = b""
 
 @dataclass(frozen=True, slots=True)
 class RepairPlan:
-    """Of the owners that replied: `holders` store `record`, `stale` ones need it."""
+    """Of the owners that replied: `up_to_date` store `record`, `stale` ones need it."""
 
     record: Record
-    holders: tuple[str, ...]
+    up_to_date: tuple[str, ...]
     stale: tuple[str, ...]
 
 
@@ -116,6 +116,6 @@ class ReadFold:
             merged = merge(merged, record)
         merged = merged.resolved()
         stamps = merged.stamps
-        holders = [node for node, digest in self._digests.items() if by_digest.get(digest, EMPTY).stamps == stamps]
-        stale = [node for node in self._digests if node not in holders]
-        return RepairPlan(merged, tuple(holders), tuple(stale))
+        up_to_date = [node for node, digest in self._digests.items() if by_digest.get(digest, EMPTY).stamps == stamps]
+        stale = [node for node in self._digests if node not in up_to_date]
+        return RepairPlan(merged, tuple(up_to_date), tuple(stale))

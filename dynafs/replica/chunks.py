@@ -88,9 +88,9 @@ class ChunkService:
         """
         self._fence.check(request.ring_version)
         if is_fragment(request.chunk_id):
-            self._fence.check_holders()
+            self._fence.check_fragments_allowed()
         if request.keeps_release:
-            self._fence.check_repair(self._store, request.chunk_id)
+            self._fence.check_room_for_repair(self._store, request.chunk_id)
         return self._fence.track(self._put(request, body))
 
     def _put(self, request: StoreChunk, body: bytes | bytearray) -> "asyncio.Future[None]":

@@ -18,7 +18,7 @@ from dynafs.membership import DiskHistory, RingRegister
 from dynafs.ports import Answer, Body, Membership, Peers, RequestHandler, Store, Storing
 from dynafs.ports.peers import R
 from dynafs.replica import absence_gate
-from dynafs.replica.request_kinds import COMMITS, QUORUM, READS, UNAFFECTED, is_confirming
+from dynafs.replica.request_kinds import COMMITS, QUORUM, READS, UNAFFECTED, vouches_for_durability
 from dynafs.replica.rows import keys_of
 from dynafs.wire.messages.batches import PrepareRecords
 from dynafs.wire.messages.bulk import checked_ids, checked_rows
@@ -143,7 +143,7 @@ class DiskGate:
             # With this error, gateways of all versions try the next owner.
             raise RingBehind("this node cannot rely on its disk")
         is_outdated = progress.doubt is not None and not isinstance(request, UNAFFECTED)
-        if progress.failure and (is_outdated or is_confirming(request)):
+        if progress.failure and (is_outdated or vouches_for_durability(request)):
             raise StoreFailed(progress.failure)
         if isinstance(request, PullRecords) and request.limit and self._disk.may_hold_deleted:
             raise ReplicaIncomplete(["its peers"])

@@ -48,12 +48,12 @@ class Fence:
             self._register.note_later_ring(self._me, "another member", ring_version)
             self._register.check_admitted()
 
-    def check_holders(self) -> None:
+    def check_fragments_allowed(self) -> None:
         """Raise RingBehind unless this node has stored a ring with holders, which raises the directory format."""
         if not self._register.stored.newest.holders:
             raise RingBehind("this node's ring has no place for fragments", version=self._register.view.version)
 
-    def check_repair(self, store: Store, piece_id: bytes) -> None:
+    def check_room_for_repair(self, store: Store, piece_id: bytes) -> None:
         """Raise StoreFull if a repair would bring what a ring change has no room for."""
         check_gain(self._register.view, self._me, store, piece_id)
 

@@ -26,8 +26,8 @@ from dynafs.causality.stamp import hybrid_time
 from dynafs.errors import ReplicaIncomplete
 from dynafs.files import FileName, Record, Version
 from dynafs.files.history.forked_locks import with_lock_of
-from dynafs.files.history.plain_writes import as_versions
 from dynafs.files.history.rows import row_of
+from dynafs.files.history.unversioned_writes import as_versions
 from dynafs.membership import DiskHistory
 from dynafs.membership.facts import put_fact_soon
 from dynafs.ports import Store
@@ -87,9 +87,9 @@ class ForkedHeads:
         has_older = successor.history is not None and successor.history.older > 0
         return (self._disk.is_loss_total and has_older) or own.lock.stands(self._wall_ms())
 
-    def rows_of_plain(self, key: bytes, plain: Record, head: Version, *, is_pulled: bool) -> list[Row]:
-        """Return the rows that keep the objects of a plain record, which a head withstands. Raises StoreError, and
-        ReplicaIncomplete until the sweep has shown that the head was not removed long ago."""
+    def rows_of_unversioned(self, key: bytes, plain: Record, head: Version, *, is_pulled: bool) -> list[Row]:
+        """Return the rows that keep the objects of a plain record, which a head rejects_unversioned. Raises StoreError,
+        and ReplicaIncomplete until the sweep has shown that the head was not removed long ago."""
         if self._disk.may_hold_deleted and not is_pulled:
             raise ReplicaIncomplete(["its peers"])
         rows = [row for one in as_versions(plain, head) if (row := kept_row(key, one)) is not None]

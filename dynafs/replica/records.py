@@ -15,7 +15,7 @@ import msgspec
 from dynafs.causality.stamp import hybrid_time
 from dynafs.causality.version_set import covers
 from dynafs.errors import ClockSkewed, DynafsError, NewerStored, Promised, Replaced
-from dynafs.files.history.plain_writes import plain_write_refused
+from dynafs.files.history.unversioned_writes import unversioned_write_refused
 from dynafs.files.history.upkeep import needs_room, survives
 from dynafs.files.validity import check_record
 from dynafs.files.version import Record, Version
@@ -192,7 +192,7 @@ class RecordService:
     def _store_ahead(self, request: StoreRecord, data: bytes) -> "asyncio.Future[None]":
         if request.ring_version and not request.hint_for:
             self._stamps.check_not_forgotten()
-        return self._fence.track(self._store_record(request, data, is_old=True))
+        return self._fence.track(self._store_record(request, data, skips_clock_check=True))
 
     def replace(self, peer: str, request: ReplaceRecord, body: bytes | bytearray) -> Storing:
         """Store a record if a read would return the version that it replaces. Raises NewerStored, Replaced, and like
@@ -236,12 +236,18 @@ class RecordService:
         await self._check_former(request.key, incoming)
         await self._fence.track(self._store_record(request, data))
 
-    def _store_record(self, request: StoreRecord, data: bytes, *, is_old: bool = False) -> "asyncio.Future[None]":
+    def _store_record(
+        self, request: StoreRecord, data: bytes, *, skips_clock_check: bool = False
+    ) -> "asyncio.Future[None]":
         if not request.hint_for:
-            return self.merge_record(request.key, data, _origin(request), is_old=is_old, is_forced=request.is_forced)
+            return self.merge_record(
+                request.key, data, _origin(request), skips_clock_check=skips_clock_check, is_forced=request.is_forced
+            )
         requested = Hint(request.hint_for, request.key, size_bytes=len(data), is_counted=request.is_counted)
         hint = self._hints.admit(requested)
-        return self._hints.track(hint, self.merge_record(request.key, data, is_old=is_old, hint=hint))
+        return self._hints.track(
+            hint, self.merge_record(request.key, data, skips_clock_check=skips_clock_check, hint=hint)
+        )
 
     def merge_record(
         self,
@@ -249,13 +255,14 @@ class RecordService:
         data: bytes,
         origin: Origin = Origin.COPY,
         *,
-        is_old: bool = False,
+        skips_clock_check: bool = False,
         is_forced: bool = False,
         hint: Hint | None = None,
     ) -> "asyncio.Future[None]":
         """Merge a record into the local one; the future resolves when the result is durable.
 
-        is_old: another owner stores it already, or the clock of its sender is right, so its stamps are not checked.
+        skips_clock_check: another owner stores it already, or the clock of its sender is right, so its stamps are not
+        checked.
         is_forced: as in StoreRecord. hint: stored with the record. Raises RemoteProtocolError for a damaged record,
         RequestInvalid for one that no file can have,
         ClockSkewed, Promised, NewerStored, BucketStateInvalid, ReplicaIncomplete, StoreError.
@@ -264,14 +271,14 @@ class RecordService:
         check_record(key, incoming)
         held_data = self._store.latest_record(key)
         held, time_max = stored_record(held_data), incoming.time_max
-        if time_max > held.time_max and not is_old:
+        if time_max > held.time_max and not skips_clock_check:
             # A stamp from the far future is rejected, unless the local record has one at least as late already.
             self._stamps.check(time_max)
         if time_max > self._stamps.stored_max:  # noqa: PLR1730  saves every write a call
             self._stamps.stored_max = time_max
         if time_max not in self._stamps.noted:
             self._stamps.note_stored(time_max)
-        if held_data and (held.withstands(incoming) or incoming.withstands(held)):
+        if held_data and (held.rejects_unversioned(incoming) or incoming.rejects_unversioned(held)):
             return self._keep_history(key, held, incoming, origin, hint)
         self._check_promises(key, incoming, held, origin)
         if held_data and origin is Origin.NEWEST and (refusal := _refusal(incoming, held)) is not None:
@@ -318,19 +325,19 @@ class RecordService:
         self, key: bytes, held: Record, incoming: Record, origin: Origin, hint: Hint | None
     ) -> "asyncio.Future[None]":
         """Merge a head with history and a later plain write, whichever of them this node holds."""
-        head, plain = (held, incoming) if held.withstands(incoming) else (incoming, held)
+        head, plain = (held, incoming) if held.rejects_unversioned(incoming) else (incoming, held)
         if origin not in (Origin.COPY, Origin.REFILL):
             if plain is incoming:
-                raise plain_write_refused(key)
+                raise unversioned_write_refused(key)
             self._check_promises(key, incoming, held, origin)
-        for row in self._forked.rows_of_plain(key, plain, head.versions[0], is_pulled=origin is Origin.REFILL):
-            self.merge_record(*row, Origin.REFILL, is_old=True).add_done_callback(note_failure)
+        for row in self._forked.rows_of_unversioned(key, plain, head.versions[0], is_pulled=origin is Origin.REFILL):
+            self.merge_record(*row, Origin.REFILL, skips_clock_check=True).add_done_callback(note_failure)
         return self._store.put_record(key, encode_record(head), hint)
 
     def _keep_forked(self, key: bytes, held: Record, incoming: Record, origin: Origin) -> None:
         if (row := self._forked.row_to_keep(key, held, incoming, is_pulled=origin is Origin.REFILL)) is not None:
             # Writes become durable in order, so the head is not replaced without it.
-            self.merge_record(*row, Origin.REFILL, is_old=True).add_done_callback(note_failure)
+            self.merge_record(*row, Origin.REFILL, skips_clock_check=True).add_done_callback(note_failure)
 
     def _refuse(self, key: bytes, held_data: bytes, refusal: NewerStored) -> "asyncio.Future[None]":
         """Refuse a version because of the local record, once that is durable: a power cut must not revive the version

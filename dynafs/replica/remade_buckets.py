@@ -21,7 +21,7 @@ import msgspec
 
 from dynafs.causality import Stamp
 from dynafs.files import FileName, Record, StoredPolicy, Version
-from dynafs.files.bucket_fields import CREATED, GUARD, GUESSED, KNOWN_SINCE, created_ms
+from dynafs.files.bucket_fields import CREATED, GUESSED, KNOWN_SINCE, MAY_DENY, created_ms
 from dynafs.files.versioning import VERSIONING, versioning_of
 
 #: What the keys of the records of buckets begin with.
@@ -94,7 +94,7 @@ def _was_made_again(first: Version, last: Version, *, are_unrelated: bool) -> bo
         return False
     if GUESSED in last.metadata and GUESSED not in first.metadata:
         return True
-    if GUARD in last.metadata and GUARD not in first.metadata and GUESSED not in last.metadata:
+    if MAY_DENY in last.metadata and MAY_DENY not in first.metadata and GUESSED not in last.metadata:
         # The first one may be from a snapshot, and long deleted.
         return False
     if created_ms(first) < int(last.metadata.get(KNOWN_SINCE, 0)) <= created_ms(last):

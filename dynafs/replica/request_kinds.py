@@ -37,13 +37,13 @@ UNAFFECTED = (
     | ReportFailedDisk
     | PrefetchChunks
 )
-_CONFIRMING = StoreRecord | StoreChunk | StatChunks | ScanRecords | CompareRecords | StoreWrites
+_VOUCHING = StoreRecord | StoreChunk | StatChunks | ScanRecords | CompareRecords | StoreWrites
 COMMITS = CommitVersion | CommitIf | CommitChange
 READS = ReadRecord | ReadSummary | PrepareRecord | PrepareRecords | ListRecords | ListRanges | ReadRows | ConfirmRecords
 #: Requests that are combined with an earlier reply of this node into a quorum.
 QUORUM = READS | StoreRecord | StoreWrites
 
 
-def is_confirming(request: object) -> bool:
+def vouches_for_durability(request: object) -> bool:
     """Return whether the reply to a request says that this node holds a durable copy."""
-    return request.is_durable if isinstance(request, CompareTrees | ReadLeaves) else isinstance(request, _CONFIRMING)
+    return request.is_durable if isinstance(request, CompareTrees | ReadLeaves) else isinstance(request, _VOUCHING)

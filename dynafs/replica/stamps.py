@@ -101,7 +101,7 @@ class StampSource:
         self._name_actor()
         disk.observe(self._name_actor)
         #: `offset_ms` when another node last checked the wall clock
-        self._checked_ms = -math.inf
+        self._accepted_offset_ms = -math.inf
         #: the greatest hybrid time in the records that this node has stored since its start
         self.stored_max = 0
         #: the hybrid times of records that tell `note_stored` nothing new
@@ -239,7 +239,7 @@ class StampSource:
             self._name_actor()
         finally:
             self._rewinding = None
-        self._checked_ms = min(self._checked_ms, self.offset_ms)
+        self._accepted_offset_ms = min(self._accepted_offset_ms, self.offset_ms)
         log.warning("clock.rewound", ahead_ms=(ceiling >> COUNTER_BITS) - self._clock.wall_ms())
         self.on_rewound()
         await self._present.raise_ceiling(self._clock.wall_ms(), 0)
@@ -276,17 +276,17 @@ class StampSource:
         return self._clock.wall_ms() - 1000 * self._clock.monotonic_s()
 
     @property
-    def is_checked(self) -> bool:
+    def is_clock_accepted(self) -> bool:
         """Whether another node has checked this node's wall clock, which has not jumped ahead since."""
-        return self.offset_ms < self._checked_ms + JUMP_MS
+        return self.offset_ms < self._accepted_offset_ms + JUMP_MS
 
-    def note_checked(self, offset_ms: float) -> None:
+    def note_clock_accepted(self, offset_ms: float) -> None:
         """Record that another node has accepted the wall clock. offset_ms: at that time."""
-        self._checked_ms = offset_ms
+        self._accepted_offset_ms = offset_ms
 
     def note_refused(self) -> None:
         """Record that another node has rejected a stamp that was too far ahead."""
-        self._checked_ms = -math.inf
+        self._accepted_offset_ms = -math.inf
 
     def highest_time(self) -> int:
         """Return a hybrid time above all stamps that this node can have accepted until now."""

@@ -41,7 +41,7 @@ class RingView:
         self.is_coding = all(ring.code for ring in rings)
         self._has_used_code = state.has_used_code
         #: {partition: nodes}
-        self._possible_holders: dict[int, tuple[str, ...]] = {}
+        self._owners_and_fallbacks: dict[int, tuple[str, ...]] = {}
         self._owners: dict[int, tuple[str, ...]] = {}
 
     @property
@@ -106,17 +106,19 @@ class RingView:
         partition = self.partition_of(hash_bytes)
         return (self.state.ring.owners[partition],) if self.is_stable else self.state.writers(partition)
 
-    def possible_holders(self, hash_bytes: bytes) -> tuple[str, ...]:
+    def owners_and_fallbacks(self, hash_bytes: bytes) -> tuple[str, ...]:
         """Return all nodes that may store copies: the owners and as many fallbacks."""
-        return self.possible_holders_of(self.partition_of(hash_bytes))
+        return self.owners_and_fallbacks_of(self.partition_of(hash_bytes))
 
-    def possible_holders_of(self, partition: int) -> tuple[str, ...]:
-        """Return the `possible_holders` of a partition."""
-        found = self._possible_holders.get(partition)
+    def owners_and_fallbacks_of(self, partition: int) -> tuple[str, ...]:
+        """Return the `owners_and_fallbacks` of a partition."""
+        found = self._owners_and_fallbacks.get(partition)
         if found is None:
             rings = (self.state.ring,) if self.state.next_ring is None else (self.state.ring, self.state.next_ring)
             fallbacks = [node for ring in rings for node in ring.preference_list(partition)[: 2 * ring.n]]
-            found = self._possible_holders[partition] = tuple(dict.fromkeys((*self.owners_of(partition), *fallbacks)))
+            found = self._owners_and_fallbacks[partition] = tuple(
+                dict.fromkeys((*self.owners_of(partition), *fallbacks))
+            )
         return found
 
     def fallbacks(self, hash_bytes: bytes) -> tuple[str, ...]:
@@ -129,7 +131,7 @@ class RingView:
         """Return the `fallbacks` of a partition's records and whole chunks."""
         owners = self.owners_of(partition)
         taken, found = {self.disks[node] for node in owners}, []
-        for node in self.possible_holders_of(partition)[len(owners) :]:
+        for node in self.owners_and_fallbacks_of(partition)[len(owners) :]:
             if self.disks[node] not in taken:
                 taken.add(self.disks[node])
                 found.append(node)

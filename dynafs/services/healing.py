@@ -100,7 +100,7 @@ class HealingServices(GatewayServices):
             lambda: self.collector.on_released(),  # noqa: PLW0108  created later
         )
         #: merges a record that other owners already have into the local one
-        self._merge = partial(self.record_service.merge_record, is_old=True)
+        self._merge = partial(self.record_service.merge_record, skips_clock_check=True)
 
     def _compose_refill(self) -> None:
         """Create what brings a lost or outdated disk up to date."""

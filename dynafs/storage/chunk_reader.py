@@ -79,7 +79,7 @@ class ChunkReader:
     def read_range_now(self, chunk_id: bytes, start: int, stop: int) -> memoryview | None:
         """Return verified bytes of a chunk without reading all of it; None if that is not possible."""
         # Even a read that does not wait sends the disk there, and for this range alone.
-        place = None if self._loader.is_pending(chunk_id) else self._plain_place_now(chunk_id)
+        place = None if self._loader.is_pending(chunk_id) else self._uncompressed_place_now(chunk_id)
         if place is None or (sums := self._sums_now(chunk_id, place)) is None:
             return None
         if stop - start >= PROBED_SIZE_BYTES_MIN and not self._segments.is_cached(_part_of(place, start, stop)):
@@ -88,7 +88,7 @@ class ChunkReader:
 
     def cached_range(self, chunk_id: bytes, start: int, stop: int) -> CachedRange | None:
         """See the port."""
-        if (place := self._plain_place_now(chunk_id)) is None:
+        if (place := self._uncompressed_place_now(chunk_id)) is None:
             return None
         if (sums := self._sums_now(chunk_id, place)) is not None:
             read = partial(self._read_cached_blocks, place, sums)
@@ -103,7 +103,7 @@ class ChunkReader:
         cold.load = partial(self._loader.load_now, chunk_id)
         return cold
 
-    def _plain_place_now(self, chunk_id: bytes) -> ChunkPlace | None:
+    def _uncompressed_place_now(self, chunk_id: bytes) -> ChunkPlace | None:
         """Return the place of a chunk that is not compressed, if it is at hand."""
         try:
             place = self._index.chunk(chunk_id, cached_only=True)
@@ -173,7 +173,7 @@ class ChunkReader:
         return await self._read_quarantined(chunk_id)
 
     def _read_and_hash(self, chunk_id: bytes, place: ChunkPlace) -> tuple[bytearray, bytes]:
-        body = self._segments.read_plain(place)
+        body = self._segments.read_uncompressed(place)
         return body, checked_id(chunk_id, body)
 
     def _read_cached(self, place: ChunkPlace) -> bytearray | None:
@@ -202,7 +202,7 @@ class ChunkReader:
     def _read_anew(self, place: ChunkPlace) -> bytearray:
         # An operator may have replaced the file by an intact copy.
         self._segments.reopen(place.segment)
-        return self._segments.read_plain(place)
+        return self._segments.read_uncompressed(place)
 
     def _quarantined_place(self, chunk_id: bytes) -> ChunkPlace:
         # Another reader may just have restored the chunk.

@@ -79,8 +79,10 @@ class DuplicateChecks:
         try:
             # By its name: a file that was removed can still be read through an open descriptor.
             self._disk.segments.size_bytes(place.segment)
-            before = self._files.read_plain(ChunkPlace(place.segment, start, place.offset - start))
-            return ends_with_header(bytes(before), write.chunk_id) and self._files.read_plain(place) == write.body
+            before = self._files.read_uncompressed(ChunkPlace(place.segment, start, place.offset - start))
+            return (
+                ends_with_header(bytes(before), write.chunk_id) and self._files.read_uncompressed(place) == write.body
+            )
         except (OSError, StoreFailed) as error:
             if obstacle_of(error) is None:
                 return False

@@ -51,7 +51,7 @@ def is_intact_at(files: SegmentFiles, chunk: StoredChunk) -> bool:
     """Return whether a chunk can be read where it was listed."""
     plain_size_bytes = None if chunk.size_bytes == chunk.stored_bytes else chunk.size_bytes
     try:
-        body = files.read_plain(ChunkPlace(chunk.segment, chunk.offset, chunk.stored_bytes, plain_size_bytes))
+        body = files.read_uncompressed(ChunkPlace(chunk.segment, chunk.offset, chunk.stored_bytes, plain_size_bytes))
     except StoreError:
         return False
     return checked_id(chunk.chunk_id, body) == chunk.chunk_id

@@ -30,7 +30,7 @@ def extend_sample(files: SegmentFiles, segment: int, known: Sample, end: int) ->
     count = min(max(size_bytes // BYTES_PER_WINDOW, WINDOWS_MIN), WINDOWS_MAX)
     saved_bytes = sampled_bytes = 0
     for offset, window_bytes in sample_windows(size_bytes, count):
-        window = files.read_plain(ChunkPlace(segment, known.end + offset, window_bytes))
+        window = files.read_uncompressed(ChunkPlace(segment, known.end + offset, window_bytes))
         sampled_bytes += window_bytes
         saved_bytes += len(window) - len(compress(window) or window)
     return Sample(end, known.saving_bytes + size_bytes * saved_bytes // max(sampled_bytes, 1))

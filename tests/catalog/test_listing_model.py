@@ -136,7 +136,7 @@ def test_listing_of_differing_replicas_equals_the_model(case) -> None:
         for number, one in enumerate(done, 1):
             data, key = bytes_of(one, number), FileName("demo", one.path).key
             for node in one.nodes:
-                await world.nodes[f"n{node}"].services.record_service.merge_record(key, data, is_old=True)
+                await world.nodes[f"n{node}"].services.record_service.merge_record(key, data, skips_clock_check=True)
         for query in questions:
             away = f"n{query.away}"
             if query.away and query.away != query.by and r < 3 and w < 3:

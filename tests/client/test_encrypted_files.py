@@ -19,7 +19,7 @@ from dynafs.api.uploads import NewUpload
 from dynafs.client import DynafsClient, part_upload
 from dynafs.errors import ServerRefused, SiblingsFound
 from dynafs.files import FileName
-from dynafs.files.envelope import PLAIN_SIZE_BYTES as BLOCK
+from dynafs.files.envelope import PLAINTEXT_SIZE_BYTES as BLOCK
 from tests.cli.in_process import dynafs
 from tests.client.nodes import learned, owners_of, serving_node
 from tests.support.commands import PIPE, start_command

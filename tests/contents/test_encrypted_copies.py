@@ -50,7 +50,7 @@ async def test_copy_with_a_new_etag_is_no_multipart_object(make_cluster):
     gateway, write = services.gateway, Write(FileName("other", "a"), creates_bucket=True)
     await gateway.put(write, BodyInfo(4, metadata=metadata), b"aabb")
     copied = await gateway.copy(CopySource(write.name), Write(NAME, encryption=Encryption(KEY)), UNCHANGED)
-    assert gateway.unlock(copied.receipt.version, KEY).metadata == {"own": "x", ETAG_DIGEST: "none"}
+    assert gateway.with_customer_key(copied.receipt.version, KEY).metadata == {"own": "x", ETAG_DIGEST: "none"}
 
 
 async def test_cut_off_node_does_not_wait_for_the_default_at_each_write(make_cluster, monkeypatch):

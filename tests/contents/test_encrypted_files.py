@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from dynafs.contents.digests import ExpectedDigest
 from dynafs.errors import BodyIncomplete, DecryptionFailed, DigestMismatch, NotFound
 from dynafs.files import FileName
-from dynafs.files.envelope import BLOCK_SIZE_BYTES, PLAIN_SIZE_BYTES
+from dynafs.files.envelope import BLOCK_SIZE_BYTES, PLAINTEXT_SIZE_BYTES
 from dynafs.files.file_key import FileKey, RangeDecryptor
 from dynafs.files.policy import MIB
 from dynafs.gateway import SSE_S3, BodyInfo, Encryption, Write
@@ -20,7 +20,7 @@ from tests.support.encryption import ENCRYPTION, turn_encryption_on
 
 NAME, KEY = FileName("demo", "a"), bytes(range(32))
 KINDS = [None, SSE_S3, Encryption(KEY)]
-BLOCK, CHUNK = PLAIN_SIZE_BYTES, 64 * PLAIN_SIZE_BYTES
+BLOCK, CHUNK = PLAINTEXT_SIZE_BYTES, 64 * PLAINTEXT_SIZE_BYTES
 
 
 class Files:

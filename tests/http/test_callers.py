@@ -177,7 +177,7 @@ async def test_public_access_ends_at_its_time(guarded, session: ClientSession) -
             assert response.status == status, expires_unix_ms
 
 
-async def test_plain_reads_need_a_key(guarded, session: ClientSession) -> None:
+async def test_fast_path_reads_need_a_key(guarded, session: ClientSession) -> None:
     """A GET without a query, in one piece, is judged like any other."""
     url = f"{guarded.url()}/v1/files/photos/a"
     async with session.put(url, data=b"x", headers=bearer(TOKEN)) as response:

@@ -84,7 +84,7 @@ async def test_addresses_have_limits_of_their_own(make_cluster, session: ClientS
 
 
 @pytest.mark.parametrize("limit", ["requests_per_s_per_address_max", "bytes_per_s_per_address_max"])
-async def test_plain_reads_are_counted(make_cluster, session: ClientSession, monkeypatch, limit: str) -> None:
+async def test_fast_path_reads_are_counted(make_cluster, session: ClientSession, monkeypatch, limit: str) -> None:
     """With the bytes of their responses."""
     monkeypatch.setattr(rate_limits, "counted_address", lambda host: host)
     cluster = make_cluster(count=1, n=1, r=1, w=1, http={limit: 1 if limit.startswith("requests") else 1000})

@@ -84,8 +84,9 @@ class Coordinator:
     def __init__(self, me: int, clocks: Clocks) -> None:
         self._me, self._clocks = me, clocks
 
-    def decide(self, rule: Rule, attempts: Attempts, *, is_blind: bool = False, is_fresh: bool = False) -> Step:
-        """Prepare, judge what stands, accept; again while others are in the way. is_fresh: accept in any case."""
+    def decide(self, rule: Rule, attempts: Attempts, *, is_blind: bool = False, needs_new_stamp: bool = False) -> Step:
+        """Prepare, judge what stands, accept; again while others are in the way. needs_new_stamp: accept in any
+        case."""
         above: list[Stamp] = [ZERO]
         for _ in range(DECISIONS_MAX):
             stamp = self._clocks.above([*above, *attempts.all], self._me)
@@ -96,7 +97,7 @@ class Coordinator:
                 above += [one for held in seen for one in (held.version.stamp, held.promised)]
                 continue
             newest = _newest(promises.promised)
-            is_held = promises.is_held(newest.stamp) and not is_fresh
+            is_held = promises.is_held(newest.stamp) and not needs_new_stamp
             lineage = lineage_above(newest.stamp, newest.lineage, LINEAGE_MAX)
             effect = attempts.effect(lineage, is_blind=is_blind)
             if effect in (Effect.HIDDEN, Effect.CUT):
@@ -117,7 +118,7 @@ class Coordinator:
 
     def settle(self) -> Step:
         """Accept what stands once more, above all promises."""
-        return (yield from self.decide(lambda value: Result("value", value), Attempts(), is_fresh=True))
+        return (yield from self.decide(lambda value: Result("value", value), Attempts(), needs_new_stamp=True))
 
     def write(self, value: int) -> Step:
         """Write in two rounds."""

@@ -25,13 +25,13 @@ class Quorum(NamedTuple):
         return self.r if "minority-read" in planted else max(self.r, self.n // 2 + 1)
 
     @property
-    def holders(self) -> int:
+    def copies_min(self) -> int:
         """The owners that must hold what a read returns."""
         return min(self.w, self.n // 2 + 1)
 
     def overlaps(self, other: "Quorum") -> bool:
         """Return whether a bucket may have had both."""
-        is_met = min(self.readers, other.readers) + min(self.holders, other.holders) > self.n
+        is_met = min(self.readers, other.readers) + min(self.copies_min, other.copies_min) > self.n
         return is_met or "any-change-of-quorums" in planted
 
 
@@ -180,7 +180,7 @@ class RingChange:
         old, new = self._quorum, self._quorum.of(self._new)
         if self._decided == 1 and "switched-before-pulled" not in planted:
             # Every read quorum of the new owners has one that has pulled from every write quorum of the old ones.
-            w = new.w if "sources-by-new-ring" in planted else old.holders
+            w = new.w if "sources-by-new-ring" in planted else old.copies_min
             return sum(len(givers) <= old.n - w for givers in self._pulled.values()) < new.readers
         if self._decided == 2:
             # The old owners that have not learned of the switch are too few for a read quorum.

@@ -177,7 +177,7 @@ class Run:
 
     def _for_reads(self, quorum: Quorum) -> Quorum:
         is_old_rule = isinstance(quorum, ExactQuorum) or (self._has_older and "older-readers-ignored" not in planted)
-        return quorum if is_old_rule else quorum._replace(w=quorum.holders)
+        return quorum if is_old_rule else quorum._replace(w=quorum.copies_min)
 
     def _send(self, running: Running, message: Message) -> None:
         if running.replies.count(Refusal.OUTDATED):
@@ -218,7 +218,7 @@ class Run:
             return
         step = Coordinator(me, self._clocks).settle()
         quorum = self.profile.quorum
-        least = ExactQuorum(quorum.n, quorum.n + 1 - quorum.holders, quorum.holders)
+        least = ExactQuorum(quorum.n, quorum.n + 1 - quorum.copies_min, quorum.copies_min)
         replies = Replies(quorum if self._has_older else least, self._ring.view_of(me))
         running = Running(Planned("s", 0, 0), step, me, self._clocks.now, 0, replies)
         self._live.append(running)

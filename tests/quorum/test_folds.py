@@ -112,7 +112,7 @@ def record(*times: int) -> Record:
 
 
 def test_read_asks_for_each_differing_record_once_and_plans_the_repair() -> None:
-    """The plan lists the holders and the stale owners, and its record is the merge of all."""
+    """The plan lists the up_to_date and the stale owners, and its record is the merge of all."""
     old, new = record(1), record(1, 2)
     fold = ReadFold(2, NODES[:4])
     fold.add_record("n0", b"old", old)
@@ -124,7 +124,7 @@ def test_read_asks_for_each_differing_record_once_and_plans_the_repair() -> None
     fold.add_record("n1", b"new", new)
     plan = fold.plan()
     assert plan.record == new
-    assert set(plan.holders) == {"n1", "n2"}
+    assert set(plan.up_to_date) == {"n1", "n2"}
     assert set(plan.stale) == {"n0", "n3"}
 
 

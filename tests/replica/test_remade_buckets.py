@@ -4,7 +4,7 @@ import pytest
 
 from dynafs.causality.stamp import Stamp, hybrid_time
 from dynafs.files import FileName, Record, Version, VersionKind
-from dynafs.files.bucket_fields import CREATED, GUARD, GUESSED, KNOWN_SINCE, created_ms
+from dynafs.files.bucket_fields import CREATED, GUESSED, KNOWN_SINCE, MAY_DENY, created_ms
 from dynafs.files.versioning import VERSIONING, Versioning, VersioningMode, versioning_of
 from dynafs.replica.remade_buckets import merge_records
 
@@ -12,7 +12,7 @@ pytestmark = pytest.mark.everyday
 
 KEY = FileName.of_bucket("demo").key
 FRESH, CHANGED, MARKED = {}, {CREATED: "1000"}, {GUESSED: "true"}
-DENYING, DELETED = CHANGED | {GUARD: "1"}, None
+DENYING, DELETED = CHANGED | {MAY_DENY: "1"}, None
 LOCKED = {VERSIONING: Versioning(VersioningMode.ENABLED, object_lock=True).setting}
 STRONG, AVAILABLE = b'{"r":2,"w":2}', b'{"r":1,"w":1,"consistency":"available"}'
 
@@ -38,8 +38,8 @@ def record(actor, wall_ms, metadata, policy=None):
         (FRESH, {KNOWN_SINCE: "9000"}, b"last"),
         (FRESH, FRESH, b"last"),
         (MARKED, MARKED, b"last"),
-        (CHANGED, {GUARD: "1"}, b"last"),
-        (CHANGED, {GUARD: "1", KNOWN_SINCE: "1500"}, b"last"),
+        (CHANGED, {MAY_DENY: "1"}, b"last"),
+        (CHANGED, {MAY_DENY: "1", KNOWN_SINCE: "1500"}, b"last"),
         (DELETED, MARKED, b"last"),
     ],
 )
@@ -53,7 +53,7 @@ def test_first_bucket_stays_unless_it_may_have_failed_or_been_deleted(first, las
 
 
 @pytest.mark.parametrize("policy", [STRONG, AVAILABLE])
-@pytest.mark.parametrize(("wall_ms", "metadata"), [(1000, CHANGED), (3000, {"maker": "a"}), (3000, {GUARD: "1"})])
+@pytest.mark.parametrize(("wall_ms", "metadata"), [(1000, CHANGED), (3000, {"maker": "a"}), (3000, {MAY_DENY: "1"})])
 def test_bucket_that_stays_gets_the_lock_of_the_other(wall_ms, metadata, policy):
     merged = merge_records(
         KEY, record("locked", 2000, LOCKED, STRONG), record("other", wall_ms, metadata, policy)

@@ -41,6 +41,6 @@ def test_view_follows_the_steps() -> None:
         assert [view.writers(place_of) for view in views] == [(before,), both, both, (after,)]
         for view in views:
             assert set(view.owners(place_of)) == {node for owners in view.writers(place_of) for node in owners}
-            assert view.possible_holders(place_of)[: len(view.owners(place_of))] == view.owners(place_of)
+            assert view.owners_and_fallbacks(place_of)[: len(view.owners(place_of))] == view.owners(place_of)
             assert not set(view.fallbacks(place_of)) & set(view.owners(place_of))
-            assert set(view.possible_holders(place_of)) <= set(view.nodes)
+            assert set(view.owners_and_fallbacks(place_of)) <= set(view.nodes)

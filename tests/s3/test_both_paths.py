@@ -18,10 +18,10 @@ from multidict import CIMultiDict, CIMultiDictProxy
 from dynafs.access import AccessKey
 from dynafs.http.request import ClientRequest
 from dynafs.observe import metrics
-from tests.http.test_plain_reads import next_response, responses
+from tests.http.test_fast_path_reads import next_response, responses
 from tests.s3.conftest import DOMAIN, SECRET, SINGLE, TOKEN
 from tests.s3.raw_requests import SIGNERS, Raw, signed
-from tests.s3.test_plain_writes import head_of
+from tests.s3.test_fast_path_writes import head_of
 from tests.support.local_cluster import LocalCluster
 from tests.support.ports import free_port
 from tests.support.waiting import WAIT_S_MAX
@@ -267,7 +267,7 @@ async def test_fast_path_ignores_no_header_that_the_general_one_reads(nodes, mon
         return {name: set(readers) for name, readers in Watched.names.items()}, Watched.scans.copy()
 
     monkeypatch.setattr(ClientRequest, "__init__", watching)
-    monkeypatch.setattr("dynafs.http.plain.header_section.CIMultiDictProxy", Watched)
+    monkeypatch.setattr("dynafs.http.fast_path.header_section.CIMultiDictProxy", Watched)
     added = ON_THE_WAY["browser"] + ON_THE_WAY["nginx"]  # too long for the cache of sections
     for method, template in KINDS:
         target = template.format(bucket="aaa", key="k")

@@ -5,7 +5,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from tests.http.test_plain_reads import next_response
+from tests.http.test_fast_path_reads import next_response
 from tests.s3.conftest import refusal
 from tests.s3.raw_requests import signed
 from tests.support.ports import free_port

@@ -10,11 +10,11 @@ import pytest
 
 from dynafs.access import AccessKey
 from dynafs.observe import metrics
-from tests.http.test_plain_reads import next_response, responses
+from tests.http.test_fast_path_reads import next_response, responses
 from tests.s3.conftest import SECRET
 from tests.s3.raw_requests import Raw, signed
 from tests.s3.test_both_paths import BODY, CLIENT, FOR, PAGE, Node, request
-from tests.s3.test_plain_writes import head_of
+from tests.s3.test_fast_path_writes import head_of
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.usefixtures("no_refusal_delay")
@@ -201,7 +201,7 @@ async def test_open_connections_are_traced_and_counted_by_bucket(start):
 
 async def test_a_key_that_is_revoked_during_a_fast_write_is_counted(start, monkeypatch):
     monkeypatch.setattr("dynafs.http.access.permit.RECHECK_S", 0)
-    monkeypatch.setattr("dynafs.http.s3.plain_writes.BODY_WAIT_S", 600)
+    monkeypatch.setattr("dynafs.http.s3.fast_path_writes.BODY_WAIT_S", 600)
     node, name = await start(), "dynafs_http_credentials_refused_total"
     refused, fast = metrics.REGISTRY.get_sample_value(name), metrics.http.fast_path_count
     reader, writer = await asyncio.open_connection("127.0.0.1", node.port)

@@ -165,7 +165,7 @@ async def test_expiry_reads_own_records_and_spares_one_that_was_written_again(cl
 @on_cluster
 async def test_tombstone_is_compared_at_owners_and_fallbacks_but_needs_all_members(cluster):
     name, asked, world = FileName("demo", "f"), set(), cluster.world
-    first, holders = owners(cluster, name)[0], cluster.services.cluster.possible_holders(file_hash(name.key))
+    first, holders = owners(cluster, name)[0], cluster.services.cluster.owners_and_fallbacks(file_hash(name.key))
     await cluster.fill("demo", ["f"], VersionKind.TOMBSTONE)
     world.sleep(days=8)
     world.kill(next(node for node in world.names if node not in holders))
@@ -181,7 +181,7 @@ async def test_tombstone_is_compared_at_owners_and_fallbacks_but_needs_all_membe
 @on_cluster
 async def test_stray_on_a_disk_that_is_restored_during_a_walk_revives_no_file(cluster):
     name, world = FileName("demo", "f"), cluster.world
-    first, holders = owners(cluster, name)[0], cluster.services.cluster.possible_holders(file_hash(name.key))
+    first, holders = owners(cluster, name)[0], cluster.services.cluster.owners_and_fallbacks(file_hash(name.key))
     stranger = next(node for node in world.nodes.values() if node.name not in (*holders, "n1"))
     earlier = next(one for path in paths(200) if owners(cluster, one := FileName("demo", path))[0] is first)
     await cluster.fill("demo", [earlier.path], VersionKind.TOMBSTONE)

@@ -59,13 +59,13 @@ def test_waits_outlast_the_work_of_every_node(t1, grace1, ping1, t2, grace2, pin
     meet(*nodes)
     both = [one.announced.limits for one in nodes]
     for waiter in both:
-        for gateway in both:
-            assert waiter.after_loss_s >= gateway.decided_s > gateway.survey_s
+        for entry_node in both:
+            assert waiter.after_loss_s >= entry_node.decided_s > entry_node.survey_s
             for owner in both:
-                commit_s = gateway.forwarding_s + owner.request_s + owner.decided_s
+                commit_s = entry_node.forwarding_s + owner.request_s + owner.decided_s
                 assert min(waiter.intent_s, waiter.long_ago_s) > waiter.attempt_s >= commit_s
-                assert waiter.unreleased_grace_s >= gateway.lease_s + commit_s
-                assert waiter.unreleased_grace_s > gateway.lease_s + silence_of(owner.own)
+                assert waiter.unreleased_grace_s >= entry_node.lease_s + commit_s
+                assert waiter.unreleased_grace_s > entry_node.lease_s + silence_of(owner.own)
 
 
 def test_default_waits():

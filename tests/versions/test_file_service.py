@@ -9,7 +9,7 @@ import pytest
 from dynafs import errors
 from dynafs.contents.outcomes import RequestKey
 from dynafs.files import FileName
-from dynafs.files.history.changes import Guard, Purge, SetLegalHold, SetRetention, SetTags
+from dynafs.files.history.changes import Purge, RequiredState, SetLegalHold, SetRetention, SetTags
 from dynafs.files.history.locks import NO_LOCK, Lock, Retention, RetentionMode
 from dynafs.files.name import PATH_SIZE_BYTES_MAX
 from dynafs.files.version import TAGS_FIELD
@@ -174,8 +174,8 @@ async def test_refused_changes_change_nothing(files):
     await files.refuses(errors.NotFound, Purge("f" * 48))
     await files.refuses(errors.NotFound, SetTags(None, ""))
     await files.refuses(errors.LockNotEnabled, SetLegalHold("null", is_on=True))
-    await files.refuses(errors.PreconditionFailed, Purge(marker, guard=Guard.LONE_MARKER))
-    await files.refuses(errors.PreconditionFailed, Purge(marker, guard=Guard.NONCURRENT))
+    await files.refuses(errors.PreconditionFailed, Purge(marker, required_state=RequiredState.LONE_MARKER))
+    await files.refuses(errors.PreconditionFailed, Purge(marker, required_state=RequiredState.NONCURRENT))
     await files.refuses(errors.PreconditionFailed, Purge("null", condition=WriteCondition('"other"')))
     await files.refuses(errors.PreconditionFailed, Purge("null", revision=1))
     with pytest.raises(errors.LockNotEnabled):
@@ -183,8 +183,8 @@ async def test_refused_changes_change_nothing(files):
     with pytest.raises(errors.PolicyRefused):
         await files.put(b"x", quorum=QuorumOverride(consistency="available"))
     assert await files.ids() == [marker, "null"]
-    await files.change(Purge("null", guard=Guard.NONCURRENT))
-    await files.change(Purge(marker, guard=Guard.LONE_MARKER))
+    await files.change(Purge("null", required_state=RequiredState.NONCURRENT))
+    await files.change(Purge(marker, required_state=RequiredState.LONE_MARKER))
     assert await files.ids() == []
 
 

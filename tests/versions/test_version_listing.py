@@ -175,7 +175,7 @@ async def test_removal_that_has_not_reached_its_row_is_applied(bucket):
     noted = replace(head, stamp=Stamp(head.stamp.time + 1, head.stamp.actor), history=history)
     for node in bucket.world.nodes.values():
         await node.services.record_service.merge_record(
-            name_of("a").key, encode_record(Record.of({}, [noted])), is_old=True
+            name_of("a").key, encode_record(Record.of({}, [noted])), skips_clock_check=True
         )
     assert [one.version_id for one in (await bucket.versions(limit=1))[0]] == [head.version_id, oldest.version_id]
     assert (await bucket.history.version_at(name_of("a"), removed.modified_ms)).version_id == oldest.version_id

@@ -15,7 +15,7 @@ from tools.bench.scale_fill import fill
 from tools.bench.scale_rows import Objects
 
 NODES = ("n1", "n2", "n3")
-#: One bucket for each gateway.
+#: One bucket for each entry node.
 BUCKETS = ("scale-0", "scale-1", "scale-2")
 #: After this time, references of a fill are near `healing.reference_age_s`, and nodes would soon suspect them all.
 CHUNKS_KEPT_S = 12 * 3600

@@ -1,4 +1,4 @@
-"""The listings of `bench scale`: all objects through three gateways, and single pages."""
+"""The listings of `bench scale`: all objects through three entry nodes, and single pages."""
 
 import json
 import statistics
@@ -36,7 +36,7 @@ class _Walk(NamedTuple):
 
 
 def listing(urls: list[str], pids: list[int], size: int, limit_s: float) -> Figures:
-    """List everything, one bucket per gateway; then single pages of what was listed, one at a time."""
+    """List everything, one bucket per entry node; then single pages of what was listed, one at a time."""
     before_s, began_s = cpu_s(pids), time.monotonic()
     with ThreadPoolExecutor(len(BUCKETS)) as pool:
         walks = list(pool.map(partial(_walk, until_s=began_s + limit_s), urls, BUCKETS))

@@ -184,11 +184,11 @@ class LossWatch:
         known = self._known
         if not (uses := known.uses):
             return
-        found = await self._uploads.find(((one.key, one.upload_id) for one in uses), self._cluster.possible_holders)
+        found = await self._uploads.find(((one.key, one.upload_id) for one in uses), self._cluster.owners_and_fallbacks)
         for use in uses:
             await self.job.step()
             upload = use.key, use.upload_id
-            is_held = bool(found.holders[upload])
+            is_held = bool(found.stored_on[upload])
             is_needed = (is_held or upload in found.unsure) and not self._is_accepted(use)
             error = await self._read_error(use.chunk_id) if is_needed else None
             if error is None:

@@ -145,7 +145,7 @@ class EncryptionControl:
         """A member that is out may only be cut off, and confirm plain writes for which it needs no majority."""
         view = self._cluster.view
         for bucket, quorum in (await self._policies.by_bucket()).items() if view.out else ():
-            if quorum.is_available or quorum.at(view.n).holders <= min(len(view.out), view.n // 2):
+            if quorum.is_available or quorum.at(view.n).copies_min <= min(len(view.out), view.n // 2):
                 out = ", ".join(sorted(view.out))
                 raise NotSafe(doing, [f"{out} is out, and could store plain objects in bucket {bucket}; {BRING_BACK}"])
 

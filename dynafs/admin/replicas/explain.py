@@ -58,7 +58,7 @@ class Explainer:
         except (NotFound, ReadQuorumLost):
             policy = self._buckets.own_quorum
         place = file_hash(name.key)
-        holders = self._cluster.possible_holders(place)
+        holders = self._cluster.owners_and_fallbacks(place)
         records = await asyncio.gather(*(self._record(node, name.key) for node in holders))
         kept = await asyncio.gather(*(self._hints(node, name.key) for node in holders))
         merged = EMPTY

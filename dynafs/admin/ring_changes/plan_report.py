@@ -72,7 +72,9 @@ async def loss_warnings(plan: Plan, cluster: Cluster, policies: PolicySurvey) ->
     would have the plan refused."""
     dead = [node for node in plan.before.zones if node not in plan.after.zones and not cluster.is_up(node)]
     buckets = (await policies.in_use_or_default()).buckets if dead else {}
-    names = [name for name, one in buckets.items() if one.is_available and one.at(plan.before.n).holders <= len(dead)]
+    names = [
+        name for name, one in buckets.items() if one.is_available and one.at(plan.before.n).copies_min <= len(dead)
+    ]
     if not names:
         return []
     return [f"{', '.join(dead)} may have the only copy of the latest writes to {named_buckets(names)}"]

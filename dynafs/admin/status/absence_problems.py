@@ -87,7 +87,7 @@ def hidden_problems(survey: Survey) -> list[Problem]:
     view, quorums = survey.view, survey.quorums
     if not view.out or quorums is None:
         return []
-    names = sorted(name for name, quorum in quorums.buckets.items() if quorum.may_hide(quorums.default, view.n))
+    names = sorted(name for name, quorum in quorums.buckets.items() if quorum.may_hide_writes(quorums.default, view.n))
     if not names:
         return []
     named = ", ".join(names[:NAMED_BUCKETS_MAX]) + (" and more" if len(names) > NAMED_BUCKETS_MAX else "")

@@ -157,7 +157,7 @@ class LeafExchange:
         # A copy, because other batches may clear the cache during the look-up.
         is_live = {(one.key, one.upload_id): self._is_live.get((one.key, one.upload_id)) for one in references}
         if unknown := sorted(upload for upload, known in is_live.items() if known is None):
-            holders = (await self._uploads.find(unknown, self._owners_up)).holders
+            holders = (await self._uploads.find(unknown, self._owners_up)).stored_on
             if len(self._is_live) >= UPLOADS_MAX:
                 self._is_live.clear()
             for upload, nodes in holders.items():

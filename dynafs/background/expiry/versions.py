@@ -16,7 +16,7 @@ from typing import NamedTuple
 from dynafs.background.expiry.own_files import OwnFiles, OwnPage
 from dynafs.catalog.versions import START, Position, VersionLister
 from dynafs.files import FileName, Version
-from dynafs.files.history.changes import Guard, Purge
+from dynafs.files.history.changes import Purge, RequiredState
 from dynafs.files.history.ids import NUMBER_MAX, internal_id
 from dynafs.files.lifecycle import Due, Lifecycle
 from dynafs.quorum import QuorumPolicy
@@ -58,8 +58,8 @@ class Candidate(NamedTuple):
         assert version.history is not None
         # The internal id, because "null" may name a newer version by then.
         if self.replaced_ms is None:
-            return Purge(version.internal_id, guard=Guard.LONE_MARKER)
-        return Purge(version.internal_id, guard=Guard.NONCURRENT, revision=version.history.revision)
+            return Purge(version.internal_id, required_state=RequiredState.LONE_MARKER)
+        return Purge(version.internal_id, required_state=RequiredState.NONCURRENT, revision=version.history.revision)
 
 
 def _is_boundary(name: FileName) -> bool:

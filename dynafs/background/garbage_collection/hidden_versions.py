@@ -48,7 +48,7 @@ class HiddenVersions:
             quorum = await self._buckets.quorum_of(FileName.from_key(references[0].key))
         except NotFound:
             return []
-        if not quorum.may_hide(self._buckets.own_quorum, self._cluster.view.n):
+        if not quorum.may_hide_writes(self._buckets.own_quorum, self._cluster.view.n):
             await self._repair({one.key for one in references})
             return []
         # An owner has seen the version replaced. In a strong bucket, it may have moved to a row instead.

@@ -12,7 +12,7 @@ references of living versions). The check asks every node that may hold the file
 fallbacks, whether a version of this upload exists; while one of them does not answer, the reference stays. If none has
 such a version, the check is repeated after `collection_grace_s` of running time (`grace`), and the reference has
 then expired unless it was confirmed in the meantime. A reference that was not released may be one of an upload in
-flight, so its grace also outlasts the lease of any gateway (`contents.lease`), whatever the settings. An expired
+flight, so its grace also outlasts the lease of any entry node (`contents.lease`), whatever the settings. An expired
 reference thus always belongs to an upload that can no longer commit.
 
 The work follows what was deleted. A run reads only the queue on disk, which releases fill, and now and then the sweep
@@ -194,7 +194,7 @@ class GarbageCollector:
             await self.job.turn.give_way()
             if (one.key, one.upload_id) in known.unsure:
                 continue
-            if known.holders[one.key, one.upload_id]:
+            if known.stored_on[one.key, one.upload_id]:
                 in_use.append(one)
             elif first_check_s is None:
                 notes[one] = self.grace.begin(one)
@@ -221,9 +221,11 @@ class GarbageCollector:
 
     async def _look_up(self, references: Iterable[Reference]) -> Found:
         view, asked = self._cluster.view, list(references)
-        known = await self._uploads.find(((one.key, one.upload_id) for one in asked), self._cluster.possible_holders)
+        known = await self._uploads.find(
+            ((one.key, one.upload_id) for one in asked), self._cluster.owners_and_fallbacks
+        )
         if out := view.out | self._cluster.view.out:
-            unheld = [one for one in asked if not known.holders[one.key, one.upload_id]]
+            unheld = [one for one in asked if not known.stored_on[one.key, one.upload_id]]
             known.unsure.update((one.key, one.upload_id) for one in await self._hidden.among(unheld, out, self.job))
         return known
 
@@ -232,7 +234,7 @@ class GarbageCollector:
         down = {node for node in self._cluster.view.required if not self._cluster.is_up(node)}
         if not down:
             return due
-        needed = {one: down.intersection(self._cluster.possible_holders(file_hash(one.key))) for one in due}
+        needed = {one: down.intersection(self._cluster.owners_and_fallbacks(file_hash(one.key))) for one in due}
         if awaited := set().union(*needed.values()):
             self.job.note(PeerUnreachable(min(awaited), "collection waits for it"))
         return {one: at_s for one, at_s in due.items() if not needed[one]}
@@ -281,7 +283,7 @@ class GarbageCollector:
             try:
                 if self._is_settled(one, known):
                     await self._keep(one)
-                elif not (known.holders[upload] or upload in known.unsure or is_within(one, now_ms, grace_ms)):
+                elif not (known.stored_on[upload] or upload in known.unsure or is_within(one, now_ms, grace_ms)):
                     await self._store.release_reference(one.chunk_id, one.upload_id, is_guess=True)
             except DynafsError as error:
                 self.job.note(error)
@@ -313,7 +315,7 @@ class GarbageCollector:
     def _is_settled(self, reference: Reference, known: Found) -> bool:
         """Return whether all owners hold the version. If only some do, a write or delete is under way."""
         upload = reference.key, reference.upload_id
-        owners, holders = self._cluster.owners(file_hash(reference.key)), known.holders[upload]
+        owners, holders = self._cluster.owners(file_hash(reference.key)), known.stored_on[upload]
         view = self._cluster.view
         if upload not in known.in_rows:
             return set(owners) - view.out <= set(holders)

@@ -70,7 +70,7 @@ class UseReader:
         try:
             return bytes(await _retried(partial(self._chunks.read_without_repair, page_id)))
         except ChunkUnavailable as error:
-            holders = self._cluster.possible_holders(page_id)
+            holders = self._cluster.owners_and_fallbacks(page_id)
             if not all(error.failures.get(node) in HedgedChunkRead.LACKING for node in holders):
                 raise
         if not (awaited := [one for one in upload_ids if not is_accepted(self._store, one)]):

@@ -86,4 +86,4 @@ class PromiseSettlement:
         # it puts an outdated version above those that they have lost.
         newest = (await self._records.read(key, policy)).newest
         if newest is None or newest.stamp < self._promises.of(key):
-            await self._decider.decide(Goal(key, policy, keep, is_fresh=True))
+            await self._decider.decide(Goal(key, policy, keep, needs_new_stamp=True))

@@ -14,9 +14,9 @@ the last copy. The version is then withdrawn only if it would destroy a version 
 owner confirms it for a bucket or chunks that are gone. The store is set aside first. A version with a lock does not go
 for its bucket's sake then: the bucket's record may be the one that is wrong.
 
-Buckets that acknowledge writes at few nodes (`QuorumPolicy.may_hide`) are not deleted or switched meanwhile, and lose
-only the chunks of versions that an owner has replaced. Nothing is withdrawn in them: a chunk that seems gone may be on
-a fallback.
+Buckets that acknowledge writes at few nodes (`QuorumPolicy.may_hide_writes`) are not deleted or switched meanwhile, and
+lose only the chunks of versions that an owner has replaced. Nothing is withdrawn in them: a chunk that seems gone may
+be on a fallback.
 
 Alternatives: withdrawing every version that only this node has needs no reasons, but loses a write if a second disk has
 failed. Emptying the node, as after a leave, moves all its data again.
@@ -220,9 +220,9 @@ class ReturnReview:
             self._keep_version(key, judged)
 
     async def _withdraw_rival(self, key: bytes, others: _Others) -> None:
-        """Where a plain write meets a head with history, judge this node's side before a merge keeps both."""
+        """Where an unversioned write meets a head with history, judge this node's side before a merge keeps both."""
         own = stored_record(judged := self._store.latest_record(key))
-        if own.withstands(others.record) or others.record.withstands(own):
+        if own.rejects_unversioned(others.record) or others.record.rejects_unversioned(own):
             version = own.versions[0]
             if objection := await self._objection(key, version, own, others):
                 await self._withdraw(key, judged, others, objection, version.stamp.time)
@@ -290,11 +290,15 @@ class ReturnReview:
             if not bucket.is_file:
                 return None if is_reapable(version) else _Objection(BUCKET_DELETED, is_void=True)
             state = buckets.state_of(bucket)
-            may_hide = buckets.quorum(state.policy).may_hide(buckets.own_quorum, self._cluster.view.n)
+            may_hide_writes = buckets.quorum(state.policy).may_hide_writes(buckets.own_quorum, self._cluster.view.n)
             if predates(version, bucket, self._services.clock.wall_ms(), skew_ms):
                 # A bucket that was made under a wrong clock looks younger than its files, too.
-                return None if is_reapable(version) else _Objection(BUCKET_DELETED, is_void=True, is_unsure=may_hide)
-            if may_hide:
+                return (
+                    None
+                    if is_reapable(version)
+                    else _Objection(BUCKET_DELETED, is_void=True, is_unsure=may_hide_writes)
+                )
+            if may_hide_writes:
                 return None
             # This node's clock may have been behind the floor. But beside a lost disk, the version may be a good one.
             margin = 0 if others.failures != others.silent else hybrid_time(skew_ms)

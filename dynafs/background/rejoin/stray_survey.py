@@ -47,7 +47,7 @@ class StraySurvey:
 
     async def _survey(self, view: RingView) -> dict[int, list[str]]:
         first = [one for one, owners in enumerate(view.ring.owners) if owners[0] == self._cluster.me]
-        holders = {one: list(view.possible_holders_of(one)) for one in first}
+        holders = {one: list(view.owners_and_fallbacks_of(one)) for one in first}
 
         async def ask(node: str) -> None:
             foreign = [one for one in first if node not in holders[one]]

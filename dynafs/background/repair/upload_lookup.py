@@ -25,10 +25,10 @@ class Found(NamedTuple):
     """The outcome of a lookup."""
 
     #: {upload: nodes that hold a version from it}
-    holders: dict[Upload, list[str]]
+    stored_on: dict[Upload, list[str]]
     #: uploads for which at least one node did not answer
     unsure: set[Upload]
-    #: uploads whose holders have the version in a row
+    #: uploads whose stored_on have the version in a row
     in_rows: set[Upload]
 
 
@@ -45,7 +45,7 @@ class UploadLookup:
         found = Found({upload: [] for upload in uploads}, set(), set())
         uploads_of: dict[str, list[Upload]] = {}
         out = self._cluster.view.out
-        for upload in found.holders:
+        for upload in found.stored_on:
             await self._job.turn.give_way()
             for node in nodes_of(file_hash(upload[0])):
                 if node not in out:
@@ -53,10 +53,10 @@ class UploadLookup:
         await self._look_up_all(uploads_of, found, in_rows=False)
         view = self._cluster.view
         if view.state.has_history:
-            rest = [upload for upload, holders in found.holders.items() if not holders]
+            rest = [upload for upload, stored_on in found.stored_on.items() if not stored_on]
             up = [node for node in view.required if self._cluster.is_up(node)]
             await self._look_up_all(dict.fromkeys(up, rest), found, in_rows=True)
-            found.in_rows.update(upload for upload in rest if found.holders[upload])
+            found.in_rows.update(upload for upload in rest if found.stored_on[upload])
             if len(up) < len(view.required):
                 found.unsure.update(rest)
         return found
@@ -78,7 +78,7 @@ class UploadLookup:
             found.unsure.update(uploads)
         else:
             for upload in known:
-                found.holders[upload].append(node)
+                found.stored_on[upload].append(node)
 
     async def _ask(self, node: str, request: FindUploads, uploads: list[Upload]) -> list[Upload]:
         answer = await self._cluster.call(node, request, msgspec.msgpack.encode(uploads))

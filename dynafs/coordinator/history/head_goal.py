@@ -57,19 +57,19 @@ class HeadGoal(Goal):
         super().__init__(name.key, policy, keep)
         self._services, self._name, self._change, self._versioning = services, name, change, versioning
         self._settled = None if settled is None else settled.stamp
-        # A plain write that failed before versioning was turned on must not surface above a head.
+        # An unversioned write that failed before versioning was turned on must not surface above a head.
         self.exceed(versioning.floor)
         #: {stamp of an attempt: the versions that it adds, amends or removes}
         self.results: dict[Stamp, list[Version]] = {}
         #: why the last attempt left the head alone; true only once the decision has settled that head
         self.refusal: DynafsError | None = None
 
-    async def wanted(self, standing: PromisedState, stamp: Stamp) -> Version | None:
+    async def wanted(self, promised: PromisedState, stamp: Stamp) -> Version | None:
         """Return the next head once the rows that it relies on are stored."""
         self.refusal = None
         try:
             async with asyncio.timeout(self._services.timeout_s):
-                return await self._next_head(standing, stamp)
+                return await self._next_head(promised, stamp)
         except (NotFound, PreconditionFailed, VersionIsMarker, VersionLocked) as error:
             self.refusal = error
             return None
@@ -80,21 +80,21 @@ class HeadGoal(Goal):
             outcome = "unknown" if self.offered else "not_written"
             raise WriteQuorumLost(error.needed, error.answered, error.failures, outcome) from error
 
-    async def _next_head(self, standing: PromisedState, stamp: Stamp) -> Version | None:
-        name, head, change, rows = self._name, standing.version, self._change, self._services.rows
+    async def _next_head(self, promised: PromisedState, stamp: Stamp) -> Version | None:
+        name, head, change, rows = self._name, promised.version, self._change, self._services.rows
         if head is not None and head.history is not None:
-            if not self._is_settled(standing):
+            if not self._is_settled(promised):
                 return None
             if head.history.note is not None:
                 await rows.apply_note(name, head.history, stamp, self.policy)
                 head = without_note(head)
         if change is None:
-            return None if head is standing.version else head
+            return None if head is promised.version else head
         row_id = target_id(name, head, change)
         if head is not None and head.is_file and head.history is None:
             return adopted(head)
-        now = await self._services.clocks.agree(self.key, standing.clocks_ms)
-        rule = Rule(name, head, self._versioning, now._replace(reached_ms=standing.reached_ms))
+        now = await self._services.clocks.agree(self.key, promised.clocks_ms)
+        rule = Rule(name, head, self._versioning, now._replace(reached_ms=promised.reached_ms))
         step = rule.add(change.draft) if isinstance(change, Add) else await self._changed(rule, head, row_id, change)
         if isinstance(change, Add) and head is not None:
             await self._check_replaced(rule, head, step.head)
@@ -121,10 +121,10 @@ class HeadGoal(Goal):
             # owner, which never stored the head.
             await rows.store(row, version, stamp, self.policy, is_forced=True)
 
-    def _is_settled(self, standing: PromisedState) -> bool:
+    def _is_settled(self, promised: PromisedState) -> bool:
         """Return whether the head has taken effect. One that a minority holds may yet be lost, so no row may be written
         from it."""
-        return standing.is_held or (standing.version is not None and standing.version.stamp == self._settled)
+        return promised.is_at_write_quorum or (promised.version is not None and promised.version.stamp == self._settled)
 
     async def _changed(self, rule: Rule, head: Version | None, row_id: str, change: Change | PurgeMany) -> HistoryStep:
         name, rows = self._name, self._services.rows
@@ -139,7 +139,7 @@ class HeadGoal(Goal):
         if target is None:
             if change.version_id == NULL_ID:
                 # Another node may have replaced the null version since the promise; then a new stamp is refused.
-                self.require_fresh()
+                self.require_new_stamp()
             raise no_version(name, change.version_id or row_id)
         if not isinstance(change, Purge):
             return rule.amend(target, change)

@@ -197,7 +197,7 @@ class _Watch:
         self._timer = self._loop.call_later(late_s, self._look)
 
     def _look(self) -> None:
-        if self._read.is_moving:
+        if self._read.is_progressing:
             self._timer = self._loop.call_later(self._late_s, self._look)
         else:
             self._deadline.reschedule(self._loop.time())
@@ -253,7 +253,9 @@ class _Fetch:
         for slot in [one for one, task in self._running.items() if task.done()]:
             with suppress(ChunkUnavailable):
                 self.found[slot] = self._running.pop(slot).result()
-        self.late = [slot for slot in self._running if slot in self.late or not (done or self.reads[slot].is_moving)]
+        self.late = [
+            slot for slot in self._running if slot in self.late or not (done or self.reads[slot].is_progressing)
+        ]
 
     def cancel(self) -> None:
         """End the reads that are no longer needed."""

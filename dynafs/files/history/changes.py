@@ -19,7 +19,7 @@ class Add(msgspec.Struct, frozen=True, tag=True):
     marks_missing: bool = False
 
 
-class Guard(StrEnum):
+class RequiredState(StrEnum):
     """What a version must still be when it is removed. LONE_MARKER: a delete marker and the file's only version."""
 
     NONCURRENT = "noncurrent"
@@ -31,7 +31,7 @@ class Purge(msgspec.Struct, frozen=True, tag=True):
 
     version_id: str
     bypasses_governance: bool = False
-    guard: Guard | None = None
+    required_state: RequiredState | None = msgspec.field(default=None, name="guard")  # its name on the wire
     condition: WriteCondition | None = None
     revision: int = 0
 

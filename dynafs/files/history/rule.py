@@ -11,11 +11,11 @@ from dynafs.files.acls import acl_of
 from dynafs.files.history.changes import (
     Add,
     Amendment,
-    Guard,
     HeadChange,
     Purge,
     PurgeMany,
     Recount,
+    RequiredState,
     SetAcl,
     SetLegalHold,
     SetRetention,
@@ -164,10 +164,10 @@ class Rule:
         is_current = self._is_current(target)
         holds = {
             None: True,
-            Guard.NONCURRENT: not is_current,
-            Guard.LONE_MARKER: is_current and target.is_marker and not self._next.older,
+            RequiredState.NONCURRENT: not is_current,
+            RequiredState.LONE_MARKER: is_current and target.is_marker and not self._next.older,
         }
-        if not holds[change.guard] or change.revision not in (0, (target.history or History()).revision):
+        if not holds[change.required_state] or change.revision not in (0, (target.history or History()).revision):
             raise PreconditionFailed("version", target.etag or None)
         if change.condition is not None and (failure := change.condition.failure(target)):
             raise failure

@@ -19,6 +19,7 @@ from dynafs.http.access.callers import Caller, share_of
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.download import Sender
+from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.fields import Headers, conditions_of, write_condition_of
 from dynafs.http.native.history.locks import LockRoutes
 from dynafs.http.native.history.past import wanted_version_id
@@ -26,7 +27,6 @@ from dynafs.http.native.operating.owners import owners_header
 from dynafs.http.native.queries import DeleteQuery, QuorumQuery, ReadQuery
 from dynafs.http.native.writes import body_info_of, write_of
 from dynafs.http.own_writes import sent_token, session_field
-from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.request_keys import request_key
 from dynafs.http.responses import (
     file_url,
@@ -63,7 +63,7 @@ class FileRoutes:
         written = await services.gateway.put(write, info, body_of(request, pace))
         return ReadyResponse(201, *self._stored(name, written, session))
 
-    async def put_plain(
+    async def put_on_fast_path(
         self,
         name: FileName,
         headers: Headers,
@@ -108,7 +108,7 @@ class FileRoutes:
         fields = self._fields(name, record, version, call.caller)
         return await self._sender.respond(request, name, version, fields, conditions)
 
-    async def get_plain(self, name: FileName, caller: Caller) -> tuple[dict[str, str], Version] | None:
+    async def get_on_fast_path(self, name: FileName, caller: Caller) -> tuple[dict[str, str], Version] | None:
         """Return a file's newest version, and the fields of a response with all of it; None if it has siblings."""
         record = await self._services.gateway.stat(name)
         versions = record.files

@@ -65,7 +65,7 @@ def check_payload_kind(kind: str) -> None:
         raise S3Error("InvalidArgument", f"X-Amz-Content-Sha256 must be {UNSIGNED}, STREAMING-... or a SHA-256 in hex")
 
 
-class AnnouncedBody:
+class DeclaredBody:
     """What the head of a request says about its body, and the checks of that."""
 
     def __init__(
@@ -159,7 +159,7 @@ class AnnouncedBody:
         _keep(self._metadata, self._algorithm, self._checksum.digest(), given)
 
 
-class S3Body(AnnouncedBody):
+class S3Body(DeclaredBody):
     """The body of one request, as it arrives."""
 
     def __init__(
@@ -173,7 +173,7 @@ class S3Body(AnnouncedBody):
         has_checksum: bool = True,
         declared: str = "",
     ) -> None:
-        """Parameters and errors are those of `AnnouncedBody`."""
+        """Parameters and errors are those of `DeclaredBody`."""
         super().__init__(
             request.content_length, headers, payload, metadata, has_checksum=has_checksum, declared=declared
         )

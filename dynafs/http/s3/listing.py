@@ -19,7 +19,7 @@ from dynafs.files.acls import acl_of
 from dynafs.files.name import PATH_SIZE_BYTES_MAX, common_prefix
 from dynafs.http.access.listing_slot import in_listing_slot
 from dynafs.http.acls import visible_acl
-from dynafs.http.plain.ready import ReadyResponse
+from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.s3.call import OWNER, S3Head, iso_times, xml_response
 from dynafs.http.s3.documents import Markup, escaped, rendered
 from dynafs.http.s3.errors import S3Error

@@ -17,22 +17,22 @@ from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
 from dynafs.http.connections.listener import Listener, connecting, request_factory
 from dynafs.http.exchange import Exchange
+from dynafs.http.fast_path.direct_connection import DirectConnection, Respond
+from dynafs.http.fast_path.whole_files import WholeFiles
 from dynafs.http.fields import check_transfer_coding
-from dynafs.http.plain.direct_connection import DirectConnection, Respond
-from dynafs.http.plain.whole_files import WholeFiles
 from dynafs.http.request import OBJECTS, ClientRequest
 from dynafs.http.responses import sandbox_fields
 from dynafs.http.s3 import sts
 from dynafs.http.s3.authentication import Authenticator
 from dynafs.http.s3.call import S3Call
 from dynafs.http.s3.errors import S3, error_parts
+from dynafs.http.s3.fast_path_reads import S3Reads, SandboxedS3Reads, completed
+from dynafs.http.s3.fast_path_writes import S3Writes
 from dynafs.http.s3.forms import FormUploads, is_form
 from dynafs.http.s3.hosts import BucketHosts
 from dynafs.http.s3.minio import check_is_s3
 from dynafs.http.s3.parsing import parse_request
 from dynafs.http.s3.permissions import access_of
-from dynafs.http.s3.plain import S3Reads, SandboxedS3Reads, completed
-from dynafs.http.s3.plain_writes import S3Writes
 from dynafs.http.s3.probes import is_probe, probe_response, wait_for_start
 from dynafs.http.s3.router import S3Router, route_of
 from dynafs.http.s3.subresources.cors import Pages

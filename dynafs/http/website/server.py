@@ -22,7 +22,7 @@ from dynafs.http.connections.listener import Listener, connecting, request_facto
 from dynafs.http.dialect import Dialect
 from dynafs.http.download import Sender
 from dynafs.http.failures import note_failure
-from dynafs.http.plain.ready import ReadyResponse
+from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.request import OBJECTS, ClientRequest
 from dynafs.http.routing.parameters import decoded
 from dynafs.http.s3.errors import S3, error_parts, refusal_of

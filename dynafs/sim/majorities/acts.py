@@ -69,7 +69,7 @@ class Actors:
     async def _ask(self, what: str, work: Callable[[Services], Awaitable[T]], nodes: Sequence[str] = ()) -> list[T]:
         """Send a request to one of some nodes, by default of those with a master key; return its result, if any."""
         keyed = [name for name in self._world.running if name not in self._plan.keyless]
-        node = self._rng.choice(self._gateways(nodes or keyed))
+        node = self._rng.choice(self._entry_nodes(nodes or keyed))
         results: list[T] = []
         try:
             results.append(await self._client.ask(node, work))
@@ -81,7 +81,7 @@ class Actors:
         self._kept.check()
         return results
 
-    def _gateways(self, nodes: Sequence[str]) -> Sequence[str]:
+    def _entry_nodes(self, nodes: Sequence[str]) -> Sequence[str]:
         return [name for name in nodes if name not in self._plan.idle] or nodes[:1]
 
     async def make_bucket(self, bucket: str) -> None:

@@ -65,7 +65,8 @@ class LockActors(Actors):
             await self._ask(f"tag {one.name} {value}", partial(_amend, one.name, change))
 
     async def overwrite(self, share: float = 0.6) -> None:
-        """Send plain PUTs and deletes to names with locked versions. A side that lacks the bucket creates it anew."""
+        """Send unversioned PUTs and deletes to names with locked versions. A side that lacks the bucket creates it
+        anew."""
         for name in sorted({one.name for one in (self.locks.standing | self.locked_later).values()}):
             if self._rng.random() >= share:
                 continue
@@ -77,7 +78,7 @@ class LockActors(Actors):
 
     async def purge(self) -> None:
         """Try to delete the locked versions by their ids."""
-        await self.locks.try_to_purge(self._gateways(self._world.running))
+        await self.locks.try_to_purge(self._entry_nodes(self._world.running))
 
     async def _write_locked(self, name: FileName, lock: Lock) -> None:
         called_s = self._world.true_s()

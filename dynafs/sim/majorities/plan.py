@@ -142,8 +142,8 @@ def _with_later_locks(rng: random.Random, plan: ForkPlan) -> ForkPlan:
 
 def _with_idle_nodes(rng: random.Random, plan: ForkPlan, founders: Sequence[str]) -> ForkPlan:
     """Clients use one node. In small clusters, where it costs little, disks may have been lost before the fork."""
-    gateway = rng.choice([name for name in founders if name not in plan.keyless])
-    idle = rng.sample([name for name in founders if name != gateway], len(founders) - 1)
+    entry_node = rng.choice([name for name in founders if name not in plan.keyless])
+    idle = rng.sample([name for name in founders if name != entry_node], len(founders) - 1)
     losses = _some(rng, {"replace_disks": 0.4, "restore_idle": 0.6}) if len(founders) <= 4 else []
     return replace(plan, idle=tuple(idle), before=_scattered(rng, plan.before, losses))
 

@@ -153,7 +153,7 @@ class Reunion:
         self._locks.versions = {value: one for value, one in self._locks.versions.items() if value in self._due}
         await self._locks.check(readers)
         for turn, (value, stored) in enumerate(self._due.items()):
-            # A plain write over a history that its side did not know may end in a folder that was set aside.
+            # An unversioned write over a history that its side did not know may end in a folder that was set aside.
             is_served = stored.name.bucket in versioned if stored.version_id else not stored.is_over_history
             if value in self._kept.objects and is_served:
                 await self._check_object(readers[turn % len(readers)], value, stored)

@@ -148,22 +148,24 @@ async def fallback_stands_in_again_and_again(stage: Stage) -> None:
     target = Target("both", "f")
     place = file_hash(FileName(target.bucket, target.path).key)
     away = stage.world.owners(place)[0]
-    gateway = stage.world.nodes["n1"].services.cluster.fallbacks(place)[0]
+    entry_node = stage.world.nodes["n1"].services.cluster.fallbacks(place)[0]
     actors = set[str]()
     for number in range(6):
         stage.world.kill(away)
         await asyncio.sleep(4.0)
         client = SimClient(stage.world, stage.history, f"client {number}")
         if number % 2:
-            expect(await client.get(gateway, target), "a written file cannot be read")
-        expect(await client.put(gateway, target, f"v{number}", 200), "a write fails though five nodes are up")
+            expect(await client.get(entry_node, target), "a written file cannot be read")
+        expect(await client.put(entry_node, target, f"v{number}", 200), "a write fails though five nodes are up")
         stage.world.start(away)
         await stage.world.wait_connected()
         for _ in range(120):
             await asyncio.sleep(1.0)
-            if not stage.world.nodes[gateway].store.read_record(_key(target)):
+            if not stage.world.nodes[entry_node].store.read_record(_key(target)):
                 break
-        expect(not stage.world.nodes[gateway].store.read_record(_key(target)), "a fallback does not deliver its hints")
+        expect(
+            not stage.world.nodes[entry_node].store.read_record(_key(target)), "a fallback does not deliver its hints"
+        )
         actors |= {actor for record in _records(stage, target) for actor in record.context}
     expect(len(actors) == 1, f"one node wrote as {sorted(actors)}")
 

@@ -216,7 +216,7 @@ async def only_copy_is_at_a_fallback_below_promises(stage: Stage) -> None:
     for name in stage.owners("f"):
         request = PrepareRecord(key, await nodes[name].services.stamps.next(above=0), 0)
         await nodes[name].services.record_service.prepare(name, request)
-    fallback = nodes[stage.gateway("f")]
+    fallback = nodes[stage.non_owner("f")]
     older = nodes[stage.owners("other")[0]].store.read_record(FileName("demo", "other").key)
     await fallback.store.put_record(key, older)
     await fallback.services.handoff.hint_record(key)

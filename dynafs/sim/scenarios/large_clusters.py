@@ -26,16 +26,16 @@ async def names_crowd_on_a_few_nodes(stage: Stage) -> None:
     world, owners = stage.world, stage.owners("a")
     paths = (f"a{number:04}" for number in count())
     crowded = list(islice((path for path in paths if stage.owners(path) == owners), 28))
-    away, gateway = owners[0], stage.gateway("a")
+    away, entry_node = owners[0], stage.non_owner("a")
     for path in (*crowded, "b/1", "b/2", "b/3", "c/1", "d", "e"):
-        expect(await stage.put(gateway, path, path), f"{path} cannot be written")
-    await _list_all_ways(stage, gateway)
+        expect(await stage.put(entry_node, path, path), f"{path} cannot be written")
+    await _list_all_ways(stage, entry_node)
     stop_jobs(stage, "handoff", "anti-entropy", "walk")
     world.kill(away)
     await asyncio.sleep(1.0)
     for path in (*crowded[1:9:2], "b/1", "c/1"):
-        expect(await stage.client.delete(gateway, Target("demo", path)), f"{path} cannot be deleted")
-    await _list_all_ways(stage, gateway)
+        expect(await stage.client.delete(entry_node, Target("demo", path)), f"{path} cannot be deleted")
+    await _list_all_ways(stage, entry_node)
     world.start(away)
     stop_jobs(stage, "handoff", "anti-entropy", "walk")
     await world.wait_connected()
@@ -43,7 +43,7 @@ async def names_crowd_on_a_few_nodes(stage: Stage) -> None:
     await change(stage, Change("join", "n9", weight=3.0), Change("weight", away, weight=0.2))
     ended = asyncio.create_task(settled(stage))
     while not ended.done():
-        await _list_all_ways(stage, gateway)
+        await _list_all_ways(stage, entry_node)
         await asyncio.sleep(0.3)
     await ended
     # Former owners still have their rows.
@@ -57,7 +57,7 @@ async def stray_outlasts_the_grace_of_a_tombstone(stage: Stage) -> None:
     stays until that is handed over."""
     world, key = stage.world, FileName("demo", "f").key
     first = world.nodes[stage.owners("f")[0]]
-    holders = first.services.cluster.possible_holders(file_hash(key))
+    holders = first.services.cluster.owners_and_fallbacks(file_hash(key))
     stranger = next(node for name, node in world.nodes.items() if name not in holders)
     stop_jobs(stage, "walk")
     await stage.put(first.name, "f", "old")

@@ -1,4 +1,4 @@
-"""A gateway stands still between the renewal of its references and the commit, for longer than they last."""
+"""An entry node stands still between the renewal of its references and the commit, for longer than they last."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -12,8 +12,8 @@ from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import HEALING
 from dynafs.sim.scenarios.stage import MIDDLE, Stage, chunk_count, expect, scenario
 
-#: Collection waits for a member that does not answer, so the gateway is no member.
-WITH_GATEWAY, GATEWAY = WorldOptions(nodes=4, founders=3), "n4"
+#: Collection waits for a member that does not answer, so the entry node is no member.
+WITH_ENTRY_NODE, ENTRY_NODE = WorldOptions(nodes=4, founders=3), "n4"
 #: Virtual seconds in which references grow old, the sweep finds them, and the grace passes.
 STILL_S = 2 * (HEALING.reference_age_s + HEALING.collection_grace_s)
 FILE = Target("demo", "f")
@@ -36,13 +36,13 @@ def wait_before(owner: object, method: str, wait: _Step, stage: Stage) -> asynci
 
 
 def _freeze_before_commit(stage: Stage) -> asyncio.Event:
-    """Stop the gateway's process, with its timers, when it checks the quota for the commit."""
-    world, node = stage.world, stage.world.nodes[GATEWAY]
+    """Stop the entry node's process, with its timers, when it checks the quota for the commit."""
+    world, node = stage.world, stage.world.nodes[ENTRY_NODE]
 
     async def freeze() -> None:
         assert isinstance(world.loop, SimLoop)
         assert node.life is not None
-        world.pause(GATEWAY, STILL_S)
+        world.pause(ENTRY_NODE, STILL_S)
         world.loop.freeze(node.life, STILL_S)
         await asyncio.sleep(0)
 
@@ -70,29 +70,29 @@ async def _expect_refused(
     expect(await stage.get("n2", FILE.path) and stage.last(FILE.path) == "good", "the file from before was replaced")
 
 
-@scenario(WITH_GATEWAY)
+@scenario(WITH_ENTRY_NODE)
 async def gateway_freezes_before_an_upload_is_committed(stage: Stage) -> None:
     """The upload is refused, and the file from before stays."""
     client = await _patient_client(stage)
-    await _expect_refused(stage, client.put(GATEWAY, FILE, "late", MIDDLE), _freeze_before_commit(stage))
+    await _expect_refused(stage, client.put(ENTRY_NODE, FILE, "late", MIDDLE), _freeze_before_commit(stage))
 
 
-@scenario(WITH_GATEWAY)
+@scenario(WITH_ENTRY_NODE)
 async def gateway_freezes_before_a_copy_is_committed(stage: Stage) -> None:
     """Meanwhile its source is deleted. The copy is refused, and the file from before stays."""
     client = await _patient_client(stage)
     expect(await stage.put("n1", "source", "v", MIDDLE), "a write fails")
     delete = partial(stage.client.delete, "n1", Target("demo", "source"))
-    await _expect_refused(stage, copy(client, GATEWAY, FILE, "source", "late"), _freeze_before_commit(stage), delete)
+    await _expect_refused(stage, copy(client, ENTRY_NODE, FILE, "source", "late"), _freeze_before_commit(stage), delete)
 
 
-@scenario(WITH_GATEWAY)
+@scenario(WITH_ENTRY_NODE)
 async def gateway_freezes_before_parts_are_committed(stage: Stage) -> None:
     """Meanwhile the upload is aborted. The completion is refused, and the file from before stays."""
     client, data = await _patient_client(stage), stage.history.new_body("late", MIDDLE)
     upload_id, session = await client.ask("n1", partial(begin_upload, target=FILE, value="late"))
     await client.ask("n1", partial(put_part, session=session, upload_id=upload_id, number=1, data=data))
-    complete = client.write(GATEWAY, FILE, "late", partial(complete_upload, upload_id=upload_id, target=FILE))
+    complete = client.write(ENTRY_NODE, FILE, "late", partial(complete_upload, upload_id=upload_id, target=FILE))
     abort = partial(client.ask, "n1", lambda services: services.multipart.abort(upload_id))
     await _expect_refused(stage, complete, _freeze_before_commit(stage), abort)
 

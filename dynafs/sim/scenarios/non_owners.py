@@ -43,7 +43,7 @@ async def _versioned(stage: Stage) -> VersionClient:
 @scenario(FOUR)
 async def non_owner_has_a_slow_clock(stage: Stage) -> None:
     """Each owner in turn misses a write. The next one, by a non-owner whose clock is behind, must still replace it."""
-    receiver = stage.gateway("f")
+    receiver = stage.non_owner("f")
     owners = stage.owners("f")
     stage.world.nodes[receiver].clock.offset_ms = -20_000
     expect(await stage.put(receiver, "f", "first"), "a write is refused though nothing is wrong")
@@ -61,7 +61,7 @@ async def non_owner_has_a_slow_clock(stage: Stage) -> None:
 @scenario(FOUR)
 async def non_owner_cannot_coordinate(stage: Stage) -> None:
     """A non-owner has a clock that is far ahead, and later reaches only one owner. Its writes succeed by forwarding."""
-    receiver = stage.gateway("f")
+    receiver = stage.non_owner("f")
     await make_bucket(stage, "demo")
     expect(await stage.put(receiver, "f", "first"), "a write is refused though nothing is wrong")
     clock = stage.world.nodes[receiver].clock
@@ -83,7 +83,7 @@ async def _hang_idle_disk(stage: Stage, node: str) -> None:
 @scenario(FOUR)
 async def non_owner_has_a_hung_disk(stage: Stage) -> None:
     """A non-owner cannot make a stamp, because its disk hangs. Its writes succeed by forwarding."""
-    receiver = stage.gateway("f")
+    receiver = stage.non_owner("f")
     expect(await stage.put(receiver, "f", "first"), "a write is refused though nothing is wrong")
     await _hang_idle_disk(stage, receiver)
     expect(await stage.put(receiver, "f", "hung"), "the disk of a non-owner fails a write")
@@ -95,7 +95,7 @@ async def non_owner_has_a_hung_disk(stage: Stage) -> None:
 async def non_owner_with_a_hung_disk_adds_a_version(stage: Stage) -> None:
     """A non-owner whose disk hangs also forwards the writes of a versioned bucket."""
     client = await _versioned(stage)
-    receiver = stage.gateway("f")
+    receiver = stage.non_owner("f")
     await _hang_idle_disk(stage, receiver)
     expect(await client.put(receiver, "f", "hung"), "the disk of a non-owner fails a versioned write")
     await asyncio.sleep(2 * PATIENCE_S)
@@ -104,7 +104,7 @@ async def non_owner_with_a_hung_disk_adds_a_version(stage: Stage) -> None:
 @scenario(FOUR)
 async def forwarded_after_slow_probes(stage: Stage) -> None:
     """No owner answers a probe or the commit. The sender still gives up within the time that retries allow it."""
-    receiver = stage.gateway("f")
+    receiver = stage.non_owner("f")
     node = stage.world.nodes[receiver]
     await make_bucket(stage, "demo")
     expect(await stage.put(receiver, "f", "first"), "a write is refused though nothing is wrong")
@@ -122,7 +122,7 @@ async def forwarded_after_slow_probes(stage: Stage) -> None:
 @scenario(FOUR)
 async def non_owner_loses_its_acks(stage: Stage) -> None:
     """A write is stored, read and replaced, but its coordinator hears nothing of it. It must not be written again."""
-    receiver = stage.gateway("f")
+    receiver = stage.non_owner("f")
     first, *others = stage.owners("f")
     expect(await stage.put(receiver, "f", "old"), "a write is refused though nothing is wrong")
     held = Obstacle(stage, "holds", _stores_file)
@@ -145,7 +145,7 @@ async def non_owner_takes_a_bucket_for_unversioned(stage: Stage) -> None:
         return UNVERSIONED
 
     client = await _versioned(stage)
-    receiver = stage.gateway("f")
+    receiver = stage.non_owner("f")
     expect(await client.put(stage.owners("f")[0], "f", "kept"), "a write is refused though nothing is wrong")
     await asyncio.sleep(0.1)
     services = stage.world.nodes[receiver].services
@@ -158,7 +158,7 @@ async def _enable_versioning_during_a_write(stage: Stage) -> None:
     await make_bucket(stage, "demo")
     client = VersionClient(stage.world, stage.history, "demo")
     held = Obstacle(stage, "holds", _stores_file)
-    write = asyncio.create_task(client.put(stage.gateway("f"), "f", "slow"))
+    write = asyncio.create_task(client.put(stage.non_owner("f"), "f", "slow"))
     await held.met()
     switch = asyncio.create_task(client.set_mode("n1", VersioningMode.ENABLED))
     await asyncio.sleep(1.0)
@@ -184,7 +184,7 @@ async def bucket_deletion_waits_for_a_non_owner(stage: Stage) -> None:
     """An empty versioned bucket is not deleted while a non-owner adds a delete marker to it."""
     client = await _versioned(stage)
     held = Obstacle(stage, "holds", _stores_file)
-    marker = asyncio.create_task(client.delete(stage.gateway("f"), "f"))
+    marker = asyncio.create_task(client.delete(stage.non_owner("f"), "f"))
     await held.met()
     stage.world.loop.call_later(1.0, held.lift)
     is_deleted = await stage.client.delete_bucket("n1", "demo")
@@ -196,7 +196,7 @@ async def non_owner_misses_a_ring_change(stage: Stage) -> None:
     """All owners are replaced while a non-owner with a slow clock is cut off. The former owners must not tell it what
     its write has to exceed."""
     world = stage.world
-    receiver = stage.gateway("f")
+    receiver = stage.non_owner("f")
     former = stage.owners("f")
     world.nodes[receiver].clock.offset_ms = -20_000
     expect(await stage.put(receiver, "f", "old"), "a write is refused though nothing is wrong")
@@ -261,7 +261,7 @@ async def siblings_are_written_through_a_non_owner(stage: Stage) -> None:
     await make_bucket(stage, "demo", BucketPolicy(r=2, w=2, consistency="available", conflict="keep-both"))
     stage.history.available["demo"] = "keep-both"
     for value in ("one", "two", "three"):
-        expect(await stage.put(stage.gateway("f"), "f", value), "a write is refused though nothing is wrong")
+        expect(await stage.put(stage.non_owner("f"), "f", value), "a write is refused though nothing is wrong")
 
 
 @scenario(FOUR)
@@ -277,6 +277,6 @@ async def write_meets_a_promise_beside_a_hung_owner(stage: Stage) -> None:
         await services.cluster.call(promising, PrepareRecord(target.file.key, stamp, services.cluster.view.version))
         began_s = world.loop.time()
         world.nodes[hung].disk.resume_at_s = began_s + 2.0
-        is_done = await stage.client.put(stage.gateway(target.path), target, target.path, SMALL, is_swap=is_swap)
+        is_done = await stage.client.put(stage.non_owner(target.path), target, target.path, SMALL, is_swap=is_swap)
         expect(is_done and world.loop.time() - began_s < BOUND_S, "a write waits for an owner that it does not need")
         await asyncio.sleep(2.0)

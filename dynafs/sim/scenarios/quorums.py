@@ -83,11 +83,11 @@ async def fallbacks_are_no_owners(stage: Stage) -> None:
     owners = stage.owners("f")
     stage.world.cut_power(*owners[:2])
     await asyncio.sleep(4.0)
-    expect(not await stage.put(stage.gateway("f"), "f", "new"), "a strong write was acknowledged by one owner")
-    expect(not await stage.get(stage.gateway("f"), "f"), "a strong read was answered by one owner")
+    expect(not await stage.put(stage.non_owner("f"), "f", "new"), "a strong write was acknowledged by one owner")
+    expect(not await stage.get(stage.non_owner("f"), "f"), "a strong read was answered by one owner")
     stage.world.start()
     await stage.world.wait_connected()
-    expect(await stage.get(stage.gateway("f"), "f"), "the file cannot be read though all owners are back")
+    expect(await stage.get(stage.non_owner("f"), "f"), "the file cannot be read though all owners are back")
     for name in owners[:2]:
         stage.world.nodes[name].platter.used_share = 0.96
     await asyncio.sleep(1.0)
@@ -155,7 +155,8 @@ async def minority_partition(stage: Stage) -> None:
 
 @scenario(WorldOptions(nodes=5))
 async def majority_partition(stage: Stage) -> None:
-    """A gateway that reaches only one owner rejects all requests for the file. The side with two owners serves them."""
+    """An entry node that reaches only one owner rejects all requests for the file. The side with two owners serves
+    them."""
     await stage.put("n1", "f", "v0", LARGE)
     owners = stage.owners("f")
     outside = [name for name in stage.world.names if name not in owners]
@@ -190,11 +191,11 @@ async def duplicate_and_late_messages(stage: Stage) -> None:
     """
     for number in range(15):
         # The node outside the ring forwards its writes, and the member coordinates them.
-        gateway = "n5" if number % 3 else stage.gateway("f")
+        entry_node = "n5" if number % 3 else stage.non_owner("f")
         if number % 4 == 3:
-            await stage.client.delete(gateway, Target("demo", "f"))
+            await stage.client.delete(entry_node, Target("demo", "f"))
         else:
-            await stage.put(gateway, "f", f"v{number}")
+            await stage.put(entry_node, "f", f"v{number}")
         await stage.get(stage.world.names[number % 5], "f")
 
 

@@ -14,7 +14,7 @@ from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import HEALING
 from dynafs.sim.reclaiming import download_slowly, keeps_its_chunks, reclaim
 from dynafs.sim.scenarios.coded_stage import Obstacle
-from dynafs.sim.scenarios.late_commits import FILE, GATEWAY, WITH_GATEWAY, wait_before
+from dynafs.sim.scenarios.late_commits import ENTRY_NODE, FILE, WITH_ENTRY_NODE, wait_before
 from dynafs.sim.scenarios.stage import (
     LARGE,
     MIDDLE,
@@ -252,7 +252,7 @@ async def _expect_whole(stage: Stage, upload: Awaitable[bool]) -> None:
 
 @scenario()
 async def reclaim_spares_a_commit(stage: Stage) -> None:
-    """The commit of a released upload stands still at its gateway."""
+    """The commit of a released upload stands still at its entry node."""
     async with long_grace(stage) as client:
         goes_on = asyncio.Event()
         wait_before(stage.world.nodes["n3"].services.committer, "commit", goes_on.wait, stage)
@@ -263,14 +263,14 @@ async def reclaim_spares_a_commit(stage: Stage) -> None:
         await _expect_whole(stage, upload)
 
 
-@scenario(WITH_GATEWAY)
+@scenario(WITH_ENTRY_NODE)
 async def reclaim_waits_for_a_forwarded_commit(stage: Stage) -> None:
-    """The commit of a released upload stands still at an owner, for longer than its gateway waits."""
+    """The commit of a released upload stands still at an owner, for longer than its entry node waits."""
     async with long_grace(stage) as client:
         goes_on = asyncio.Event()
         for name in stage.owners(FILE.path):
             wait_before(stage.world.nodes[name].services.committer, "commit", goes_on.wait, stage)
-        upload = asyncio.create_task(client.put(GATEWAY, FILE, "v", MIDDLE))
+        upload = asyncio.create_task(client.put(ENTRY_NODE, FILE, "v", MIDDLE))
         await _release_all(stage)
         await reclaim(client, "n1")
         goes_on.set()
@@ -281,12 +281,12 @@ async def _hold_commit(stage: Stage, client: SimClient) -> tuple[Awaitable[bool]
     """Upload through the node outside the ring, whose commit does not arrive yet."""
     await stage.put("n1", FILE.path, "small")
     late = Obstacle(stage, "holds", lambda _, request: isinstance(request, CommitVersion))
-    upload = asyncio.create_task(client.put(GATEWAY, FILE, "v", MIDDLE))
+    upload = asyncio.create_task(client.put(ENTRY_NODE, FILE, "v", MIDDLE))
     await late.met()
     return upload, late
 
 
-@scenario(WITH_GATEWAY)
+@scenario(WITH_ENTRY_NODE)
 async def write_arrives_during_a_reclaim(stage: Stage) -> None:
     """The commit of a released upload is in the network, where no member sees it, for as long as a message can be."""
     async with long_grace(stage) as client:
@@ -297,7 +297,7 @@ async def write_arrives_during_a_reclaim(stage: Stage) -> None:
         await _expect_whole(stage, upload)
 
 
-@scenario(WITH_GATEWAY)
+@scenario(WITH_ENTRY_NODE)
 async def reclaim_after_a_power_cut(stage: Stage) -> None:
     """All members lose their power, and find the chunks of an upload in their segments. The upload goes on at a node
     that no reclaim asks."""

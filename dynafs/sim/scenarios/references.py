@@ -88,8 +88,8 @@ async def _begin_change_without_pull(stage: Stage) -> None:
 
 @scenario(WorldOptions(nodes=7, founders=3))
 async def copy_while_the_ring_changes(stage: Stage) -> None:
-    """A file is copied before new owners have pulled it, also through a gateway that has missed the change. The copy is
-    acknowledged only when W owners in each ring have its reference."""
+    """A file is copied before new owners have pulled it, also through an entry node that has missed the change. The
+    copy is acknowledged only when W owners in each ring have its reference."""
     for node in ("n1", "n7"):
         expect(await stage.put(node, node, node, CHUNK_SIZE_BYTES), "a write fails")
     await _begin_change_without_pull(stage)

@@ -74,11 +74,11 @@ async def repeated_writes(stage: Stage) -> None:
 
 @scenario(WorldOptions(nodes=6, founders=5, partitions=8))
 async def first_attempt_arrives_last(stage: Stage) -> None:
-    """A gateway forwards a write, which takes seven seconds to arrive. Meanwhile the client repeats it through another
-    node, and a second client replaces the file. The first attempt must not bring back what was replaced."""
+    """An entry node forwards a write, which takes seven seconds to arrive. Meanwhile the client repeats it through
+    another node, and a second client replaces the file. The first attempt must not bring back what was replaced."""
     rng, world = random.Random(f"{stage.world.options.seed} repeats"), stage.world  # noqa: S311
     first, second, _ = stage.owners("f")
-    gateway = "n6"
+    entry_node = "n6"
     expect(await stage.put(second, "f", "old"), "a write is refused though nothing is wrong")
     requests = (RequestKey.of("client", f"{number}") for number in range(1000))
     request = next(one for one in requests if first not in world.owners(file_hash(FileName.of_outcome(one.id).key)))
@@ -88,12 +88,14 @@ async def first_attempt_arrives_last(stage: Stage) -> None:
 
     async def slow_down_after_the_probe() -> None:
         await commit.met()
-        world.network.slow[gateway, first] = 7.0 / conditions.delay_s
+        world.network.slow[entry_node, first] = 7.0 / conditions.delay_s
         commit.lift()
 
     slowing = asyncio.create_task(slow_down_after_the_probe())
     client = PersistentClient(stage, "persistent", rng, [second])
-    expect(await client.put(gateway, Target("demo", "f"), "new", 30, request=request), "a repeated write has no result")
+    expect(
+        await client.put(entry_node, Target("demo", "f"), "new", 30, request=request), "a repeated write has no result"
+    )
     await slowing
     await asyncio.sleep(0.1)
     expect(await stage.put(second, "f", "newer"), "a write is refused though nothing is wrong")

@@ -46,14 +46,14 @@ async def planned_restarts_under_one_busy_file(stage: Stage) -> None:
 async def stop_during_a_slow_commit(stage: Stage) -> None:
     """An owner stops while a forwarded commit takes seconds there. It finishes that one, and leaves the next write to
     another owner."""
-    world, (first, *others), gateway = stage.world, stage.owners("f"), stage.gateway("f")
-    expect(await stage.put(gateway, "f", "old"), "a write is refused though nothing is wrong")
+    world, (first, *others), entry_node = stage.world, stage.owners("f"), stage.non_owner("f")
+    expect(await stage.put(entry_node, "f", "old"), "a write is refused though nothing is wrong")
     world.network.clogged = {(first, node): world.loop.time() + 2.4 for node in others}
-    slow = asyncio.create_task(stage.put(gateway, "f", "slow"))
+    slow = asyncio.create_task(stage.put(entry_node, "f", "slow"))
     await asyncio.sleep(0.1)
     stopping = asyncio.create_task(_stop(stage, first))
     await asyncio.sleep(0.1)
-    expect(await stage.put(gateway, "f", "next") and not slow.done(), "a write waits for a node that stops")
+    expect(await stage.put(entry_node, "f", "next") and not slow.done(), "a write waits for a node that stops")
     expect(await slow, "a forwarded commit is cut off")
     await stopping
 

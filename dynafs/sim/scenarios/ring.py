@@ -91,8 +91,8 @@ async def all_owners_are_replaced(stage: Stage) -> None:
     """Three nodes replace all owners. While the new ones are paused, reads do not use them, and every node sees new
     writes.
 
-    Afterwards the old owners lose power, and no file is missing. A gateway that missed the whole change gets the new
-    ring when an owner rejects its request.
+    Afterwards the old owners lose power, and no file is missing. An entry node that missed the whole change gets the
+    new ring when an owner rejects its request.
     """
     expected = {}
     for number in range(6):

@@ -175,7 +175,7 @@ async def disks_stick_behind_live_links(stage: Stage) -> None:
 @scenario(replace(_world(FAST, FAST, FAST, chunk_kib=256), caps={"BATCH_SIZE_BYTES_MAX": MIB}))
 async def uploads_queue_for_slow_disks(stage: Stage) -> None:
     """Chunks arrive much faster than the disks write them, and wait there for longer than the request timeout. With n3
-    down, the gateway needs its own disk, too."""
+    down, the entry node needs its own disk, too."""
     await stage.put("n1", "small", "first")
     stage.world.kill("n3")
     for node in stage.world.nodes.values():
@@ -267,7 +267,7 @@ async def repair_crosses_a_thin_link(stage: Stage) -> None:
 
 @scenario(_world(*[LinkConditions(mbit_per_s=20, delay_s=0.0125, queue_s=0.2)] * 3, zones="abc"))
 async def coded_read_spares_the_link(stage: Stage) -> None:
-    """A gateway decodes with its own fragments, so only half of the file crosses the link, which stays busy."""
+    """An entry node decodes with its own fragments, so only half of the file crosses the link, which stays busy."""
     world, size_bytes = stage.world, 8 * MIB
     await set_code(stage)
     expect(await _put(stage, "n1", "f", size_bytes), "the upload fails")

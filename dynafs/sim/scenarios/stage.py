@@ -48,7 +48,7 @@ class Stage:
         """Return the owners of demo/path in preference order."""
         return self.world.owners(file_hash(FileName("demo", path).key))
 
-    def gateway(self, path: str) -> str:
+    def non_owner(self, path: str) -> str:
         """Return a node that is no owner of demo/path."""
         return next(name for name in self.world.names if name not in self.owners(path))
 

@@ -29,7 +29,7 @@ from dynafs.sim.scenarios.stage import (
 from dynafs.wire.messages.records import CommitVersion
 
 #: n4 is outside the ring, so it forwards every commit.
-WITH_GATEWAY, GATEWAY = WorldOptions(nodes=4, founders=3, partitions=4), "n4"
+WITH_ENTRY_NODE, ENTRY_NODE = WorldOptions(nodes=4, founders=3, partitions=4), "n4"
 FILE = Target("demo", "f")
 #: Collection takes a reference for old after a second, and frees it a second later.
 HASTY = replace(HEALING, reference_age_s=1.0, collection_grace_s=1.0, collection_interval_s=0.5)
@@ -51,11 +51,11 @@ async def _restart(stage: Stage, name: str, request_s: float = 4.0, healing: Hea
 
 
 async def _delay_next_commit(stage: Stage, owner: str, delay_s: float) -> None:
-    """Keep the next commit that the gateway forwards on its way for some time."""
+    """Keep the next commit that the entry node forwards on its way for some time."""
     network, path = stage.world.network, FILE.file.key
     commit = Obstacle(stage, "holds", lambda _, one: isinstance(one, CommitVersion) and one.key == path)
     await commit.met()
-    network.clogged[GATEWAY, owner] = stage.world.loop.time() + delay_s
+    network.clogged[ENTRY_NODE, owner] = stage.world.loop.time() + delay_s
     commit.lift()
     await asyncio.sleep(0.001)
     network.clogged.clear()
@@ -64,17 +64,17 @@ async def _delay_next_commit(stage: Stage, owner: str, delay_s: float) -> None:
 @scenario(THREE_AND_ONE, faults=("lost_disk",))
 async def patient_gateway_counts_a_disk_that_is_lost(stage: Stage) -> None:
     """A holder stores its fragments and loses its disk. The others get theirs long after its own timeouts, but within
-    that of the gateway, which the holder cannot reach any more. It has its fragments when its refill ends."""
+    that of the entry node, which the holder cannot reach any more. It has its fragments when its refill ends."""
     world = stage.world
     await put_coded(stage)
-    await _restart(stage, GATEWAY, request_s=70.0)
+    await _restart(stage, ENTRY_NODE, request_s=70.0)
     others = Obstacle(stage, "holds", lambda node, one: node != "n3" and stores_fragment(node, one))
     write = asyncio.create_task(
-        SimClient(world, stage.history, patience_s=60.0).put(GATEWAY, Target("demo", "g"), "w", 1024)
+        SimClient(world, stage.history, patience_s=60.0).put(ENTRY_NODE, Target("demo", "g"), "w", 1024)
     )
     await asyncio.sleep(0.5)
-    world.network.cut([GATEWAY], ["n3"])
-    world.network.cut(["n3"], [GATEWAY])
+    world.network.cut([ENTRY_NODE], ["n3"])
+    world.network.cut(["n3"], [ENTRY_NODE])
     replace_disks(stage, "n3")
     # Otherwise n3 would have a new version of the ring decided, which rejects the write.
     stop_jobs(stage, "walk", "ring")
@@ -111,16 +111,16 @@ async def longer_timeout_is_learned_during_a_refill(stage: Stage) -> None:
     expect(world.loop.time() - lost_s >= 3 * 12.0, "the refill ended while n1 could still count the old disk")
 
 
-@scenario(WITH_GATEWAY)
+@scenario(WITH_ENTRY_NODE)
 async def patient_first_attempt_arrives_last(stage: Stage) -> None:
-    """A forwarded write arrives within its gateway's timeout, but long after those of the node at which the client
+    """A forwarded write arrives within its entry node's timeout, but long after those of the node at which the client
     repeats it. A second client then replaces the file. The first attempt must not bring back what was replaced."""
     world, (first, second, _) = stage.world, stage.owners(FILE.path)
     expect(await stage.put(second, FILE.path, "old"), "a write fails")
-    await _restart(stage, GATEWAY, request_s=25.0)
+    await _restart(stage, ENTRY_NODE, request_s=25.0)
     delay, began_s = asyncio.create_task(_delay_next_commit(stage, first, 45.0)), world.loop.time()
     client = PersistentClient(stage, "persistent", random.Random(f"{world.options.seed} repeats"), [second])  # noqa: S311
-    expect(await client.put(GATEWAY, FILE, "new", 30, request=RequestKey.of("client", "key")), "there is no result")
+    expect(await client.put(ENTRY_NODE, FILE, "new", 30, request=RequestKey.of("client", "key")), "there is no result")
     await delay
     await asyncio.sleep(0.1)
     expect(await stage.put(second, FILE.path, "newer"), "a write fails")
@@ -128,14 +128,16 @@ async def patient_first_attempt_arrives_last(stage: Stage) -> None:
     await stage.get(second, FILE.path)
 
 
-@scenario(WITH_GATEWAY)
+@scenario(WITH_ENTRY_NODE)
 async def commit_of_an_intent_takes_minutes(stage: Stage) -> None:
     """A client leaves while its commit is on its way, for minutes but within the timeouts. The write has an event."""
     world = stage.world
     await subscribe(world, stage.history, ["demo"], ["hook"])
-    await _restart(stage, GATEWAY, request_s=80.0)
+    await _restart(stage, ENTRY_NODE, request_s=80.0)
     delay = asyncio.create_task(_delay_next_commit(stage, stage.owners(FILE.path)[0], 150.0))
-    expect(not await SimClient(world, stage.history, patience_s=2.0).put(GATEWAY, FILE, "left", 30), "the client stays")
+    expect(
+        not await SimClient(world, stage.history, patience_s=2.0).put(ENTRY_NODE, FILE, "left", 30), "the client stays"
+    )
     await delay
     await asyncio.sleep(150.0)
     expect(await stage.get("n2", FILE.path) and stage.last(FILE.path) == "left", "the write has not taken effect")
@@ -143,26 +145,27 @@ async def commit_of_an_intent_takes_minutes(stage: Stage) -> None:
     expect(any(one.value == "left" for one in world.webhooks.received[url_of("hook")]), "the write has no event")
 
 
-@scenario(WITH_GATEWAY)
+@scenario(WITH_ENTRY_NODE)
 async def owners_have_a_shorter_grace_than_the_gateway(stage: Stage) -> None:
-    """A slow upload is not due for a renewal by the grace of its gateway, while its owners' has passed many times."""
+    """A slow upload is not due for a renewal by the grace of its entry node, while its owners' has passed many
+    times."""
     expect(await stage.put("n1", FILE.path, "good"), "a write fails")
     await restart_with(stage, HASTY)
-    await _restart(stage, GATEWAY, healing=replace(HEALING, collection_grace_s=120.0))
+    await _restart(stage, ENTRY_NODE, healing=replace(HEALING, collection_grace_s=120.0))
     client = SimClient(stage.world, stage.history, patience_s=60.0)
-    expect(await client.put(GATEWAY, FILE, "slow", MIDDLE, piece_bytes=1024, pause_s=14.0), "the upload fails")
+    expect(await client.put(ENTRY_NODE, FILE, "slow", MIDDLE, piece_bytes=1024, pause_s=14.0), "the upload fails")
     expect(await stage.get("n2", FILE.path), "an acknowledged file cannot be read")
     await restart_with(stage, HEALING)
 
 
-@scenario(WITH_GATEWAY)
+@scenario(WITH_ENTRY_NODE)
 async def commit_outlasts_a_short_grace(stage: Stage) -> None:
     """A commit is on its way for longer than the grace, but within its timeout. Its chunks stay. Those of a deleted
     file go within seconds all the same."""
     expect(await stage.put("n1", FILE.path, "good"), "a write fails")
     await restart_with(stage, replace(HASTY, reference_age_s=0.2, collection_interval_s=0.2))
     delay = asyncio.create_task(_delay_next_commit(stage, stage.owners(FILE.path)[0], 3.5))
-    expect(await stage.put(GATEWAY, FILE.path, "late", MIDDLE), "the upload fails")
+    expect(await stage.put(ENTRY_NODE, FILE.path, "late", MIDDLE), "the upload fails")
     await delay
     expect(await stage.get("n2", FILE.path), "an acknowledged file cannot be read")
     await restart_with(stage, replace(HASTY, reference_age_s=HEALING.reference_age_s))

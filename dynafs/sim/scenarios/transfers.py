@@ -282,7 +282,7 @@ async def wiped_node_keeps_up_with_writes(stage: Stage) -> None:
 async def old_hint_is_renewed_while_handoff_waits(stage: Stage) -> None:
     """Handoff has read a hint that is too old, and a write replaces it. That copy may count for a quorum: it stays."""
     writer, _, away = stage.owners("f")
-    world, fallback = stage.world, stage.gateway("f")
+    world, fallback = stage.world, stage.non_owner("f")
     stop_jobs(stage, *OTHER_HEALERS)
     world.kill(away)
     await asyncio.sleep(1.0)

@@ -109,7 +109,7 @@ async def small_stray_is_handed_over(stage: Stage) -> None:
     world, key = stage.world, FileName("demo", "f").key
     expect(await stage.put("n1", "f", "v"), "a write fails")
     await _walk(stage)
-    stranger = world.nodes[stage.gateway("f")].store
+    stranger = world.nodes[stage.non_owner("f")].store
     await stranger.put_record(key, world.nodes[stage.owners("f")[0]].store.read_record(key))
     await _walk(stage)
     expect(not stranger.read_record(key), "the stray is still there")

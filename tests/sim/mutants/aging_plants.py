@@ -39,7 +39,7 @@ async def _trust_own_clock(self: Committer, key: bytes, policy: QuorumPolicy) ->
 
 async def _decide_by_own_clock(self: Decider, goal: Goal, view: RingView) -> None:
     """Make the stamp of a conditional write by a clock that no other node has checked."""
-    self._stamps.note_checked(self._stamps.offset_ms)
+    self._stamps.note_clock_accepted(self._stamps.offset_ms)
 
 
 async def _delete_parts_first(self: UploadSessions, upload_id: str) -> None:

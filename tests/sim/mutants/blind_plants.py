@@ -69,6 +69,6 @@ BLIND_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "silence-taken-for-newer": [(BlindWriter, "_is_dead", _count_silence)],
     "unread-stamp-trusted": [(Goal, "offer", _trust_unread)],
     "repaired-below-newer": [(QuorumPolicy, "has_majorities", property(_repair_as_before))],
-    "clock-not-checked": [(StampSource, "is_checked", property(_trust_clock))],
+    "clock-not-checked": [(StampSource, "is_clock_accepted", property(_trust_clock))],
     "one-round-in-every-bucket": [(QuorumPolicy, "is_least_majority", property(_skip_every_read))],
 }

@@ -48,7 +48,7 @@ def _as_transfer(self):
 
 @property
 def _by_quarters(self):
-    """Fetch the data fragments of a download, although the gateway has parity."""
+    """Fetch the data fragments of a download, although the entry node has parity."""
     return False
 
 

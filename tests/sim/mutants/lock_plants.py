@@ -7,7 +7,7 @@ from dynafs.replica import forked_heads, remade_buckets
 
 
 def _yield_to_any_write(self, other):
-    """Let a later plain write replace a head with history."""
+    """Let a later unversioned write replace a head with history."""
     return False
 
 
@@ -37,11 +37,11 @@ def _never_last(self, own, successor):
 #: For bugs whose damage the guards of coordinators and replicas would prevent.
 UNGUARDED_HEADS = (Version, "has_history", property(lambda _: False))
 LOCK_PLANTS = {
-    "random-fork-replaces-history": [(Record, "withstands", _yield_to_any_write)],
+    "random-fork-replaces-history": [(Record, "rejects_unversioned", _yield_to_any_write)],
     "restored-node-covers-its-bucket": [(decision, "named_stamp", _same_actor)],
     "lock-lifted-by-restored-nodes": [(forked_heads, "with_lock_of", _last_lock)],
     "old-disk-gives-up-a-locked-head": [(forked_heads.ForkedHeads, "_may_be_last", _never_last)],
-    "plain-write-replaces-history": [(Record, "withstands", _yield_to_any_write)],
+    "plain-write-replaces-history": [(Record, "rejects_unversioned", _yield_to_any_write)],
     "unchanged-bucket-taken-for-failed": [(DiskHistory, "note_start", _note_no_start)],
     "lock-dropped-by-a-merge-of-buckets": [(remade_buckets, "_with_history_of", _own_history)],
 }

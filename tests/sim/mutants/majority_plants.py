@@ -82,7 +82,7 @@ async def _keep_any_head(self, key, others):
 async def _renew_always(self, key):
     """Give a record a new stamp in a ring change, although the promise about it was kept long ago."""
     policy = await self._buckets.quorum_of(FileName.from_key(key))
-    await self._decider.decide(Goal(key, policy, keep, is_fresh=True))
+    await self._decider.decide(Goal(key, policy, keep, needs_new_stamp=True))
 
 
 def _set_anyone_apart(self, mine, theirs):

@@ -107,7 +107,7 @@ QUORUM_PLANTS = {
     "only-copy-rebuilt-around": [(QuorumsInUse, "sources", _pull_from_a_majority)],
     "later-bucket-blocks-the-rebuild": [(buckets.Buckets, "made_without", _made_with_all)],
     "absences-taken-for-one": [(buckets, "absence_ids", _one_id_for_all_absences)],
-    "earlier-w-forgotten": [(QuorumPolicy, "holders", property(_count_present_w))],
+    "earlier-w-forgotten": [(QuorumPolicy, "copies_min", property(_count_present_w))],
     "any-change-of-quorums": [(QuorumPolicy, "check_change", _accept_any_change)],
     "new-quorums-not-announced": [(BucketQuorums, "_announce", _tell_nobody_later)],
     "status-knows-only-defaults": [(ring_problems, "bucket_problems", _name_no_bucket)],

@@ -17,7 +17,7 @@ async def _skip(*_: object) -> None:
 
 
 async def _only_refuse(self: CommitService, timeout_s: float) -> None:
-    """Stop without waiting for the commits of gateways."""
+    """Stop without waiting for the commits of entry nodes."""
     self._is_stopping = True
 
 

@@ -119,7 +119,7 @@ def _fits_on_any_disk(self, partition, node, leaving=None):
 
 def _fallbacks_on_any_disk(self, hash_bytes):
     """Let a node stand in although its disk has a copy already."""
-    return self.possible_holders(hash_bytes)[len(self.owners(hash_bytes)) :]
+    return self.owners_and_fallbacks(hash_bytes)[len(self.owners(hash_bytes)) :]
 
 
 RING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {

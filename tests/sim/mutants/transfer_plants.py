@@ -104,7 +104,7 @@ TRANSFER_PLANTS = {
     "pull-trusts-its-queue": [(tree_pull.TreePull, "_pull_in_order", _compare_once)],
     "fill-trusts-its-queue": [(Fill, "_fill_all", _list_once)],
     "pull-to-the-hard-mark": [(transfer, "check_gain", _ignore_the_soft_mark)],
-    "repair-to-the-hard-mark": [(Fence, "check_repair", _ignore_the_soft_mark)],
+    "repair-to-the-hard-mark": [(Fence, "check_room_for_repair", _ignore_the_soft_mark)],
     "batch-done-before-durable": [(Window, "run", _run_without_waiting)],
     "failed-move-counted": [(Window, "run", _run_without_failures)],
     "one-source-asked": [(tree_pull, "_take_turns", _ask_one_source)],

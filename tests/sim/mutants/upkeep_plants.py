@@ -2,7 +2,7 @@
 
 from dynafs.background.expiry.versions import Candidate
 from dynafs.background.rejoin import zombies
-from dynafs.files.history.changes import Guard, Purge
+from dynafs.files.history.changes import Purge, RequiredState
 from dynafs.files.history.recount import Tally
 from dynafs.replica.references import ReferenceService
 
@@ -30,7 +30,7 @@ def _count_from_creation(self, rules, counted_ms):
 
 def _purge_any_revision(self):
     """Expire a version that has been current again since it was listed."""
-    return Purge(self.version.internal_id, guard=Guard.NONCURRENT)
+    return Purge(self.version.internal_id, required_state=RequiredState.NONCURRENT)
 
 
 UPKEEP_PLANTS = {

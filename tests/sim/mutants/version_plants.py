@@ -63,7 +63,7 @@ def _overwrite_any_row(row, revision):
     return True
 
 
-def _trust_any_head(self, standing):
+def _trust_any_head(self, promised):
     """Write rows from a head that only a minority holds."""
     return True
 

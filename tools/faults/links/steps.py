@@ -16,7 +16,7 @@ from tools.faults.progress import check, print_step
 BUCKET, LARGE = "s3://links", "large.bin"
 #: Empty, inline, one small chunk, and one that is large enough for the code.
 SMALL_FILES = {"empty": 0, **{f"notes/{n}.txt": 500 * n for n in range(1, 9)}, "a/b.bin": 200_000, "c.bin": 1 << 20}
-#: How soon a gateway must count a silent peer as down, and how long we watch for that.
+#: How soon an entry node must count a silent peer as down, and how long we watch for that.
 DOWN_WITHIN_S, WATCH_S = 3.5, 60.0
 
 
@@ -110,13 +110,13 @@ class Steps:
             raise SystemExit("FAILED: the upload ended before a peer could be cut off; use a larger file")
 
     def _cut_off(self, peer: LinkedHost) -> float:
-        """Return the seconds until the gateway counts the peer as down."""
-        gateway = self._hosts[0]
+        """Return the seconds until the entry node counts the peer as down."""
+        entry_node = self._hosts[0]
 
         def changes() -> list[tuple[str, float]]:
             return [
                 (one["event"], datetime.fromisoformat(one["timestamp"]).timestamp())
-                for one in log_events(gateway)
+                for one in log_events(entry_node)
                 if one["event"] in ("peer.connected", "peer.disconnected") and one["peer"] == peer.name
             ]
 
@@ -125,11 +125,11 @@ class Steps:
         print_step(f"{peer.name} is cut off during the upload")
         while (latest := changes()[-1])[0] == "peer.connected":
             if time.time() > cut_at + WATCH_S:
-                raise SystemExit(f"FAILED: {gateway.name} still counts {peer.name} as up after {WATCH_S:.0f} s")
+                raise SystemExit(f"FAILED: {entry_node.name} still counts {peer.name} as up after {WATCH_S:.0f} s")
             time.sleep(0.1)
         if (down_s := latest[1] - cut_at) < 0:
-            raise SystemExit(f"FAILED: {gateway.name} counted {peer.name} as down while it was healthy")
-        print_step(f"{gateway.name} counts {peer.name} as down after {down_s:.2f} s")
+            raise SystemExit(f"FAILED: {entry_node.name} counted {peer.name} as down while it was healthy")
+        print_step(f"{entry_node.name} counts {peer.name} as down after {down_s:.2f} s")
         return down_s
 
     def _upload(self) -> None:

@@ -31,7 +31,7 @@ class AttributeOperations:
         await call.access.refuse_denied(action, call.name)  # an Allow of the read is enough, as for HEAD
         version = await self._services.gateway.newest(call.name, call.version_id)
         await call.access.confirm(action_on(Action.GET_FILE, call.version_id), call.name, version)
-        version = self._services.gateway.unlock(version, call.customer_key)
+        version = self._services.gateway.with_customer_key(version, call.customer_key)
         checksum = {element_of(field): value for field, value in checksums_of(version).items()}
         found: dict[str, Content] = {
             "ETag": shown_etag(version).strip('"'),

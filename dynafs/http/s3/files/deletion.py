@@ -24,7 +24,7 @@ from dynafs.http.access.conditions import (
 from dynafs.http.bucket_errors import with_bucket
 from dynafs.http.deletes import note_failed, note_purged
 from dynafs.http.failures import note_failure
-from dynafs.http.plain.ready import ReadyResponse
+from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.recording.record import Subject
 from dynafs.http.s3.call import S3Call, S3Head, retry_key_of, write_condition_of, xml_response
 from dynafs.http.s3.documents import Content, Element
@@ -148,7 +148,7 @@ class _Deletion:
             return wanted.only(await self._services.gateway.newest(self._name, self._version_id))
         except NotFound as error:
             if self._version_id is None and _says_no_file(error):
-                await self._services.gateway.announce_again(Write(self._name, actor=self._call.access.actor), None)
+                await self._services.gateway.resend_event(Write(self._name, actor=self._call.access.actor), None)
             raise
         except VersionIsMarker as error:
             raise S3Error("PreconditionFailed", f"{error.message}; remove it without a condition") from None

@@ -194,7 +194,9 @@ class MultipartOperations:
             return {}
         if version.etag != done.etag:
             return {}
-        return (version if customer_key is None else self._services.gateway.unlock(version, customer_key)).metadata
+        return (
+            version if customer_key is None else self._services.gateway.with_customer_key(version, customer_key)
+        ).metadata
 
     async def abort(self, call: S3Call) -> web.StreamResponse:
         """Delete an upload and its parts."""

@@ -19,11 +19,11 @@ from dynafs.http.access.permissions import Access
 from dynafs.http.acls import acl_of_copy
 from dynafs.http.connections.pace import Pace
 from dynafs.http.download import Sender, single_range
+from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.fields import Headers
-from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.responses import http_date
 from dynafs.http.s3 import authentication
-from dynafs.http.s3.bodies import AnnouncedBody
+from dynafs.http.s3.bodies import DeclaredBody
 from dynafs.http.s3.call import (
     META_PREFIX,
     S3Call,
@@ -89,7 +89,7 @@ class ObjectOperations:
         self._services = services
         self._sender = Sender(services.gateway, services.settings.http)
         self._encrypted = partial(encryption_fields, services.settings.s3)
-        self._of_plain_files = self._encrypted()
+        self._unencrypted_fields = self._encrypted()
 
     async def put(self, call: S3Call) -> web.StreamResponse:
         """Store the body."""
@@ -106,21 +106,23 @@ class ObjectOperations:
         return Put(write_of(call, lock=lock, encryption=encryption), content_type, metadata, call.customer_key)
 
     async def store(
-        self, put: Put, body: AnnouncedBody, pace: Pace, contents: AsyncIterator[bytes] | bytes
+        self, put: Put, body: DeclaredBody, pace: Pace, contents: AsyncIterator[bytes] | bytes
     ) -> dict[str, str]:
         """Store a file; return the fields of the response. contents: see `FileGateway.put`."""
         services, name = self._services, put.write.name
         info = BodyInfo(body.size_bytes, put.content_type, put.metadata, body.expected, pace, has_md5_etag=True)
         version = (await written(services.gateway.put(put.write, info, contents), name)).receipt.version
         fields = new_version_field(version.version_id) | await expiration_of(services, name, version)
-        encrypted = self._of_plain_files
+        encrypted = self._unencrypted_fields
         if version.envelope is not None:
             version, encrypted = self._unlocked(version, put.customer_key)
         return {"ETag": shown_etag(version), **checksums_of(version), **encrypted, **fields}
 
     def _unlocked(self, version: Version, customer_key: bytes | None) -> tuple[Version, Mapping[str, str]]:
         """Check the key of a request; return the version with readable checksums, and the headers of its encryption."""
-        return self._services.gateway.unlock(version, customer_key), self._encrypted(version.envelope, customer_key)
+        return self._services.gateway.with_customer_key(version, customer_key), self._encrypted(
+            version.envelope, customer_key
+        )
 
     async def get(self, call: S3Call) -> web.StreamResponse:
         """Send a file, or a range of it, or only its header fields."""
@@ -146,7 +148,7 @@ class ObjectOperations:
         version = (await services.gateway.stat(name, version_id=version_id)).files[0]
         reading = action_on(Action.GET_FILE, version_id)
         await access.confirm(reading, name, version)
-        encrypted = self._of_plain_files
+        encrypted = self._unencrypted_fields
         if version.envelope is not None or customer_key is not None:
             version, encrypted = self._unlocked(version, customer_key)
         fields = self._fields(version, sender, query)

@@ -28,8 +28,8 @@ from dynafs.http.access.permissions import Access
 from dynafs.http.access.permit import PERMIT
 from dynafs.http.connections.pace import Pace
 from dynafs.http.exchange import Exchange
+from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.fields import Headers
-from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.request import ClientRequest
 from dynafs.http.responses import stored_file
 from dynafs.http.s3.authentication import Authenticator, refuse_signature

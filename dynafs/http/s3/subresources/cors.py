@@ -6,8 +6,8 @@ from aiohttp import web
 
 from dynafs.errors import DynafsError
 from dynafs.files.cors import SETTING, Cors, CorsRule
+from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.fields import Headers, joined
-from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.cors_rules import rules_in, shown

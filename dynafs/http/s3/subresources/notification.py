@@ -9,8 +9,8 @@ from aiohttp import web
 from dynafs.access.targets import target_arn, target_of_arn
 from dynafs.events.event import Event
 from dynafs.files.notifications import EventFilter, NotificationRule
+from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.listening import stream_events
-from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.documents import Content, Element
 from dynafs.http.s3.errors import S3Error

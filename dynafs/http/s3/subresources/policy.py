@@ -19,7 +19,7 @@ from dynafs.catalog.policies import policy_etag
 from dynafs.errors import NotSafe, RingUndecided
 from dynafs.files.acl_controls import LEGACY_POLICY
 from dynafs.http.access.audit import DETAILS
-from dynafs.http.plain.ready import ReadyResponse
+from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
 from dynafs.services import Services

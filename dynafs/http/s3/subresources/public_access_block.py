@@ -14,7 +14,7 @@ from dynafs.access import BucketRight
 from dynafs.errors import PublicAccessBlocked
 from dynafs.files.acl_controls import SWITCHES, AclSwitch, PolicySwitch, switches_of
 from dynafs.http.access.audit import DETAILS
-from dynafs.http.plain.ready import ReadyResponse
+from dynafs.http.fast_path.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.ownership import check_has_acl

@@ -1,10 +1,13 @@
-"""What becomes of a plain write that meets a head with history. `Record.withstands` says when the two conflict.
+"""What becomes of an unversioned write that meets a head with history. `Record.rejects_unversioned` says when the two
+conflict.
 
-Problem: a node writes plainly if it takes the bucket for unversioned, and may be wrong: the bucket was created again on
-empty disks, or its record is outdated. As the last write, that would end the current version and hide all others.
+Problem: a node writes without history if it takes the bucket for unversioned, and may be wrong: the bucket was created
+again on empty disks, or its record is outdated. As the last write, that would end the current version and hide all
+others.
 
-Rule: the head stays, whatever the bucket's record says. A plain write that can still be refused is refused. One that
-some replica has stored may have been acknowledged, so its object becomes a version; a plain delete is dropped.
+Rule: the head stays, whatever the bucket's record says. An unversioned write that can still be refused is refused. One
+that some replica has stored may have been acknowledged, so its object becomes a version; an unversioned delete is
+dropped.
 """
 
 from msgspec.structs import replace
@@ -15,8 +18,8 @@ from dynafs.files.name import FileName
 from dynafs.files.version import Record, Version
 
 
-def plain_write_refused(key: bytes) -> BucketStateInvalid:
-    """Return the error for a plain write or delete of a file that has versions."""
+def unversioned_write_refused(key: bytes) -> BucketStateInvalid:
+    """Return the error for an unversioned write or delete of a file that has versions."""
     name = FileName.from_key(key).file
     return BucketStateInvalid(
         f"{name} has versions, which may be locked, but its bucket is not set to keep them; "

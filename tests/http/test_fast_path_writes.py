@@ -1,4 +1,4 @@
-"""Plain writes: the same responses as by aiohttp's parser, whatever is sent, in whatever pieces."""
+"""Fast-path writes: the same responses as by aiohttp's parser, whatever is sent, in whatever pieces."""
 
 import asyncio
 import random
@@ -11,8 +11,8 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dynafs.http.access import audit
-from dynafs.http.plain.plain_writes import plain_write
-from tests.http.test_plain_reads import HOST, KIB, LINES, TYPICAL, cut_in, next_response, parsed, responses
+from dynafs.http.fast_path.writes import parse_native_write
+from tests.http.test_fast_path_reads import HOST, KIB, LINES, TYPICAL, cut_in, next_response, parsed, responses
 
 STARTS = [
     b"PUT /v1/files/d/%s HTTP/1.1\r\n", b"PUT /v1/files/d/%s HTTP/1.0\r\n", b"put /v1/files/d/%s HTTP/1.1\r\n",
@@ -53,7 +53,7 @@ requests = st.builds(
 @example(data=write(STARTS[0], b"a", [HOST, b'If-Match: "a", "b"\r\n'], b"contents"))
 def test_what_is_taken_means_the_same_to_the_general_parser(data: bytes) -> None:
     """One request of HTTP/1.1 with a whole body, on a connection that stays open."""
-    taken = plain_write(data, KIB)
+    taken = parse_native_write(data, KIB)
     if taken is None:
         return
     ((message, payload),) = parsed(data)
@@ -68,10 +68,10 @@ def test_what_is_taken_means_the_same_to_the_general_parser(data: bytes) -> None
 def test_writes_of_common_clients_are_taken(lines: bytes) -> None:
     """Unless a part is missing, more follows, or the header is too large for limits that may be set."""
     data = write(STARTS[0], b"a", [lines], b"contents")
-    assert plain_write(data, KIB) is not None
-    assert plain_write(write(STARTS[0], b"a", [lines, b"If-None-Match: *\r\n"], b"contents"), KIB) is not None
+    assert parse_native_write(data, KIB) is not None
+    assert parse_native_write(write(STARTS[0], b"a", [lines, b"If-None-Match: *\r\n"], b"contents"), KIB) is not None
     for other in (data[:-1], data + b"P", data[:20], write(STARTS[0], b"a" * KIB, [lines], b"contents")):
-        assert plain_write(other, KIB) is None
+        assert parse_native_write(other, KIB) is None
 
 
 async def stored(port: int, *pieces: bytes) -> list[bytes]:
@@ -133,7 +133,7 @@ async def responses_to_puts(session: ClientSession, url: str) -> Counter[str]:
     return Counter({status: int(count) for status, count in found})
 
 
-async def test_plain_writes_are_audited_counted_and_limited(make_cluster, session: ClientSession) -> None:
+async def test_fast_path_writes_are_audited_counted_and_limited(make_cluster, session: ClientSession) -> None:
     """As all others are: a line each in the audit log, a count in the metrics, an error over the quota."""
     cluster = make_cluster(count=1, n=1, r=1, w=1)
     await cluster.start()

@@ -1,4 +1,4 @@
-"""The body of a plain read that was read in one piece, and what becomes of it when the client is slow."""
+"""The body of a fast-path read that was read in one piece, and what becomes of it when the client is slow."""
 
 from contextlib import closing
 from functools import partial

@@ -1,10 +1,10 @@
-"""Client connections that respond to plain requests for files in one piece themselves, and leave all other requests to
-aiohttp.
+"""Client connections that respond to fast-path requests for files in one piece themselves, and leave all other requests
+to aiohttp.
 
 Rule: a request is taken here only when every byte before it belongs to a complete request, so that aiohttp's parser has
 nothing under way, and when no other request waits for its response. Data that arrives meanwhile is parsed afterwards:
-responses keep the order of their requests. The body of a plain write may be among it, and stays there until the write
-has its response, so that aiohttp can still be given the whole request.
+responses keep the order of their requests. The body of a fast-path write may be among it, and stays there until the
+write has its response, so that aiohttp can still be given the whole request.
 """
 
 import asyncio
@@ -18,16 +18,16 @@ from dynafs.admission.tickets import Metered
 from dynafs.aiohttp_internals import Parsed
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outlet import Data
-from dynafs.http.plain.whole_files import ChunkResponse, WholeResponse
+from dynafs.http.fast_path.whole_files import ChunkResponse, WholeResponse
 from dynafs.http.request import CONTINUE
 from dynafs.observe import metrics
 
-#: After plain requests in a row had to go the general way, such as for large files, ever more of their method are left
-#: to aiohttp, up to this many: each try costs a read. A single one says little, since a proxy mixes its clients.
+#: After fast-path requests in a row had to go the general way, such as for large files, ever more of their method are
+#: left to aiohttp, up to this many: each try costs a read. A single one says little, since a proxy mixes its clients.
 LEFT_COUNT_MAX = 16
 _HEAD_END = b"\r\n\r\n"
 
-#: Responds to a plain request on its connection; returns None when the request has to go the general way.
+#: Responds to a fast-path request on its connection; returns None when the request has to go the general way.
 Respond = Callable[["DirectConnection"], Awaitable[WholeResponse | None]]
 
 
@@ -54,11 +54,11 @@ class DirectConnection(ClientConnection):
     )
 
     def __init__(self, server: web.Server, take: Callable[[bytes], Respond | None], **options: Any) -> None:
-        """take: returns what responds to the plain request that some bytes are, None when they are anything else.
+        """take: returns what responds to the fast-path request that some bytes are, None when they are anything else.
         options: of `ClientConnection`."""
         super().__init__(server, **options)
         self._take = take
-        #: responds to the plain request under way
+        #: responds to the fast-path request under way
         self._direct: asyncio.Task[None] | None = None
         #: what arrived since it began
         self._unparsed = b""
@@ -78,7 +78,7 @@ class DirectConnection(ClientConnection):
         self._idle_since_s = 0.0
 
     def data_received(self, data: bytes) -> None:
-        """Begin a plain request, or let aiohttp parse."""
+        """Begin a fast-path request, or let aiohttp parse."""
         if self._direct is not None:
             self._unparsed += data
             if len(self._unparsed) >= self._wanted_bytes and self._arrival is not None and not self._arrival.done():
@@ -100,7 +100,7 @@ class DirectConnection(ClientConnection):
         self._parse(data)
 
     def invite_body(self) -> None:
-        """Send 100 Continue for the plain request under way."""
+        """Send 100 Continue for the fast-path request under way."""
         self._has_invited = self._write(CONTINUE)
 
     def take_invitation(self) -> bool:
@@ -109,8 +109,8 @@ class DirectConnection(ClientConnection):
         return has_invited
 
     async def following(self, size_bytes: int) -> bytes:
-        """Return what has arrived since the plain request under way began, once that has at least this size. The caller
-        limits the wait."""
+        """Return what has arrived since the fast-path request under way began, once that has at least this size. The
+        caller limits the wait."""
         self._wanted_bytes = size_bytes
         while len(self._unparsed) < size_bytes:
             self._read_on()
@@ -119,7 +119,7 @@ class DirectConnection(ClientConnection):
         return self._unparsed
 
     def end_body(self, size_bytes: int) -> None:
-        """Note that so much of `following` is a part of the plain request, unless that is left to aiohttp."""
+        """Note that so much of `following` is a part of the fast-path request, unless that is left to aiohttp."""
         self._body_size_bytes = size_bytes
 
     def _parse(self, data: bytes) -> None:
@@ -147,7 +147,7 @@ class DirectConnection(ClientConnection):
         return super().parse_after_body(data)
 
     async def _respond(self, respond: Respond, data: bytes) -> None:
-        """Send the response to a plain request, or let aiohttp parse it."""
+        """Send the response to a fast-path request, or let aiohttp parse it."""
         # aiohttp takes the connection for idle from here on: without this it would be closed in the end.
         self.keep_alive(val=True)
         response = await respond(self)
@@ -172,7 +172,8 @@ class DirectConnection(ClientConnection):
             self._resume()
 
     def _leave(self, data: bytes) -> None:
-        """Let aiohttp parse a plain request and what arrived since, and tell it if the client has ended its side."""
+        """Let aiohttp parse a fast-path request and what arrived since, and tell it if the client has ended its
+        side."""
         self._left_count = self._next_left_count
         self._next_left_count = min(2 * self._left_count + 1, LEFT_COUNT_MAX)
         self._left_method = data.partition(b" ")[0]
@@ -215,7 +216,7 @@ class DirectConnection(ClientConnection):
         return True
 
     def _resume(self) -> None:
-        """Go on with what arrived since the last plain request began."""
+        """Go on with what arrived since the last fast-path request began."""
         data, self._unparsed = self._unparsed, b""
         self._read_on()
         if data and self.transport is not None:

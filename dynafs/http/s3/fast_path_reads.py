@@ -1,4 +1,4 @@
-"""Plain reads of S3 clients: GetObject, HeadObject, ListObjects and ListObjectsV2."""
+"""Fast-path reads of S3 clients: GetObject, HeadObject, ListObjects and ListObjectsV2."""
 
 from collections.abc import Mapping
 from typing import Protocol
@@ -8,10 +8,10 @@ from dynafs.errors import DynafsError, NotFound
 from dynafs.files import FileName
 from dynafs.http.access.callers import Callers
 from dynafs.http.exchange import Exchange
-from dynafs.http.plain.header_section import head_size_bytes_max
-from dynafs.http.plain.plain_reads import PlainRead, plain_s3_read
-from dynafs.http.plain.ready import ReadyResponse
-from dynafs.http.plain.whole_files import FoundFile
+from dynafs.http.fast_path.header_section import head_size_bytes_max
+from dynafs.http.fast_path.reads import FastPathRead, parse_s3_read
+from dynafs.http.fast_path.ready import ReadyResponse
+from dynafs.http.fast_path.whole_files import FoundFile
 from dynafs.http.recording.record import RequestRecord, Subject
 from dynafs.http.request import OBJECTS
 from dynafs.http.responses import sandbox_fields
@@ -38,8 +38,8 @@ _OF_FILES, _OF_LISTINGS = frozenset({*OVERRIDES, "x-id"}), PARAMETERS | {"list-t
 _QUERIES = {"GetObject": _OF_FILES, "HeadObject": _OF_FILES, "ListObjects": _OF_LISTINGS, "ListObjectsV2": _OF_LISTINGS}
 
 
-class S3Read(PlainRead, frozen=True, kw_only=True):
-    """A plain read, and what it asks for."""
+class S3Read(FastPathRead, frozen=True, kw_only=True):
+    """A fast-path read, and what it asks for."""
 
     parsed: S3Request
     route: S3Route
@@ -47,7 +47,7 @@ class S3Read(PlainRead, frozen=True, kw_only=True):
 
 
 class Parsed(Protocol):
-    """A plain read or write."""
+    """A fast-path read or write."""
 
     @property
     def parsed(self) -> S3Request:
@@ -55,7 +55,7 @@ class Parsed(Protocol):
         ...
 
 
-def is_plain(parsed: S3Request, query: frozenset[str]) -> bool:
+def fits_fast_path(parsed: S3Request, query: frozenset[str]) -> bool:
     """Return whether the fast path can serve a request for one of its operations. query: the fields that it reads."""
     return (
         (parsed.query.keys() <= query or all(map(is_ignored, parsed.query.keys() - query)))
@@ -73,7 +73,7 @@ def completed(fields: Mapping[str, str], request_id: str) -> dict[str, str]:
 
 
 class S3Reads:
-    """A `PlainApi`."""
+    """A `FastPathApi`."""
 
     dialect = S3
 
@@ -86,8 +86,8 @@ class S3Reads:
         self.head_size_bytes_max = head_size_bytes_max(services.settings.http)
 
     def parse(self, data: bytes) -> S3Read | None:
-        """See `plain_s3_read`."""
-        if (read := plain_s3_read(data, self.head_size_bytes_max)) is None:
+        """See `parse_s3_read`."""
+        if (read := parse_s3_read(data, self.head_size_bytes_max)) is None:
             return None
         try:
             parsed = parse_request(read.method, read.path, read.headers, self._hosts)
@@ -95,7 +95,7 @@ class S3Reads:
             return None
         route = route_of(parsed)
         name = "" if route.operation is None else route.operation.name
-        if name not in _QUERIES or not is_plain(parsed, _QUERIES[name]):
+        if name not in _QUERIES or not fits_fast_path(parsed, _QUERIES[name]):
             return None
         head = read.method, read.path, read.headers, read.has_preconditions
         return S3Read(*head, OBJECTS if parsed.key else name, parsed=parsed, route=route, operation=name)

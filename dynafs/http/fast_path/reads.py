@@ -1,10 +1,10 @@
-"""Plain reads: a GET or HEAD that comes in one piece of data.
+"""Fast-path reads: a GET or HEAD that comes in one piece of data.
 
 Problem: a parser for everything that HTTP allows, in pieces of any size, costs more than reading a small file does.
 
-Rule: what `plain_read` accepts has the same meaning for aiohttp's parser, which gets everything else. Header lines of a
-client repeat byte for byte, so what was parsed of them is kept. Those of S3 clients do not if they have the signature.
-It depends on nothing but these bytes: access is checked for every request.
+Rule: what `parse_native_read` accepts has the same meaning for aiohttp's parser, which gets everything else. Header
+lines of a client repeat byte for byte, so what was parsed of them is kept. Those of S3 clients do not if they have the
+signature. It depends on nothing but these bytes: access is checked for every request.
 
 Tested: by properties against aiohttp's parser, and by responses of connections that get the same request in one piece
 and in two.
@@ -16,8 +16,8 @@ import msgspec
 from multidict import CIMultiDictProxy
 
 from dynafs.api.headers import SESSION
+from dynafs.http.fast_path.header_section import FRAMING_FIELDS, KEPT_SIZE_BYTES_MAX, SectionParser
 from dynafs.http.fields import CHECKED_FIELDS
-from dynafs.http.plain.header_section import FRAMING_FIELDS, KEPT_SIZE_BYTES_MAX, SectionParser
 from dynafs.http.request import OBJECTS
 
 #: The target and the rest of a request line for a file.
@@ -30,7 +30,7 @@ _LEFT = FRAMING_FIELDS | {"content-encoding", "if-range"}
 _NATIVE, _S3 = SectionParser({*_LEFT, *CHECKED_FIELDS, SESSION}), SectionParser(_LEFT)
 
 
-class PlainRead(msgspec.Struct, frozen=True):
+class FastPathRead(msgspec.Struct, frozen=True):
     """A GET or HEAD. path: the request target, still percent-encoded. Only S3 clients send a query."""
 
     method: str
@@ -43,8 +43,8 @@ class PlainRead(msgspec.Struct, frozen=True):
     page_fields: dict[str, str] = {}
 
 
-def plain_read(data: bytes, size_bytes_max: int) -> PlainRead | None:
-    """Return the plain read that these bytes are, None when they are, or may be, anything else."""
+def parse_native_read(data: bytes, size_bytes_max: int) -> FastPathRead | None:
+    """Return the fast-path read that these bytes are, None when they are, or may be, anything else."""
     line = _LINE.match(data) if len(data) <= size_bytes_max else None
     if line is None:
         return None
@@ -52,11 +52,11 @@ def plain_read(data: bytes, size_bytes_max: int) -> PlainRead | None:
     section = _NATIVE.parse_repeated(lines) if len(lines) <= KEPT_SIZE_BYTES_MAX else _NATIVE.parse(lines)
     if section is None or section.headers.get("Content-Length", "0") != "0":
         return None
-    return PlainRead(line[1].decode(), line[2].decode(), section.headers, section.has_preconditions)
+    return FastPathRead(line[1].decode(), line[2].decode(), section.headers, section.has_preconditions)
 
 
-def plain_s3_read(data: bytes, size_bytes_max: int) -> PlainRead | None:
-    """Return the plain read of an S3 client, like `plain_read`."""
+def parse_s3_read(data: bytes, size_bytes_max: int) -> FastPathRead | None:
+    """Return the fast-path read of an S3 client, like `parse_native_read`."""
     line = _S3_LINE.match(data) if len(data) <= size_bytes_max else None
     if line is None:
         return None
@@ -65,4 +65,4 @@ def plain_s3_read(data: bytes, size_bytes_max: int) -> PlainRead | None:
     section = _S3.parse_repeated(lines) if is_repeated else _S3.parse(lines)
     if section is None or section.headers.get("Content-Length", "0") != "0":
         return None
-    return PlainRead(line[1].decode(), line[2].decode(), section.headers, section.has_preconditions)
+    return FastPathRead(line[1].decode(), line[2].decode(), section.headers, section.has_preconditions)

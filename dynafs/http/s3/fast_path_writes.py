@@ -1,4 +1,4 @@
-"""Plain writes of S3 clients: a PutObject whose body stays in its record, and a DeleteObject that names no version.
+"""Fast-path writes of S3 clients: a PutObject whose body stays in its record, and a DeleteObject that names no version.
 
 Rule: nothing is committed before the gateway has the contents or the delete. Until then a write that meets any obstacle
 is left to the general way, which begins again. From then on it gets its response here, so it is never done twice.
@@ -13,23 +13,23 @@ from dynafs.errors import BodyIncomplete, DynafsError, RequestInvalid
 from dynafs.http.bucket_errors import with_bucket
 from dynafs.http.connections.pace import Pace
 from dynafs.http.exchange import Exchange
-from dynafs.http.heartbeat import PlainHeartbeat
-from dynafs.http.plain.direct_connection import DirectConnection, Respond
-from dynafs.http.plain.plain_writes import PlainWrite, chunked_body, plain_s3_write
-from dynafs.http.plain.ready import rendered
-from dynafs.http.plain.whole_files import WholeResponse
+from dynafs.http.fast_path.direct_connection import DirectConnection, Respond
+from dynafs.http.fast_path.ready import rendered
+from dynafs.http.fast_path.whole_files import WholeResponse
+from dynafs.http.fast_path.writes import FastPathWrite, chunked_body, parse_s3_write
+from dynafs.http.heartbeat import FastPathHeartbeat
 from dynafs.http.recording.record import RequestRecord, Subject
 from dynafs.http.request import OBJECTS
 from dynafs.http.s3.authentication import Authenticator
-from dynafs.http.s3.bodies import AnnouncedBody
+from dynafs.http.s3.bodies import DeclaredBody
 from dynafs.http.s3.call import S3Head
 from dynafs.http.s3.errors import S3
+from dynafs.http.s3.fast_path_reads import S3Reads, fits_fast_path
 from dynafs.http.s3.files.deletion import DeletionOperations
 from dynafs.http.s3.files.objects import ObjectOperations
 from dynafs.http.s3.hosts import BucketHosts
 from dynafs.http.s3.parsing import S3Request, parse_request
 from dynafs.http.s3.permissions import access_of
-from dynafs.http.s3.plain import S3Reads, is_plain
 from dynafs.http.s3.router import OPERATIONS, S3Route, check_request, route_of
 from dynafs.http.s3.subresources.cors import Pages
 from dynafs.services import Services
@@ -40,15 +40,15 @@ BODY_SIZE_BYTES_MAX = 64 << 10
 BODY_WAIT_S = 0.25
 _OPERATIONS = {method: OPERATIONS[method, "object", ""] for method in ("PUT", "DELETE")}
 _ROUTES = {method: S3Route("object", "", operation) for method, operation in _OPERATIONS.items()}
-_PLAIN_QUERY = frozenset({"x-id"})
+_FAST_PATH_QUERY = frozenset({"x-id"})
 
 
 class _Attempt:
-    """One plain write."""
+    """One fast-path write."""
 
     __slots__ = ("connection", "is_handed_over", "page_fields", "parsed", "record", "write")
 
-    def __init__(self, write: PlainWrite, parsed: S3Request, connection: DirectConnection, request_id: str) -> None:
+    def __init__(self, write: FastPathWrite, parsed: S3Request, connection: DirectConnection, request_id: str) -> None:
         self.write, self.parsed, self.connection = write, parsed, connection
         subject = Subject(_OPERATIONS[write.method].name, parsed.bucket, parsed.key)
         self.record = RequestRecord(
@@ -60,13 +60,13 @@ class _Attempt:
         #: whether the gateway has the contents or the delete
         self.is_handed_over = False
 
-    def contents(self, body: AnnouncedBody) -> AsyncIterator[bytes] | bytes:
+    def contents(self, body: DeclaredBody) -> AsyncIterator[bytes] | bytes:
         """Return the contents for the gateway. Raises DynafsError."""
         if self.write.missing_bytes != 0 or "Expect" in self.write.headers:
             return self._arriving(body)
         return self._hand_over(body, self.write.body)
 
-    async def _arriving(self, body: AnnouncedBody) -> AsyncIterator[bytes]:
+    async def _arriving(self, body: DeclaredBody) -> AsyncIterator[bytes]:
         """Lazy, so that a write that the gateway refuses is not invited."""
         if "Expect" in self.write.headers:
             self.connection.invite_body()
@@ -94,7 +94,7 @@ class _Attempt:
             raise BodyIncomplete("another request came in the same piece")
         return body, end - len(first)
 
-    def _hand_over(self, body: AnnouncedBody, data: bytes) -> bytes:
+    def _hand_over(self, body: DeclaredBody, data: bytes) -> bytes:
         contents = body.contents_of(data)
         self.is_handed_over = True
         return contents
@@ -106,7 +106,7 @@ class _Attempt:
 
 
 class S3Writes:
-    """Stores and deletes the files of plain writes, without aiohttp's objects."""
+    """Stores and deletes the files of fast-path writes, without aiohttp's objects."""
 
     def __init__(self, services: Services, exchange: Exchange, authenticator: Authenticator, api: S3Reads) -> None:
         """api: makes responses."""
@@ -116,23 +116,26 @@ class S3Writes:
         self._body_size_bytes_max = min(BODY_SIZE_BYTES_MAX, services.settings.cluster.inline_limit_bytes)
 
     def take(self, data: bytes) -> Respond | None:
-        """Return what responds to the plain write that begins with these bytes; None when they are anything else."""
-        write = plain_s3_write(data, self._api.head_size_bytes_max, self._body_size_bytes_max)
+        """Return what responds to the fast-path write that begins with these bytes; None when they are anything
+        else."""
+        write = parse_s3_write(data, self._api.head_size_bytes_max, self._body_size_bytes_max)
         if write is None or self._services.local_nodes.is_founding:
             return None
         try:
             parsed = parse_request(write.method, write.path, write.headers, self._hosts)
         except DynafsError:
             return None
-        is_taken = route_of(parsed) == _ROUTES[write.method] and is_plain(parsed, _PLAIN_QUERY)
+        is_taken = route_of(parsed) == _ROUTES[write.method] and fits_fast_path(parsed, _FAST_PATH_QUERY)
         return partial(self.respond, write, parsed) if is_taken else None
 
-    async def respond(self, write: PlainWrite, parsed: S3Request, connection: DirectConnection) -> WholeResponse | None:
+    async def respond(
+        self, write: FastPathWrite, parsed: S3Request, connection: DirectConnection
+    ) -> WholeResponse | None:
         """Carry out the write and return the response; None when the request has to go the general way. Nothing has
         changed then."""
         requests = self._exchange.requests
         request_id = requests.next_id()
-        attempt, heartbeat = _Attempt(write, parsed, connection, request_id), PlainHeartbeat(connection)
+        attempt, heartbeat = _Attempt(write, parsed, connection, request_id), FastPathHeartbeat(connection)
         record = attempt.record
         try:
             (status, fields), body = await self._carry_out(attempt, parsed), b""
@@ -179,6 +182,6 @@ class S3Writes:
             return 204, await self._deletions.delete_one(S3Head(parsed, sender, access), attempt.record.subject)
         put = await self._objects.asked_put(S3Head(parsed, sender, access))
         length = None if write.missing_bytes is None else len(write.body) + write.missing_bytes
-        body = AnnouncedBody(length, parsed.headers, sender.payload, put.metadata)
+        body = DeclaredBody(length, parsed.headers, sender.payload, put.metadata)
         pace = Pace(connection.ticket.client, services.settings.http)
         return 200, await self._objects.store(put, body, pace, attempt.contents(body))

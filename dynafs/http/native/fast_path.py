@@ -1,4 +1,4 @@
-"""Plain reads and writes of the native API."""
+"""Fast-path reads and writes of the native API."""
 
 import asyncio
 import time
@@ -19,15 +19,15 @@ from dynafs.http.connections.pace import Pace
 from dynafs.http.dialect import NATIVE
 from dynafs.http.errors import error_parts
 from dynafs.http.exchange import Exchange
+from dynafs.http.fast_path.direct_connection import Respond
+from dynafs.http.fast_path.header_section import head_size_bytes_max
+from dynafs.http.fast_path.reads import FastPathRead, parse_native_read
+from dynafs.http.fast_path.ready import rendered
+from dynafs.http.fast_path.whole_files import FoundFile, WholeFiles, WholeResponse
+from dynafs.http.fast_path.writes import FastPathWrite, parse_native_write
 from dynafs.http.fields import conditions_of
 from dynafs.http.native.files import FileRoutes, with_listing
 from dynafs.http.native.permissions import access_of
-from dynafs.http.plain.direct_connection import Respond
-from dynafs.http.plain.header_section import head_size_bytes_max
-from dynafs.http.plain.plain_reads import PlainRead, plain_read
-from dynafs.http.plain.plain_writes import PlainWrite, plain_write
-from dynafs.http.plain.ready import rendered
-from dynafs.http.plain.whole_files import FoundFile, WholeFiles, WholeResponse
 from dynafs.http.recording.record import RequestRecord, Subject
 from dynafs.http.request import OBJECTS
 from dynafs.http.routing.parameters import file_name
@@ -36,8 +36,8 @@ from dynafs.services import Services
 _FILES = "/v1/files/"
 
 
-class PlainFiles:
-    """Responds to plain requests for files."""
+class FastPathFiles:
+    """Responds to fast-path requests for files."""
 
     def __init__(self, services: Services, exchange: Exchange, gatekeeper: Gatekeeper, callers: Callers) -> None:
         reads = NativeReads(services, exchange, gatekeeper, callers)
@@ -45,15 +45,15 @@ class PlainFiles:
         self._writes = NativeWrites(services, exchange, gatekeeper, callers)
 
     def take(self, data: bytes) -> Respond | None:
-        """Return what responds to the plain request that these bytes are; None when they are anything else, and while
-        rates are limited."""
+        """Return what responds to the fast-path request that these bytes are; None when they are anything else, and
+        while rates are limited."""
         if self._rates.is_on:
             return None
         return self._writes.take(data) if data.startswith(b"PUT ") else self._reads.take(data)
 
 
 class NativeReads:
-    """A `PlainApi`."""
+    """A `FastPathApi`."""
 
     dialect = NATIVE
 
@@ -61,11 +61,11 @@ class NativeReads:
         self._services, self._exchange, self._gatekeeper, self._callers = services, exchange, gatekeeper, callers
         self._routes, self._head_size_bytes_max = FileRoutes(services), head_size_bytes_max(services.settings.http)
 
-    def parse(self, data: bytes) -> PlainRead | None:
-        """See `plain_read`."""
-        return plain_read(data, self._head_size_bytes_max)
+    def parse(self, data: bytes) -> FastPathRead | None:
+        """See `parse_native_read`."""
+        return parse_native_read(data, self._head_size_bytes_max)
 
-    async def find(self, read: PlainRead, record: RequestRecord) -> FoundFile | None:
+    async def find(self, read: FastPathRead, record: RequestRecord) -> FoundFile | None:
         """Return the file if the caller may read it. Raises DynafsError."""
         try:
             name = file_name(read.path[len(_FILES) :])
@@ -78,7 +78,7 @@ class NativeReads:
             await turn
         if self._services.authorizer.is_granted(caller.key, Action.GET_FILE, name.bucket, name.path):
             try:
-                found = await self._routes.get_plain(name, caller)
+                found = await self._routes.get_on_fast_path(name, caller)
             except NotFound as error:
                 if limit_of(caller.key):
                     access = access_of(self._services, caller, record.peer, read.headers)
@@ -94,7 +94,7 @@ class NativeReads:
     ) -> tuple[dict[str, str], Version] | None:
         await access.require(Action.GET_FILE, name.bucket, name.path)
         try:
-            found = await self._routes.get_plain(name, caller)
+            found = await self._routes.get_on_fast_path(name, caller)
         except NotFound as error:
             await access.check_absence(error, Action.GET_FILE, name.bucket, name.path)
             raise
@@ -102,7 +102,7 @@ class NativeReads:
             await access.confirm(Action.GET_FILE, name, found[1])
         return found
 
-    def refusal(self, error: DynafsError, read: PlainRead, request_id: str) -> tuple[int, dict[str, str], bytes]:  # noqa: ARG002  of `PlainApi`
+    def refusal(self, error: DynafsError, read: FastPathRead, request_id: str) -> tuple[int, dict[str, str], bytes]:  # noqa: ARG002  of `FastPathApi`
         """Return status, fields and body of the response for an error."""
         return error_parts(with_listing(error, read.method, read.path))
 
@@ -110,7 +110,7 @@ class NativeReads:
 
 
 class NativeWrites:
-    """Stores the files of plain writes, without aiohttp's objects."""
+    """Stores the files of fast-path writes, without aiohttp's objects."""
 
     def __init__(self, services: Services, exchange: Exchange, gatekeeper: Gatekeeper, callers: Callers) -> None:
         self._settings, self._size_bytes_max = services.settings.http, services.settings.cluster.inline_limit_bytes
@@ -118,11 +118,11 @@ class NativeWrites:
         self._routes, self._head_size_bytes_max = FileRoutes(services), head_size_bytes_max(self._settings)
 
     def take(self, data: bytes) -> Respond | None:
-        """Return what responds to the plain write that these bytes are, None when they are anything else."""
-        write = plain_write(data, self._head_size_bytes_max)
+        """Return what responds to the fast-path write that these bytes are, None when they are anything else."""
+        write = parse_native_write(data, self._head_size_bytes_max)
         return None if write is None or len(write.body) > self._size_bytes_max else partial(self.respond, write)
 
-    async def respond(self, write: PlainWrite, connection: ClientConnection) -> WholeResponse | None:
+    async def respond(self, write: FastPathWrite, connection: ClientConnection) -> WholeResponse | None:
         """Store the file and return the response; None when the request is refused, or has no key. Nothing
         was stored then."""
         requests, began_s = self._exchange.requests, time.monotonic()
@@ -162,7 +162,7 @@ class NativeWrites:
         return WholeResponse(data)
 
     async def _store(
-        self, write: PlainWrite, name: FileName, caller: Caller, connection: ClientConnection
+        self, write: FastPathWrite, name: FileName, caller: Caller, connection: ClientConnection
     ) -> tuple[dict[str, str], bytes]:
         """Store the file; return the fields and the body of the response. Raises DynafsError."""
         creates_bucket = True
@@ -175,6 +175,6 @@ class NativeWrites:
         def actor() -> Actor:
             return access_of(self._services, caller, connection, write.headers).actor()
 
-        return await self._routes.put_plain(
+        return await self._routes.put_on_fast_path(
             name, write.headers, write.body, client, actor, creates_bucket=creates_bucket
         )

@@ -1,4 +1,4 @@
-"""The header section of a plain request, and the headers that send a request to the general path. Pure.
+"""The header section of a fast-path request, and the headers that send a request to the general path. Pure.
 
 Problem: browsers, proxies, tracers and SDKs add headers without end, so no list of harmless ones is ever complete.
 
@@ -43,7 +43,7 @@ def head_size_bytes_max(settings: HttpSettings) -> int:
 
 
 class Section(msgspec.Struct, frozen=True):
-    """The headers of a plain request."""
+    """The headers of a fast-path request."""
 
     headers: CIMultiDictProxy[str]
     has_preconditions: bool
@@ -52,12 +52,12 @@ class Section(msgspec.Struct, frozen=True):
 class _Names(msgspec.Struct, frozen=True):
     """What the names of a section say."""
 
-    are_plain: bool
+    fit_fast_path: bool
     has_preconditions: bool
 
 
 class SectionParser:
-    """Parses the header sections of one kind of plain request."""
+    """Parses the header sections of one kind of fast-path request."""
 
     def __init__(self, left: Iterable[str] = (), left_prefixes: Iterable[str] = ()) -> None:
         """left, left_prefixes: of the headers that only the general path reads."""
@@ -68,13 +68,13 @@ class SectionParser:
         self.parse_repeated = lru_cache(maxsize=SECTIONS_MAX)(self.parse)
 
     def parse(self, lines: bytes) -> Section | None:
-        """Return what header lines and the empty line behind them say; None unless they are plain."""
+        """Return what header lines and the empty line behind them say; None unless they fit the fast path."""
         if not _SECTION.fullmatch(lines):
             return None
         pairs = _FIELD.findall(lines.decode())
         names = self._sorted(next(zip(*pairs, strict=True)))
         headers: CIMultiDictProxy[str] = CIMultiDictProxy(CIMultiDict(pairs))
-        if not names.are_plain or ("Connection" in headers and headers["Connection"].lower() != "keep-alive"):
+        if not names.fit_fast_path or ("Connection" in headers and headers["Connection"].lower() != "keep-alive"):
             return None
         return Section(headers, names.has_preconditions)
 

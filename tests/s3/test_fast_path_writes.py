@@ -15,10 +15,10 @@ from hypothesis import strategies as st
 from urllib3.util import wait_for_read
 
 from dynafs.errors import BodyIncomplete
-from dynafs.http.plain.plain_writes import chunked_body, plain_s3_write
-from dynafs.http.s3.plain_writes import S3Writes
-from tests.http.test_plain_reads import HOST, KIB, next_response, parsed, responses
-from tests.http.test_plain_writes import NAMES, STARTS, WRITE_LINES, write
+from dynafs.http.fast_path.writes import chunked_body, parse_s3_write
+from dynafs.http.s3.fast_path_writes import S3Writes
+from tests.http.test_fast_path_reads import HOST, KIB, next_response, parsed, responses
+from tests.http.test_fast_path_writes import NAMES, STARTS, WRITE_LINES, write
 from tests.s3.conftest import DOMAIN
 from tests.s3.raw_requests import Raw, signed
 from tests.s3.test_audit import native
@@ -54,7 +54,7 @@ _VARYING = re.compile(rb"(X-Amz-Request-Id|X-Amz-Id-2|Last-Modified|Content-Leng
 @example(data=write(STARTS[0], b"a", [HOST, *(b"X-Amz-%d: b\r\n" % number for number in range(200))], b"a"))
 def test_what_is_taken_means_the_same_to_the_general_parser(data: bytes) -> None:
     """One request of HTTP/1.1 that ends with the missing bytes, on a connection that stays open."""
-    taken = plain_s3_write(data, 4 * KIB if b"X-Amz-199" in data else KIB, KIB)
+    taken = parse_s3_write(data, 4 * KIB if b"X-Amz-199" in data else KIB, KIB)
     if taken is None:
         return
     rest = b"x" * taken.missing_bytes
@@ -86,8 +86,8 @@ CHUNKS = [
 @given(st.lists(st.sampled_from(CHUNKS[:4]) | st.sampled_from(CHUNKS) | st.binary(max_size=4)).map(b"".join))
 @example(data=CHUNKS[2] + CHUNKS[1] + CHUNKS[0] + b"GET")
 def test_chunks_that_are_taken_end_where_they_do_for_the_general_parser(data: bytes) -> None:
-    assert plain_s3_write(CHUNKED, KIB, KIB).missing_bytes is None
-    assert plain_s3_write(CHUNKED[:-2] + b"Content-Length: 3\r\n\r\n", KIB, KIB) is None
+    assert parse_s3_write(CHUNKED, KIB, KIB).missing_bytes is None
+    assert parse_s3_write(CHUNKED[:-2] + b"Content-Length: 3\r\n\r\n", KIB, KIB) is None
     found = None
     with suppress(BodyIncomplete):
         found = chunked_body(data)
@@ -110,7 +110,7 @@ def answered(monkeypatch: pytest.MonkeyPatch) -> list[str]:
         return response
 
     monkeypatch.setattr(S3Writes, "respond", watched)
-    monkeypatch.setattr("dynafs.http.s3.plain_writes.BODY_WAIT_S", 30)
+    monkeypatch.setattr("dynafs.http.s3.fast_path_writes.BODY_WAIT_S", 30)
     return found
 
 
@@ -229,7 +229,7 @@ async def test_late_and_missing_bodies(two_buckets, answered: list[str], monkeyp
     read = head_of(signed("v4", "GET", "/aaa/new"))
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
     for wait_s, is_answered in ((30, True), (30, True), (0, False), (0, False)):
-        monkeypatch.setattr("dynafs.http.s3.plain_writes.BODY_WAIT_S", wait_s)
+        monkeypatch.setattr("dynafs.http.s3.fast_path_writes.BODY_WAIT_S", wait_s)
         writer.write(invited)
         assert await next_response(reader, "PUT") == (100, b"")
         await asyncio.sleep(0.02)
@@ -241,7 +241,7 @@ async def test_late_and_missing_bodies(two_buckets, answered: list[str], monkeyp
     assert (await next_response(reader, "PUT"))[0] == 404
     writer.close()
 
-    monkeypatch.setattr("dynafs.http.s3.plain_writes.BODY_WAIT_S", 0.05)
+    monkeypatch.setattr("dynafs.http.s3.fast_path_writes.BODY_WAIT_S", 0.05)
     assert b"HTTP/1.1 404 Not Found" in (lines := await responses(port, head_of(put(EXPECT, target="/none/new"))))
     assert b"HTTP/1.1 100 Continue" not in lines
     assert b"HTTP/1.1 400 Bad Request" in await responses(port, head_of(put(target="/aaa/k")), BODY[:3])

@@ -1,4 +1,4 @@
-"""Files for plain reads that a node sends in one piece: from the request to the bytes of the response, without
+"""Files for fast-path reads that a node sends in one piece: from the request to the bytes of the response, without
 aiohttp's objects."""
 
 import asyncio
@@ -19,15 +19,15 @@ from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outflow import Outflow
 from dynafs.http.dialect import Dialect
 from dynafs.http.failures import count_failed_request
-from dynafs.http.plain.loaded_body import LoadedBody
-from dynafs.http.plain.plain_reads import PlainRead
-from dynafs.http.plain.ready import ReadyResponse, rendered
+from dynafs.http.fast_path.loaded_body import LoadedBody
+from dynafs.http.fast_path.reads import FastPathRead
+from dynafs.http.fast_path.ready import ReadyResponse, rendered
 from dynafs.http.recording.record import RequestRecord, Subject, is_refusal
 from dynafs.http.request_log import RequestLog
 from dynafs.http.responses import not_modified_fields
 from dynafs.services import Services
 
-Read = TypeVar("Read", bound=PlainRead)
+Read = TypeVar("Read", bound=FastPathRead)
 
 
 class WholeResponse(msgspec.Struct, frozen=True):
@@ -45,7 +45,7 @@ class ChunkResponse(WholeResponse, frozen=True):
 
 
 class FoundFile(msgspec.Struct, frozen=True):
-    """The file of a plain read. fields: of the response, without its length. whole_fields: further ones, unless the
+    """The file of a fast-path read. fields: of the response, without its length. whole_fields: further ones, unless the
     response has only a part of the file. preconditions: of the request, in terms of stored ETags."""
 
     name: FileName
@@ -56,13 +56,13 @@ class FoundFile(msgspec.Struct, frozen=True):
     whole_fields: Mapping[str, str] = {}
 
 
-class PlainApi(Protocol[Read]):
+class FastPathApi(Protocol[Read]):
     """What differs between the APIs of a node."""
 
     dialect: Dialect
 
     def parse(self, data: bytes) -> Read | None:
-        """Return the plain read that these bytes are, None when they are, or may be, anything else."""
+        """Return the fast-path read that these bytes are, None when they are, or may be, anything else."""
         ...
 
     async def find(self, read: Read, record: RequestRecord) -> FoundFile | ReadyResponse | None:
@@ -80,14 +80,15 @@ class PlainApi(Protocol[Read]):
 
 
 class WholeFiles(Generic[Read]):
-    """Responds to plain reads of files that are in their records, and of files and ranges no longer than a chunk."""
+    """Responds to fast-path reads of files that are in their records, and of files and ranges no longer than a
+    chunk."""
 
-    def __init__(self, services: Services, api: PlainApi[Read], requests: RequestLog) -> None:
+    def __init__(self, services: Services, api: FastPathApi[Read], requests: RequestLog) -> None:
         self._files, self._settings = services.gateway, services.settings.http
         self._api, self._requests = api, requests
 
     def take(self, data: bytes) -> Callable[[ClientConnection], Awaitable[WholeResponse | None]] | None:
-        """Return what responds to the plain read that these bytes are, None when they are anything else."""
+        """Return what responds to the fast-path read that these bytes are, None when they are anything else."""
         read = self._api.parse(data)
         return None if read is None else partial(self.respond, read)
 
@@ -169,7 +170,7 @@ class WholeFiles(Generic[Read]):
         return loaded and (status, fields, LoadedBody(*loaded, client, self._files, name, version, start, stop))
 
 
-def _only_range(read: PlainRead, size_bytes: int) -> ByteRange | None:
+def _only_range(read: FastPathRead, size_bytes: int) -> ByteRange | None:
     """Return the range of a GET that asks for one range in the file; None otherwise, where the APIs differ."""
     try:
         ranges = parse_ranges(read.headers["Range"], size_bytes)

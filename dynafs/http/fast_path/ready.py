@@ -22,9 +22,9 @@ _STATUS_LINES = {one.value: f"HTTP/1.1 {one.value} {one.phrase}" for one in HTTP
 class ReadyResponse(web.StreamResponse):
     """A response whose fields and body are complete before it is sent.
 
-    It is sent in one write when the request is plain (`ClientRequest.is_plain`), every character of the fields is
-    printable, and neither `headers` nor `force_close` was used; else as a `web.Response` with the same fields and
-    body, which refuses control characters.
+    It is sent in one write when the request fits the fast path (`ClientRequest.fits_fast_path`), every character of the
+    fields is printable, and neither `headers` nor `force_close` was used; else as a `web.Response` with the same fields
+    and body, which refuses control characters.
     """
 
     def __init__(self, status: int, fields: Mapping[str, str], body: bytes = b"") -> None:
@@ -63,7 +63,7 @@ class ReadyResponse(web.StreamResponse):
         """Send the response, or begin to. Raises ConnectionError when the client is gone."""
         if self._is_sent:
             return None
-        if self._general is None and isinstance(request, ClientRequest) and request.is_plain:
+        if self._general is None and isinstance(request, ClientRequest) and request.fits_fast_path:
             fields = request.completed(self.fields)
             data = rendered(self.status, fields, self._whole, is_head=request.method == "HEAD")
             if data is not None:

@@ -1,4 +1,4 @@
-"""Plain reads: the same responses as by aiohttp's parser, whatever is sent, in whatever pieces."""
+"""Fast-path reads: the same responses as by aiohttp's parser, whatever is sent, in whatever pieces."""
 
 import asyncio
 import random
@@ -12,7 +12,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dynafs.http.access import audit
-from dynafs.http.plain.plain_reads import plain_read, plain_s3_read
+from dynafs.http.fast_path.reads import parse_native_read, parse_s3_read
 from tests.http.clocks import skip_ahead
 from tests.support.waiting import WAIT_S_MAX
 
@@ -94,7 +94,7 @@ requests = st.builds(
 @example(data=STARTS[0] % b"small" + HOST + b"X-Amz-Date: 20261217T000000Z\r\n\r\n", is_s3=True)
 def test_what_is_taken_means_the_same_to_the_general_parser(data: bytes, is_s3: bool) -> None:
     """One request of HTTP/1.1 without a body, on a connection that stays open."""
-    read = plain_s3_read(data, KIB) if is_s3 else plain_read(data, KIB)
+    read = parse_s3_read(data, KIB) if is_s3 else parse_native_read(data, KIB)
     if read is None:
         return
     ((message, payload),) = parsed(data)
@@ -108,8 +108,8 @@ def test_what_is_taken_means_the_same_to_the_general_parser(data: bytes, is_s3: 
 def test_requests_of_common_clients_are_taken(lines: bytes) -> None:
     """Unless they are too large for limits that may be set."""
     data = STARTS[0] % b"small" + lines + b"\r\n"
-    assert plain_read(data, KIB) is not None
-    assert plain_read(data.replace(b"small", b"x" * KIB), KIB) is None
+    assert parse_native_read(data, KIB) is not None
+    assert parse_native_read(data.replace(b"small", b"x" * KIB), KIB) is None
 
 
 async def responses(port: int, *pieces: bytes) -> list[bytes]:
@@ -176,13 +176,13 @@ async def test_ranges_are_sent_as_in_the_general_way(cluster, rng: random.Random
         await put(port, name.decode(), body)
         for first, last in ((0, 0), (3, 50), (90, 200), (MIB - 5, MIB + 5), (5, MIB + 4), (2 * MIB, 3 * MIB)):
             data = STARTS[0] % name + HOST + b"Range: bytes=%d-%d\r\n\r\n" % (first, last)
-            assert plain_read(data, KIB) is not None
+            assert parse_native_read(data, KIB) is not None
             lines = await responses(port, data)
             assert lines == await responses(port, data[:20], data[20:])
             assert body[first : last + 1] in lines
 
 
-async def test_plain_reads_need_a_key(make_cluster) -> None:
+async def test_fast_path_reads_need_a_key(make_cluster) -> None:
     """Small files are as closed as large ones."""
     cluster = make_cluster(count=1, n=1, r=1, w=1)
     await cluster.start()
@@ -248,7 +248,7 @@ async def test_responses_keep_the_order_of_requests(cluster, rng: random.Random)
     writer.close()
 
 
-async def test_connection_with_plain_reads_ends_when_it_is_idle(make_cluster) -> None:
+async def test_connection_with_fast_path_reads_ends_when_it_is_idle(make_cluster) -> None:
     """Not while it is used, whatever the requests are."""
     cluster = make_cluster(count=1, n=1, r=1, w=1, http={"idle_timeout_s": 600.0})
     await cluster.start()

@@ -1,7 +1,7 @@
-"""Plain writes: requests that store a small file or delete one, and whose head comes in one piece of data.
+"""Fast-path writes: requests that store a small file or delete one, and whose head comes in one piece of data.
 
-The problem and the rule are those of plain reads. A native write has at most a condition, and its body comes with its
-head. Most S3 clients send the body apart from it, some only after 100 Continue, and boto3 with TLS in chunks.
+The problem and the rule are those of fast-path reads. A native write has at most a condition, and its body comes with
+its head. Most S3 clients send the body apart from it, some only after 100 Continue, and boto3 with TLS in chunks.
 """
 
 import re
@@ -13,9 +13,9 @@ from dynafs.api.headers import CONTEXT, ENCRYPTION, METADATA_PREFIX, SESSION
 from dynafs.errors import BodyIncomplete
 from dynafs.files.version import HEADER_FIELDS
 from dynafs.http import request_keys
+from dynafs.http.fast_path.header_section import FRAMING_FIELDS, KEPT_SIZE_BYTES_MAX, SectionParser
+from dynafs.http.fast_path.reads import FILE_LINE, S3_LINE
 from dynafs.http.fields import CHECKED_WRITE_FIELDS, DIGEST_FIELDS
-from dynafs.http.plain.header_section import FRAMING_FIELDS, KEPT_SIZE_BYTES_MAX, SectionParser
-from dynafs.http.plain.plain_reads import FILE_LINE, S3_LINE
 
 _LINE = re.compile(b"PUT " + FILE_LINE)
 _S3_LINE = re.compile(b"(PUT|DELETE) " + S3_LINE)
@@ -32,7 +32,7 @@ _CHUNK_LINE = re.compile(rb"(0|[1-9A-Fa-f][0-9A-Fa-f]{0,5})\r\n")
 CHUNKS_MAX = 16
 
 
-class PlainWrite(msgspec.Struct, frozen=True):
+class FastPathWrite(msgspec.Struct, frozen=True):
     """A PUT or DELETE. path: the request target, still percent-encoded. body: as far as it came with the head.
     missing_bytes: of the rest; None if it is in chunks of HTTP."""
 
@@ -43,8 +43,8 @@ class PlainWrite(msgspec.Struct, frozen=True):
     method: str = "PUT"
 
 
-def plain_write(data: bytes, head_size_bytes_max: int) -> PlainWrite | None:
-    """Return the plain write that these bytes are, None when they are, or may be, anything else."""
+def parse_native_write(data: bytes, head_size_bytes_max: int) -> FastPathWrite | None:
+    """Return the fast-path write that these bytes are, None when they are, or may be, anything else."""
     line = _LINE.match(data, 0, head_size_bytes_max)
     head_end = 0 if line is None else data.find(_END, 0, head_size_bytes_max) + len(_END)
     if line is None or head_end < line.end():
@@ -54,12 +54,12 @@ def plain_write(data: bytes, head_size_bytes_max: int) -> PlainWrite | None:
     # Compared as text, because other forms of the number may mean something else to other parsers.
     if section is None or section.headers.get("Content-Length") != str(len(data) - head_end):
         return None
-    return PlainWrite(line[1].decode(), section.headers, data[head_end:])
+    return FastPathWrite(line[1].decode(), section.headers, data[head_end:])
 
 
-def plain_s3_write(data: bytes, head_size_bytes_max: int, body_size_bytes_max: int) -> PlainWrite | None:
-    """Return the plain write of an S3 client that begins with these bytes, None when they are, or may be, anything else
-    or more."""
+def parse_s3_write(data: bytes, head_size_bytes_max: int, body_size_bytes_max: int) -> FastPathWrite | None:
+    """Return the fast-path write of an S3 client that begins with these bytes, None when they are, or may be, anything
+    else or more."""
     line = _S3_LINE.match(data, 0, head_size_bytes_max)
     head_end = 0 if line is None else data.find(_END, 0, head_size_bytes_max) + len(_END)
     if line is None or head_end < line.end():
@@ -73,7 +73,7 @@ def plain_s3_write(data: bytes, head_size_bytes_max: int, body_size_bytes_max: i
     is_chunked = "Transfer-Encoding" in headers
     if line[1] == b"DELETE":
         has_body = body or is_chunked or "Expect" in headers or headers.get("Content-Length", "0") != "0"
-        return None if has_body else PlainWrite(path, headers, b"", method="DELETE")
+        return None if has_body else FastPathWrite(path, headers, b"", method="DELETE")
     if is_chunked and (headers["Transfer-Encoding"] != "chunked" or "Content-Length" in headers):
         return None
     length = headers.get("X-Amz-Decoded-Content-Length" if is_chunked else "Content-Length", "")
@@ -83,7 +83,7 @@ def plain_s3_write(data: bytes, head_size_bytes_max: int, body_size_bytes_max: i
         return None
     if "Expect" in headers and (headers["Expect"].lower() != "100-continue" or not size_bytes):
         return None
-    return PlainWrite(path, headers, body, None if is_chunked else size_bytes - len(body))
+    return FastPathWrite(path, headers, body, None if is_chunked else size_bytes - len(body))
 
 
 def chunked_body(data: bytes) -> tuple[bytes, int] | None:

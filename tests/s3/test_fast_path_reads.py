@@ -8,9 +8,9 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from dynafs.http.plain.plain_reads import plain_s3_read
-from dynafs.http.plain.whole_files import WholeFiles
-from tests.http.test_plain_reads import responses
+from dynafs.http.fast_path.reads import parse_s3_read
+from dynafs.http.fast_path.whole_files import WholeFiles
+from tests.http.test_fast_path_reads import responses
 from tests.s3.conftest import SECRET, S3Client
 
 MIB = 1 << 20
@@ -101,7 +101,7 @@ async def test_whole_files_are_sent_as_in_the_general_way(start_s3, taken: list[
         assert [_without_ids(line) for line in whole] == [
             _without_ids(line) for line in await responses(port, data[:50], data[50:])
         ]
-    assert plain_s3_read(signed("GET", f"{url}/small", **{"If-Range": '"a"'}), 4096) is None
+    assert parse_s3_read(signed("GET", f"{url}/small", **{"If-Range": '"a"'}), 4096) is None
 
 
 def _without_ids(line: bytes) -> bytes:
