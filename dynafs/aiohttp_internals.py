@@ -11,6 +11,7 @@ The server's parts are mixins, so that the command need not load `aiohttp.web`.
 
 import asyncio
 from collections.abc import Sequence
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
 import aiohttp
@@ -179,3 +180,15 @@ class HandlerInternals(RequestHandler):
             max_msg_queue_size=self._max_msg_queue_size + 1,
         )
         return self._parser.feed_data(data)
+
+
+_KEPT_ALIVE = cast("StreamResponse", SimpleNamespace(keep_alive=True))
+
+
+def without_body(sent: "StreamResponse", is_reset: bool) -> tuple["StreamResponse", bool]:  # noqa: FBT001
+    """Return the result of `finish_response` with an empty stand-in for the response, if the connection stays open.
+
+    aiohttp reads only its `keep_alive`, but holds it until the next response is sent. Each open connection would keep
+    its last page of a listing in memory.
+    """
+    return _KEPT_ALIVE if sent.keep_alive else sent, is_reset

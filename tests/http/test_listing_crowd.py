@@ -1,10 +1,13 @@
 """Many listings at once take the memory of a few, and their steps are short beside another client."""
 
 import asyncio
+import gc
 import tracemalloc
 from collections import Counter
+from contextlib import AsyncExitStack
 from random import Random
 
+import aiohttp
 import pytest
 
 from dynafs.catalog.listing_slots import SLOTS, ListingSlots
@@ -12,6 +15,7 @@ from dynafs.errors import Overloaded
 from dynafs.files import FileName
 from dynafs.threads.pool import OWNER
 from tests.http.test_listing_cost import record
+from tests.s3.conftest import TOKEN
 from tests.s3.test_both_paths import Node, request
 from tests.s3.test_fair_shares import send
 from tests.support.waiting import until
@@ -48,6 +52,26 @@ async def test_listings_that_wait_hold_no_rows(node, target, clients):
     finally:
         tracemalloc.stop()
     assert peak_bytes < 5 << 20
+
+
+async def test_idle_connections_do_not_keep_their_last_page(node):
+    async def list_on_new_connection():
+        session = await sessions.enter_async_context(aiohttp.ClientSession(raise_for_status=True))
+        async with session.get(url, headers={"Authorization": f"Bearer {TOKEN}"}) as response:
+            return sum([len(piece) async for piece in response.content.iter_any()])
+
+    await fill(node, 1000)
+    url = f"{node.cluster.url()}/v1/files/bbb?limit=1000"
+    async with AsyncExitStack() as sessions:
+        await list_on_new_connection()
+        tracemalloc.start()
+        try:
+            listed_bytes = sum([await list_on_new_connection() for _ in range(10)])
+            gc.collect()
+            held_bytes, _ = tracemalloc.get_traced_memory()
+        finally:
+            tracemalloc.stop()
+    assert held_bytes < listed_bytes / 2
 
 
 @pytest.mark.parametrize("target", ["/bbb?versions", "/v1/versions/bbb"])

@@ -15,7 +15,7 @@ from aiohttp.http import RawRequestMessage
 from dynafs.admission.reservation import Transfer
 from dynafs.admission.scheduler import Scheduler
 from dynafs.admission.tickets import Ticket
-from dynafs.aiohttp_internals import HandlerInternals, Parsed
+from dynafs.aiohttp_internals import HandlerInternals, Parsed, without_body
 from dynafs.api.headers import SCHEME
 from dynafs.config import HttpSettings
 from dynafs.errors import DynafsError, HeadersTooLarge, Overloaded, RequestInvalid
@@ -314,7 +314,7 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
             resp.force_close()
         if isinstance(intake := self.held_parser, Intake):
             intake.release()  # the handler has left the rest of the body unread
-        done = await super().finish_response(request, resp, start_time)
+        done = without_body(*await super().finish_response(request, resp, start_time))
         if (queued := self.queued_requests) and resp.keep_alive:
             self._payload = queued[-1][1]
             return done
