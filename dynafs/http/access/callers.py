@@ -98,7 +98,8 @@ def client_of(settings: HttpSettings, caller: Caller, peer: Peer, headers: Heade
 
 def share_of(request: web.BaseRequest) -> str:
     """Return the client that `client_of` named when the request was admitted; an empty name before that."""
-    return request.get(CLIENT, "")
+    client: str = request.get(CLIENT, "")
+    return client
 
 
 def made_by(caller: Caller, bucket: str) -> dict[str, str]:
