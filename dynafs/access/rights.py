@@ -5,8 +5,8 @@ from enum import StrEnum
 from typing import Literal, get_args
 
 #: get: read files whose names the client has. list: see the names. read: both. write: put and delete files. purge:
-#: remove versions and delete markers for good. admin: all of these, and make, change or delete the bucket. create: make
-#: buckets, and do all of these in the ones that the key has made.
+#: permanently remove versions and delete markers. admin: all of these, and make, change or delete the bucket. create:
+#: make buckets, and do all of these in the ones that the key has made.
 BucketRight = Literal["get", "list", "read", "write", "purge", "admin", "create"]
 #: inspect: metrics, census, jobs, where copies lie. operate: inspect, read chunks of any file, and change the ring,
 #: nodes, jobs and keys.

@@ -89,7 +89,7 @@ def limit_of(key: AccessKey) -> Policy | None:
 
 def is_owner(key: AccessKey, bucket: str, maker: str) -> bool:
     """Return whether a key has all rights in a bucket as its creator. A web identity needs a role with `create` for
-    that: unlike a key it cannot be revoked for good, and it must not exceed its roles."""
+    that: unlike a key it cannot be permanently revoked, and it must not exceed its roles."""
     if maker != key.id:
         return False
     return not (isinstance(key, SessionKey) and key.session.terms.subject) or key.allows(Right.CREATE, bucket)

@@ -14,7 +14,7 @@ DELETES_MAX, DELETES_SIZE_BYTES_MAX = 1000, 1 << 20
 
 
 class FileToDelete(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """One delete. version_id: remove this version for good. if_match: the ETag that the object or the version must
+    """One delete. version_id: remove this version permanently. if_match: the ETag that the object or the version must
     have, without quotes. bypass_governance: remove the version even under governance retention."""
 
     path: FilePath

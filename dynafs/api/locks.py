@@ -15,7 +15,7 @@ class VersionRetention(Result, frozen=True):
 
 
 class ObjectLockChange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Turns Object Lock on, for good. default_retention: of versions written from now on; null for none."""
+    """Turns Object Lock on permanently. default_retention: of versions written from now on; null for none."""
 
     default_retention: DefaultRetention | None
 

@@ -262,7 +262,7 @@ class Buckets:
         state = BucketState(policy, version, doubt, lost)
         if not state.is_closing and drops == self.drops and self._cluster.is_in:
             versioning = None if doubt or state.versioning.switch_id else state.versioning
-            # A single copy may come from a restored disk, so it is not trusted for good.
+            # A single copy may come from a restored disk, so it is not trusted permanently.
             is_sure = lost is None or not ring.has_policies or self.is_unguarded(bucket)
             is_unguarded = is_sure and MAY_DENY not in version.metadata
             is_settled = CHANGING not in version.metadata and not (lost and ring.has_wire_6 and not policy.is_available)

@@ -3,7 +3,7 @@
 Problem: nodes serve a public bucket without reading its settings, so they would overlook that it has private files.
 
 Rule: as with a Deny (`policies`), all owners of the bucket's record first store the setting, still as "off", and all
-members drop the bucket from their caches. The setting then stays for good. Wherever it exists, `private` is stored, so
+members drop the bucket from their caches. The setting then stays forever. Wherever it exists, `private` is stored, so
 no stale cache loses one; a node that cannot read it at a quorum takes it for "private-only".
 """
 

@@ -1,4 +1,4 @@
-"""Notification rules of buckets: a setting in the bucket's record, which nodes cache with the bucket, for good.
+"""Notification rules of buckets: a setting in the bucket's record, which nodes cache indefinitely with the bucket.
 
 Problem: a node that follows old rules loses events, yet writes must not pay for reading them.
 

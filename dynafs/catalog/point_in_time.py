@@ -32,7 +32,7 @@ def no_history(name: str) -> str:
     """Return the warning for a bucket or path without any version. Listings cannot tell which of its causes holds."""
     return (
         f"{name!r} has no versions and no delete markers, so no earlier state can be restored: either nothing was "
-        f"ever stored there, or all versions were removed for good, {_REMOVED_BY}"
+        f"ever stored there, or all versions were permanently removed, {_REMOVED_BY}"
     )
 
 
@@ -58,15 +58,15 @@ class Moment(NamedTuple):
         return not head.is_version or (head.history is not None and head.history.first >= known_since)
 
     def losses(self, files: Sequence["PastFile"]) -> Iterator[str]:
-        """Yield what the heads of some files reveal about versions that were removed for good."""
+        """Yield what the heads of some files reveal about versions that were permanently removed."""
         heads = [(one, one.head.history) for one in files if one.head.history is not None]
         if any(one.is_unavailable and head.first <= self.number for one, head in heads):
-            yield f"some objects existed then, but their versions of that time were removed for good, {_REMOVED_BY}"
+            yield f"some objects existed then, but their versions of that time were permanently removed, {_REMOVED_BY}"
         # Only the removal of a newer version makes an older one current again, and that changes the head.
         if any(head.has_row and head.number <= self.number < head.revision for _, head in heads):
             yield (
-                "the newest versions of some objects were removed for good; if one of those was current then, an older "
-                "version stands in for it"
+                "the newest versions of some objects were permanently removed; if one of those was current then, an "
+                "older version stands in for it"
             )
 
     def warnings(self, prefix: str, lifecycle: Lifecycle, now_ms: int) -> Iterator[str]:

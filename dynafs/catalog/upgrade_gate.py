@@ -11,7 +11,7 @@ from dynafs.wire.features import GatedFeature
 
 
 class UpgradeGate:
-    """Sets the flag of a feature for good. A node that learns it refuses older peers and cannot be downgraded."""
+    """Sets the flag of a feature permanently. A node that learns it refuses older peers and cannot be downgraded."""
 
     def __init__(self, cluster: Cluster, consensus: RingConsensus) -> None:
         self._cluster = cluster

@@ -84,7 +84,7 @@ class VersioningSwitch:
         return await self.change(bucket, lambda current: current.with_mode(mode))
 
     async def set_lock(self, bucket: str, default_retention: DefaultRetention | None) -> Versioning:
-        """Turn Object Lock on for good, and replace the default retention. Raises what `change` raises."""
+        """Turn Object Lock on permanently, and replace the default retention. Raises what `change` raises."""
         return await self.change(bucket, lambda current: current.with_lock(default_retention))
 
     async def change(self, bucket: str, change: Change) -> Versioning:

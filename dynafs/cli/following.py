@@ -19,7 +19,7 @@ async def follow(
     loss: str,
     is_over: Callable[[], bool] = lambda: False,
 ) -> None:
-    """Read a stream until `read` returns. Raises DynafsError if it never opens, is refused for good, or is still
+    """Read a stream until `read` returns. Raises DynafsError if it never opens, is permanently refused, or is still
     broken when `is_over`. loss: what an interruption means, for the warning."""
     has_begun = False
     while True:

@@ -28,7 +28,7 @@ async def delete_prefix(
 ) -> int:
     """Delete the files whose paths begin with a prefix, and return their number. The prefix "" empties the bucket.
 
-    all_versions: remove their versions and delete markers for good. A file that cannot be deleted does not stop the
+    all_versions: permanently remove their versions and delete markers. A file that cannot be deleted does not stop the
     others; the first such ServerRefused is raised at the end. What is dated after the start is kept, and raises
     TargetChanged at the end.
     """

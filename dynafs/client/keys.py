@@ -74,7 +74,7 @@ class KeyCalls(Connection):
         return await self.json("POST", f"{key_path(key_id)}/secret", MadeKey, data=encoded(KeySecret(secret)))
 
     async def revoke_key(self, key_id: str) -> None:
-        """End a key for good. Every node rejects it within seconds."""
+        """End a key permanently. Every node rejects it within seconds."""
         async with self.request("DELETE", key_path(key_id), statuses=(204,)):
             return
 

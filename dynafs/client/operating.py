@@ -136,8 +136,8 @@ class OperatorCalls(Connection):
         return await self.json("GET", "/v1/encryption", EncryptionStatus)
 
     async def turn_on_encryption(self, fingerprint: str, *, for_all: bool | None = None) -> EncryptionStatus:
-        """Turn it on for good. fingerprint: of the master key, to confirm that a copy is saved. for_all: whether every
-        bucket encrypts new files; None leaves that as it is."""
+        """Turn it on permanently. fingerprint: of the master key, to confirm that a copy is saved. for_all: whether
+        every bucket encrypts new files; None leaves that as it is."""
         choice = EncryptionChoice(fingerprint, for_all)
         return await self.json("PUT", "/v1/encryption", EncryptionStatus, data=encoded(choice))
 

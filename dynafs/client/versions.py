@@ -61,7 +61,7 @@ class VersionCalls(Connection):
         return await self.json("PUT", _setting(bucket, "versioning"), BucketVersioning, data=body)
 
     async def set_object_lock(self, bucket: str, default_retention: DefaultRetention | None) -> BucketVersioning:
-        """Turn Object Lock on, for good, and replace the retention that new versions get."""
+        """Turn Object Lock on permanently, and replace the retention that new versions get."""
         body = encoded(ObjectLockChange(default_retention))
         return await self.json("PUT", _setting(bucket, "object-lock"), BucketVersioning, data=body)
 
@@ -92,7 +92,7 @@ class VersionCalls(Connection):
         is_marker: bool = False,
         bypass_governance: bool = False,
     ) -> None:
-        """Remove a version or delete marker for good. If it was current, the next older one becomes current.
+        """Remove a version or delete marker permanently. If it was current, the next older one becomes current.
         if_match: only if it has this ETag. is_marker: only if it is a delete marker."""
         query = version_query(version_id or "", bypass_governance=bypass_governance)  # None must not delete the file
         target, file = f"/v1/files/{quoted_name(bucket, path)}", FileName(bucket, path)

@@ -41,7 +41,7 @@ class Dated(msgspec.Struct, frozen=True, omit_defaults=True):
         return bool(self.since_ms) and lasts(self.since_ms)
 
     def is_as_final_as(self, other: "Dated") -> bool:
-        """Return False if only the other one deletes for good."""
+        """Return False if only the other one deletes permanently."""
         return other.is_undoable or not self.is_undoable
 
     def includes(self, other: "Dated") -> bool:

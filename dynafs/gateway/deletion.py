@@ -28,7 +28,7 @@ DELETES_AT_ONCE, BATCHED_FILES_MAX = 16, 400
 
 
 class Removal(NamedTuple):
-    """The removal of one version of a file, for good. recheck, actor: as in `Write`."""
+    """The permanent removal of one version of a file. recheck, actor: as in `Write`."""
 
     name: FileName
     purge: Purge

@@ -201,7 +201,7 @@ class FileGateway:
     async def change(
         self, name: FileName, change: Change, override: QuorumOverride = NO_OVERRIDE, actor: FindActor = Actor
     ) -> Version:
-        """Remove a version for good, or change its tags, ACL or lock in place; return that version. A file in an
+        """Remove a version permanently, or change its tags, ACL or lock in place; return that version. A file in an
         unversioned bucket counts as the null version. Raises VersionIdInvalid, and what `Committer.change` raises."""
         if change.version_id is not None:
             check_version_id(change.version_id)

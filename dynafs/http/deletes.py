@@ -17,7 +17,7 @@ def note_failed(request: web.BaseRequest, path: str, code: str) -> None:
 
 
 def note_purged(request: web.BaseRequest, path: str, version_id: str, *, bypasses: bool) -> None:
-    """Name a version that was removed for good."""
+    """Name a version that was permanently removed."""
     details = request.setdefault(DETAILS, {})
     details.setdefault("purged", {}).setdefault(path, []).append(version_id)
     if bypasses:

@@ -1,6 +1,6 @@
 """How long a request waits for the last node, if it can do without that node at some cost.
 
-Problem: a node that freezes counts as up for seconds, and one that hangs on its disk for good. But a fixed short wait
+Problem: a node that freezes counts as up for seconds, and one that hangs on its disk forever. But a fixed short wait
 would give up on healthy nodes that are distant, behind a slow link, or as busy as all others.
 
 Rule: a node is late when it takes many times as long as the others did, and neither its link nor this node's own event

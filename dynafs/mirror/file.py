@@ -20,7 +20,7 @@ _CONDITIONAL_DELETES, _FOLDER_VERSIONS = "conditional deletes", "versions of fol
 _IDLE_MARKERS = "not carried: delete markers that hide nothing, which the target does not store"
 _FOLDER_HISTORY = "not carried: the history of folder markers, of which the target makes no versions"
 _HELD_MARKERS = "not carried: delete markers that could replace the target's only copy, which it has not versioned"
-_REBUILD = "--delete rebuilds the history, and removes for good what only the target has: try --dry-run first"
+_REBUILD = "--delete rebuilds the history, and permanently removes what only the target has: try --dry-run first"
 _NO_VERSION = (
     "the target lacks older versions, since it made no version of this object; once its versioning covers the key, "
     f"{_REBUILD}"
@@ -159,7 +159,7 @@ class _Attempt:
         elif sum(not (one.is_marker and self._spares_files) for one in self._originals) > 1:
             raise MirrorFailed(_NO_VERSION)
         else:
-            self._context.note(self._key, "not versioned: objects that the target's next write replaces for good")
+            self._context.note(self._key, "not versioned: objects that the target's next write replaces permanently")
         return [] if self._top and self._top.is_marker else self._added[-1:]
 
     def _report_gaps(self) -> None:
@@ -193,7 +193,7 @@ class _Attempt:
             return
         if is_source_unchanged or top.modified_s >= int(self._originals[-1].modified_s):
             raise MirrorFailed(
-                "the target has a newer version that the source lacks; --overwrite replaces it, perhaps for good"
+                "the target has a newer version that the source lacks; --overwrite replaces it, perhaps permanently"
             )
 
     def _refresh(self, original: Entry, copy: Entry) -> None:
@@ -226,7 +226,7 @@ class _Attempt:
                 raise
 
     def _may_lose_file_to_marker(self) -> bool:
-        """Where a store makes no versions, a delete removes the null version for good."""
+        """Where a store makes no versions, a delete removes the null version permanently."""
         at_risk = [one for one in (*self._copies, self._top) if one and one.version_id == NULL_ID and not one.is_marker]
         if not at_risk or self._is_flat or self._target.excludes(self._key):
             return bool(at_risk)

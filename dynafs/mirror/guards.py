@@ -44,5 +44,5 @@ def check_deletions(totals: Totals) -> None:
         raise MirrorFailed(
             f"--delete would remove at least {totals.surplus} of the target's {totals.copies} objects and versions, so "
             f"nothing was changed; if the source, which has {totals.originals}, is the right one, add --force "
-            "to remove them for good, first with --dry-run"
+            "to remove them permanently, first with --dry-run"
         )

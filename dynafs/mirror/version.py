@@ -93,7 +93,7 @@ class Version:
             if is_current and (may_replace or (is_outdated and original.version_id == NULL_ID)):
                 return False
             if not is_known and (lost is not None or not may_be_stored_as(wanted.metadata, found.metadata)):
-                self._error(", ".join(names) + ("; --overwrite replaces it, perhaps for good" if is_current else ""))
+                self._error(", ".join(names) + ("; --overwrite replaces it, perhaps permanently" if is_current else ""))
                 return True
         self._settle(wanted, found, seen, lost or ())
         return True

@@ -109,7 +109,7 @@ class SegmentWriter:
                 self._file.release_preallocated(self.offset)
 
     def close(self) -> None:
-        """Close the current segment for good."""
+        """Close the current segment permanently."""
         if (file := self._file) is not None:
             self.release_preallocated()
             self._on_closed(self.number)

@@ -151,17 +151,17 @@ async def test_rm_says_whether_it_can_be_undone(client):
     await store(client)
     await store(client, bucket="plain")
     what = "Delete 2 objects (6 B) in"
-    assert await question("plain/a") == f"{what} 'plain/a' for good? The bucket has no versioning."
+    assert await question("plain/a") == f"{what} 'plain/a' permanently? The bucket has no versioning."
     assert await question() == f"{what} 'work/a'? This can be undone."
     await client.set_versioning("work", keep_days=30)
     assert await question("work/a plain") == (
-        "Delete 4 objects (12 B) in 'work/a', 'plain', some for good? work: This can be undone for 30 days. "
+        "Delete 4 objects (12 B) in 'work/a', 'plain', some permanently? work: This can be undone for 30 days. "
         "plain: The bucket has no versioning."
     )
     await client.set_lifecycle("work", Lifecycle((LifecycleRule(id="tidy", noncurrent_days=1),)))
     assert (await question()).endswith("? This can be undone, unless a lifecycle rule removes the versions: tidy.")
     await client.set_versioning("work", "suspended")
-    assert "'work/a' for good? Versioning is suspended;" in await question()
+    assert "'work/a' permanently? Versioning is suspended;" in await question()
     assert await current(client, "work") == FILES
     code, _, err = await dynafs("rm", "-r", "work/a", "plain", url=client.url)
     assert (code, err) == (0, "")
@@ -171,8 +171,8 @@ async def test_rm_says_whether_it_can_be_undone(client):
     ("actions", "bucket", "words"),
     [
         (["ListBucketVersions"], "work", "? This can be undone, unless a lifecycle rule"),
-        (["ListBucketVersions"], "plain", " for good? Versioning is off or suspended."),
-        ([], "work", ", perhaps for good? The bucket's versioning cannot be read"),
+        (["ListBucketVersions"], "plain", " permanently? Versioning is off or suspended."),
+        ([], "work", ", perhaps permanently? The bucket's versioning cannot be read"),
     ],
 )
 async def test_rm_by_a_key_that_may_not_read_the_settings(client, actions, bucket, words):

@@ -30,12 +30,12 @@ async def test_restore_says_that_all_versions_are_gone(client):
     await run(client, "rm -r --all-versions work --yes")
     code, out, err = await run(client, f"restore work --at {then}")
     assert (code, out) == (0, "nothing can be restored: 'work' has no versions\n")
-    assert "either nothing was ever stored there, or all versions were removed for good" in err
+    assert "either nothing was ever stored there, or all versions were permanently removed" in err
     assert (await run(client, f"restore work --at {then} --strict"))[0] == 1
     assert (await typed(client, f"dynafs restore work --at {then}"))[0] == 1
     code, _, err = await run(client, f"restore work/a --at {then}")
     assert (code, "'work/a' has no versions" in err) == (1, True)
-    assert "removed for good" in (await client.restore("work", at=then)).warnings[0]
+    assert "permanently removed" in (await client.restore("work", at=then)).warnings[0]
 
 
 async def test_restore_does_not_claim_that_a_wiped_bucket_was_empty(client):
@@ -44,7 +44,7 @@ async def test_restore_does_not_claim_that_a_wiped_bucket_was_empty(client):
     await run(client, "rm -r --all-versions work --yes")
     await client.put("work", "note", b"pay")
     code, _, err = await run(client, f"restore work --at {then} --dry-run")
-    assert (code, "an object whose versions were all removed for good leaves no trace" in err) == (0, True)
+    assert (code, "an object whose versions were all permanently removed leaves no trace" in err) == (0, True)
 
 
 async def test_restore_says_why_a_version_is_missing(client):
@@ -55,7 +55,7 @@ async def test_restore_says_why_a_version_is_missing(client):
     code, out, err = await run(client, f"restore work --at {then} --json")
     assert code == 1
     for text in err, json.loads(out)["warnings"][0]:
-        assert "some objects existed then, but their versions of that time were removed for good" in text
+        assert "some objects existed then, but their versions of that time were permanently removed" in text
 
 
 async def test_restore_warns_when_an_older_version_stands_in(client):
@@ -63,7 +63,7 @@ async def test_restore_warns_when_an_older_version_stands_in(client):
     good, then = await client.put("work", "a", b"good"), await moment()
     await run(client, f"rm work/a --version-id {good.version_id}")
     code, _, err = await run(client, f"restore work --at {then}")
-    assert (code, "the newest versions of some objects were removed for good" in err) == (0, True)
+    assert (code, "the newest versions of some objects were permanently removed" in err) == (0, True)
     assert (await run(client, f"restore work --at {then} --strict"))[0] == 1
     code, _, err = await run(client, f"restore work --at {await moment()} --strict")
     assert (code, "the remaining versions show no change since then" in err) == (0, True)

@@ -88,7 +88,7 @@ def services_of(one):
 
 
 def let_time_pass(one):
-    """Put the node's monotonic clock forward, for good."""
+    """Put the node's monotonic clock forward permanently."""
     clock = services_of(one).clock
     before = clock.monotonic_s
     clock.monotonic_s = lambda: before() + WITHIN_S

@@ -83,7 +83,7 @@ async def test_three_lost_disks_of_five_with_pinned_keys(make_cluster):
 
 
 async def test_ring_on_which_every_node_abstains_changes_again(make_cluster):
-    """Earlier releases left rings in this state for good."""
+    """Earlier releases left rings in this state forever."""
     cluster = await started_with_a_file(make_cluster)
     for node in cluster.nodes.values():
         await node.store.put_fact(SILENCE_FACT, b"2")

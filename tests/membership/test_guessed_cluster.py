@@ -146,7 +146,7 @@ async def test_guess_with_a_higher_version_stops_when_the_real_member_refuses_it
     await assert_real(cluster, FILES)
 
 
-async def test_real_disk_is_not_shut_out_for_good_by_a_guess_that_has_pinned_keys(make_cluster):
+async def test_real_disk_is_not_shut_out_permanently_by_a_guess_that_has_pinned_keys(make_cluster):
     cluster = await real_cluster(make_cluster, 3)
     await start_without_disks(cluster)
     await change_ring(cluster)

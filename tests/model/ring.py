@@ -118,7 +118,7 @@ class Replies:
 
 
 class RingChange:
-    """The states of the ring in one run: one for good, or a change to new owners."""
+    """The states of the ring in one run: one forever, or a change to new owners."""
 
     def __init__(
         self, nodes: Sequence[Owner], quorum: Quorum, new: Sequence[int], settle: Callable[[int], None]

@@ -39,7 +39,7 @@ def test_supervised_task_starts_again_after_growing_pauses(events: list[dict]) -
 
 
 def test_supervised_task_ends_when_it_is_cancelled_and_not_when_something_it_awaits_is(events: list[dict]) -> None:
-    """Cancelling a supervised task ends it for good."""
+    """Cancelling a supervised task ends it permanently."""
     started = 0
 
     async def main() -> None:

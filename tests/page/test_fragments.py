@@ -1,4 +1,4 @@
-"""The console's views of erasure-coded files. They have their own nodes, since a code changes a cluster for good."""
+"""The console's views of erasure-coded files. They have their own nodes, since a code changes a cluster permanently."""
 
 import os
 

@@ -42,7 +42,7 @@ async def test_old_version_is_previewed_restored_and_removed(open_page, expect, 
     await expect(versions).to_have_count(20)
     assert await api(page, "GET", f"files/{path}") == "draft 0"
     await versions.first.click()
-    await press(page, "Remove for good…", "Remove for good")
+    await press(page, "Remove permanently…", "Remove permanently")
     await expect(versions.first).to_contain_text("8 B")
     assert await api(page, "GET", f"files/{path}") == "draft 20"
     await page.get_by_role("link", name="Activity").click()
@@ -88,7 +88,7 @@ async def test_writer_undeletes_and_only_purge_removes(open_page, expect, store)
     await press(writer, "Purge deleted…")
     async with writer.expect_request("**/v1/deletes/bin"):
         await confirm(writer, "bin")
-    await expect(writer.get_by_text("1 object removed for good")).to_be_visible()
+    await expect(writer.get_by_text("1 object permanently removed")).to_be_visible()
     left = {one["path"] for one in (await api(page, "GET", "versions/bin"))["versions"]}
     assert left == {"a.txt", "gone/b.txt", "other.txt"}
 
@@ -179,10 +179,10 @@ async def test_locks_are_confirmed_and_shown_on_a_phone(open_page, expect, store
     await page.locator("summary").nth(1).click()
     await press(page, "Legal hold…", "Place hold")
     await expect(page.get_by_text("Legal hold", exact=True)).to_be_visible()
-    await expect(page.get_by_role("button", name="Remove for good")).to_have_count(0)
-    await press(page, "Lift hold…", "Lift hold", "Remove for good…")
+    await expect(page.get_by_role("button", name="Remove permanently")).to_have_count(0)
+    await press(page, "Lift hold…", "Lift hold", "Remove permanently…")
     await page.get_by_label("Bypass governance").check()
-    await press(page, "Remove for good")
+    await press(page, "Remove permanently")
     await expect(page.locator("summary")).to_have_count(1)
     await page.keyboard.press("Enter")
     await press(page, "Retention…")
@@ -191,7 +191,7 @@ async def test_locks_are_confirmed_and_shown_on_a_phone(open_page, expect, store
     await press(page, "Save")
     await confirm(page, "compliance")
     await expect(page.get_by_text("Compliance retention until")).to_be_visible()
-    await expect(page.get_by_role("button", name="Remove for good")).to_have_count(0)
+    await expect(page.get_by_role("button", name="Remove permanently")).to_have_count(0)
 
 
 async def test_breadcrumb_stays_readable_beside_the_buttons_of_history(open_page, expect, store):

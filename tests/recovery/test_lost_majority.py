@@ -1,4 +1,4 @@
-"""The procedure for a majority that is gone for good."""
+"""The procedure for a majority that is gone forever."""
 
 import shutil
 

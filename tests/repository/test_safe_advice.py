@@ -50,7 +50,7 @@ KEEP_DATA = {
     "ring commit", "ring cancel", "ring expel", "machine restart", "cluster restart",
 }  # fmt: skip
 SAFEGUARDS = {"--yes", "--dry-run", "--force", "--delete", "--prune", "--now"}
-FINAL = re.compile(r"for\s+good|cannot\s+be\s+undone|is\s+final")
+FINAL = re.compile(r"permanently|cannot\s+be\s+undone|is\s+final")
 #: Advice that names only an option of the command that has just run.
 OPTION_ADVICE = re.compile(r"(add|use) --(abort|delete|overwrite|force)\b|; --(delete|overwrite|force) ")
 COMMAND = re.compile(r"\bdynafs (?:--\S+ \S+ )*([a-z][^`\n();,|&#]*)")
@@ -87,7 +87,7 @@ def faults_in(text):
             elif not asks and previews.get(name, number) == number:
                 yield f"`{name} {arguments}` neither asks nor follows its --dry-run"
             if not removal.warns and not FINAL.search(text):
-                yield f'`{name} {arguments}` lacks "for good"'
+                yield f'`{name} {arguments}` lacks "permanently"'
 
 
 @cache
@@ -147,9 +147,9 @@ def test_a_new_command_with_a_safeguard_is_classified():
     "advice",
     [
         "run `dynafs lifecycle work --keep-noncurrent 1`",
-        "`dynafs --url U rm -r work --yes` frees it for good",
-        "for good: dynafs rm work/a --version-id 1",
-        "for good:\ndynafs sync . work/ --delete --dry-run\ndynafs sync . work/ --delete",
+        "`dynafs --url U rm -r work --yes` frees it permanently",
+        "permanently: dynafs rm work/a --version-id 1",
+        "permanently:\ndynafs sync . work/ --delete --dry-run\ndynafs sync . work/ --delete",
     ],
 )
 def test_unsafe_advice_is_recognized(advice):

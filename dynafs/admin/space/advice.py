@@ -1,6 +1,6 @@
 """What frees each part, and what to do first about a disk that is full.
 
-Operators paste this advice in a hurry, so a command that removes data only counts or asks, and says "for good".
+Operators paste this advice in a hurry, so a command that removes data only counts or asks, and says "permanently".
 """
 
 import math
@@ -49,7 +49,7 @@ def remedies(
 
     folders = [f"{path} on {node}" for node, one in nodes.items() for path in one.files.aside]
     return {
-        "current": "`dynafs rm -r BUCKET/FOLDER --all-versions --dry-run` lists what would go for good",
+        "current": "`dynafs rm -r BUCKET/FOLDER --all-versions --dry-run` lists what would be permanently removed",
         "versions": _versions_remedy(largest("versions_bytes"), kept_days),
         "uploads": _uploads_remedy(largest("uploads_bytes")),
         "redundancy": "goes with the objects",
@@ -59,7 +59,7 @@ def remedies(
         "checkpoints": "shrink with the index",
         "hints": "start the nodes that `dynafs hints status` names",
         "logs": _logs_remedy(nodes),
-        "aside": f"if no objects are missing, delete {_some(folders)} for good",
+        "aside": f"if no objects are missing, delete {_some(folders)} permanently",
     }
 
 
@@ -70,14 +70,15 @@ def _versions_remedy(bucket: str, kept_days: int | None) -> str:
     days = KEPT_DAYS if kept_days is None else min(kept_days // 2, KEPT_DAYS)
     return (
         f"`dynafs versioning {bucket} --keep {days}d --dry-run` counts those replaced over {counted(days, 'day')} ago; "
-        "with --now instead of --dry-run they go for good. Locked ones and those of the last day stay at any setting"
+        "with --now instead of --dry-run they are permanently removed. "
+        "Locked ones and those of the last day stay at any setting"
     )
 
 
 def _uploads_remedy(bucket: str) -> str:
     if not bucket:
         return "they expire within 7 days"
-    return f"`dynafs uploads {bucket} --abort` asks, then deletes for good those that have been idle for an hour"
+    return f"`dynafs uploads {bucket} --abort` asks, then permanently deletes those that have been idle for an hour"
 
 
 def _logs_remedy(nodes: Mapping[str, NodeSpace]) -> str:
@@ -87,7 +88,7 @@ def _logs_remedy(nodes: Mapping[str, NodeSpace]) -> str:
     size_bytes, path = nodes[node].files.largest_log
     if size_bytes > LARGE_LOG_SHARE * nodes[node].parts["logs"]:
         return f"move {path} ({human_size(size_bytes)}) on {node} to another disk"
-    return f"lower audit.files_max and restart {node}, which deletes the oldest files for good"
+    return f"lower audit.files_max and restart {node}, which deletes the oldest files permanently"
 
 
 def wait_in_words(deleted: DeletedData, now_ms: int) -> str:

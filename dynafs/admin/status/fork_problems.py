@@ -50,5 +50,5 @@ def unmet_problem(state: RingState, nodes: Sequence[str]) -> Problem:
     )
     action = f"check that the running nodes have their disks mounted, and start {names}"
     if removal := give_up(state, nodes[0]):
-        action += f"; to go on without {nodes[0]} for good, {removal}"
+        action += f"; to go on without {nodes[0]} permanently, {removal}"
     return Problem("degraded", text, action)

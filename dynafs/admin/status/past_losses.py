@@ -30,7 +30,7 @@ class PastLosses:
             self._remains.note_loss()
 
     def problems(self) -> list[Problem]:
-        """Return that writes are lost for good."""
+        """Return that writes are permanently lost."""
         if self._remains is None or not (path := sendable(self._remains.loss_file())):
             return []
         text = "the disk has lost confirmed writes that had no other replica: objects may be missing or outdated"
@@ -47,5 +47,7 @@ def aside_advice(survey: Survey) -> str:
     for node, health in survey.healths.items():
         if health.aside:
             rescue = "if objects are missing, see `dynafs storage export --help`"
-            return f"{node} has set old data aside in {health.aside}; {rescue}; otherwise delete that folder for good"
+            return (
+                f"{node} has set old data aside in {health.aside}; {rescue}; otherwise delete that folder permanently"
+            )
     return ""

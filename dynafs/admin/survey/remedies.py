@@ -38,7 +38,7 @@ def recover_without(state: RingState, serving: Collection[str], quorums: Quorums
 
 
 def give_up(state: RingState, node: str) -> str:
-    """Return how to remove a member for good, empty if the ring is doing so."""
+    """Return how to remove a member permanently, empty if the ring is doing so."""
     if node not in state.newest.zones:
         return ""
     if any(one.node == node and one.kind in ("leave", "replace") for one in state.staged):

@@ -61,8 +61,8 @@ class TargetControl:
                 named = ", ".join(status.buckets[:BUCKETS_NAMED_MAX])
                 raise RequestInvalid(
                     "target",
-                    f"rules of {named} use {name}; remove them first, or use --force to drop its events for good",
+                    f"rules of {named} use {name}; remove them first, or use --force to drop its events permanently",
                 )
             if status.backlog:
-                raise RequestInvalid("target", f"events still wait for {name}; --force discards them for good")
+                raise RequestInvalid("target", f"events still wait for {name}; --force discards them permanently")
         await self._targets.remove(name)

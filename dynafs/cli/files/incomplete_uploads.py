@@ -91,7 +91,7 @@ def _abort(
     due = {f"{one.bucket}/{one.path} ({one.id})": one for one in found if one.idle_s >= idle_s}
     kept = [one for one in found if one.idle_s < idle_s]
     if kept:
-        why = "active in the last hour; --force aborts all, for good"
+        why = "active in the last hour; --force permanently aborts all"
         err.warn(f"keeping {_amount(kept)} that may be in progress: {why}")
     if due and not yes:
         confirm(_question(list(due.values())))
@@ -137,7 +137,9 @@ def _print_uploads(found: Sequence[IncompleteUpload], idle_s: int) -> None:
 def _abort_advice(found: Sequence[IncompleteUpload], idle_s: int) -> str:
     due = [one for one in found if one.idle_s >= idle_s]
     if len(due) == len(found):
-        return "add --abort to delete the parts for good; it asks first"
+        return "add --abort to delete the parts permanently; it asks first"
     if due:
-        return f"add --abort to delete {_amount(due)} for good; it asks first, and keeps those active in the last hour"
-    return "active in the last hour, so perhaps in progress. --abort --force asks, then deletes the parts for good"
+        return (
+            f"add --abort to delete {_amount(due)} permanently; it asks first, and keeps those active in the last hour"
+        )
+    return "active in the last hour, so perhaps in progress. --abort --force asks, then deletes the parts permanently"

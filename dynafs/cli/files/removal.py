@@ -42,7 +42,7 @@ def rm(
     dry_run: Annotated[bool, typer.Option("--dry-run", "-n", help="Only list what would be deleted.")] = False,
     version_id: VersionIdOption = None,
     all_versions: Annotated[
-        bool, typer.Option("--all-versions", help="Remove all versions and delete markers for good; asks first.")
+        bool, typer.Option("--all-versions", help="Permanently remove all versions and delete markers; asks first.")
     ] = False,
     bypass_governance: BypassOption = False,
 ) -> None:

@@ -56,7 +56,7 @@ def sync(
         local = scan(Path(source))
         if delete and not local.files:
             removal = shell_line(["dynafs", *given_connection(context), "rm", "-r", target])
-            fail(f"{source} has no files; to delete everything, perhaps for good: {removal}", EXIT_USAGE)
+            fail(f"{source} has no files; to delete everything, perhaps permanently: {removal}", EXIT_USAGE)
         folder = folder_of(target)
         times = await undo_times(client, [f"{folder.bucket}/{folder.prefix}"]) if delete and not dry_run else {}
         report, code = await upload_tree(client, local, folder, ("",), [Path(source)], wish)

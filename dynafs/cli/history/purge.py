@@ -1,4 +1,4 @@
-"""`dynafs rm --version-id` and `--all-versions`: removing versions for good."""
+"""`dynafs rm --version-id` and `--all-versions`: removing versions permanently."""
 
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import asdict
@@ -105,4 +105,4 @@ async def print_purges(found: Histories, client: DynafsClient, *, as_json: bool)
         for one in versions:
             out.say("  ".join([f"purge    {name}", one.version_id, *locks_of(one)]))
             count, size_bytes = count + 1, size_bytes + one.size_bytes
-    out.say(f"{_amount(count, files, size_bytes)} would be removed for good, unless they are locked")
+    out.say(f"{_amount(count, files, size_bytes)} would be permanently removed, unless they are locked")

@@ -24,7 +24,7 @@ from dynafs.errors import BucketStateInvalid, NotFound, RequestInvalid
 LOG_INTERVAL_S = 2.0
 _VERBS = {"restored": "restore", "deleted": "delete"}
 _COPIES = "copies by `dynafs mirror` have the time at which they were copied"
-_NO_TRACE = "an object whose versions were all removed for good leaves no trace"
+_NO_TRACE = "an object whose versions were all permanently removed leaves no trace"
 
 
 @connected

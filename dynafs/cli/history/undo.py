@@ -55,14 +55,14 @@ async def _tried_outlook(client: DynafsClient, bucket: str, path: str) -> _Outlo
 
 
 async def end_of_question(client: DynafsClient, targets: Iterable[str]) -> str:
-    """Return what follows "Delete these files": whether that is for good, the question mark, and why."""
+    """Return what follows "Delete these files": whether that is permanent, the question mark, and why."""
     by_bucket = {target.partition("/")[0]: target for target in targets}
     outlooks = {bucket: await _outlook(client, target) for bucket, target in by_bucket.items()}
     answers, sentences = zip(*outlooks.values(), strict=True)
     if False in answers:
-        ending = ", some for good?" if set(answers) != {False} else " for good?"
+        ending = ", some permanently?" if set(answers) != {False} else " permanently?"
     else:
-        ending = ", perhaps for good?" if None in answers else "?"
+        ending = ", perhaps permanently?" if None in answers else "?"
     if len(set(sentences)) == 1:
         return shown(f"{ending} {sentences[0]}")
     return shown(" ".join([ending, *(f"{bucket}: {one.sentence}" for bucket, one in outlooks.items())]))

@@ -78,7 +78,7 @@ def _is_named(switch: str | None, keep: str | None, clause: LifecycleRule) -> bo
 def object_lock(
     connection: Connection,
     bucket: BucketArgument,
-    switch: Annotated[str | None, typer.Argument(metavar="on", help="Turn Object Lock on, for good.")] = None,
+    switch: Annotated[str | None, typer.Argument(metavar="on", help="Turn Object Lock on permanently.")] = None,
     governance: Annotated[
         str | None,
         typer.Option("--governance", metavar="PERIOD", help="Lock new versions for 30d, 8w or 1y; admins can bypass."),
@@ -106,7 +106,7 @@ def object_lock(
             if compliance is not None:
                 confirm(f"Nobody, not even an operator, can remove a new version in {bucket} for {compliance}. Go on?")
             elif not found.object_lock:
-                confirm(f"Object Lock and versioning stay on in {bucket} for good. Go on?")
+                confirm(f"Object Lock and versioning stay on in {bucket} permanently. Go on?")
         found = connection.talk(lambda client: client.set_object_lock(bucket, default))
         if not no_default:
             connection.talk(lambda client: warn_of_admins(client, bucket))

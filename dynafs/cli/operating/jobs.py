@@ -102,7 +102,7 @@ def _confirm_start(connection: Connection, job: str, node: str) -> None:
     for guard in guards:
         err.warn(guard)
     if guards:
-        confirm("A start ends every such wait or pause, and deletes what is due in all buckets for good. Start?")
+        confirm("A start ends every such wait or pause, and permanently deletes what is due in all buckets. Start?")
 
 
 def _print_jobs(found: Jobs) -> None:

@@ -365,10 +365,10 @@ def end_sessions(connection: Connection, key_id: KeyArgument) -> None:
 @key_app.command()
 @connected
 def revoke(connection: Connection, key_id: KeyArgument, yes: YesOption = False) -> None:
-    """End a key for good, and all links that were shared with it."""
+    """End a key permanently, and all links that were shared with it."""
     key_id = key_id_of(connection, key_id)
     if not yes:
-        confirm(f"Revoke {key_id!r} for good?")
+        confirm(f"Revoke {key_id!r} permanently?")
     connection.talk(lambda client: client.revoke_key(key_id))
     connection.show({"revoked": key_id}, lambda _: out.say(f"{key_id} is revoked; every node rejects it within 5 s"))
     warn_of_public_policies(connection, key_id)

@@ -39,7 +39,7 @@ def lost(
         if not connection.as_json:
             _print_list(found)
         amount = counted(len(found.objects), "object")
-        confirm(f"Accept the loss of {amount} for good? Metadata and locks stay, and reads keep failing.")
+        confirm(f"Accept the loss of {amount} permanently? Metadata and locks stay, and reads keep failing.")
         found = connection.talk(partial(search, accepts=True))
     connection.show(found, _print_list)
     if found.silent or found.after is not None or not all(one.is_accepted for one in found.objects):

@@ -21,7 +21,7 @@ def recover(
     ] = None,
     yes: YesOption = False,
 ) -> None:
-    """Build a new ring from the survivors, after too many members are gone for good.
+    """Build a new ring from the survivors, after too many members are gone forever.
 
     Send it to a survivor. Members that it cannot reach are expelled, and what only they held is lost.
     """
@@ -31,7 +31,7 @@ def recover(
         for line in _consequences(plan):
             (err if connection.as_json else out).say(line)
         if not yes:
-            confirm(f"Give up {', '.join(plan.lost)} for good?")
+            confirm(f"Give up {', '.join(plan.lost)} permanently?")
         plan = connection.talk(lambda client: changing_ring(client.recover_ring(nodes, plan.hash)))
     connection.show(plan, lambda _: out.say("the recovery is under way; `dynafs ring transfers --wait` waits"))
 

@@ -27,7 +27,7 @@ class RequiredState(StrEnum):
 
 
 class Purge(msgspec.Struct, frozen=True, tag=True):
-    """Remove a version for good. condition: on that version. revision: which it must still have, 0 for any."""
+    """Remove a version permanently. condition: on that version. revision: which it must still have, 0 for any."""
 
     version_id: str
     bypasses_governance: bool = False

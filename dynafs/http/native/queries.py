@@ -79,7 +79,7 @@ class VersionQuery(QuorumQuery, frozen=True):
 
 
 class DeleteQuery(QuorumQuery, frozen=True):
-    """With an id, that version is removed for good."""
+    """With an id, that version is permanently removed."""
 
     version_id: OneVersion | None = None
     bypass_governance: Bypass = False

@@ -181,7 +181,7 @@ class Carrier:
         if name is _POLICY and not self._options.delete and self._would_lift_deny(ours, theirs):
             return (
                 "kept: the target's policy, which has a Deny of its own; --delete replaces it, "
-                "and removes surplus objects for good"
+                "and removes surplus objects permanently"
             )
         if is_amazons_default(name, ours) and any(map(self._stays_public, _SWITCHES)):
             return f"not carried: the setting {name}, which would end public access that only the target has"

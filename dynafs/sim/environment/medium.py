@@ -117,7 +117,7 @@ class PlatterFile:
         """Do nothing."""
 
     def sync(self) -> None:
-        """Make all writes durable. A failing sync loses them for good and raises OSError."""
+        """Make all writes durable. A failing sync loses them permanently and raises OSError."""
         dirty, self._dirty = self._dirty, []
         if self._platter.fails_sync():
             raise OSError(errno.EIO, "Input/output error")

@@ -7,7 +7,7 @@ from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
 
 SEGMENT_BYTES, INDEX_BYTES, INDEX_ROWS = "bytes of segments", "bytes of the index", "index rows"
-#: Each start leaves one row for good, by which a restored disk is recognized (`storage.progress`).
+#: Each start leaves one row forever, by which a restored disk is recognized (`storage.progress`).
 START_ROWS = "rows of starts"
 #: By this day, the tombstones of the first expired objects are gone.
 SETTLED_DAY = 20

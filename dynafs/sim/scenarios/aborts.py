@@ -1,4 +1,4 @@
-"""Aborts that meet the completion of a multipart upload: only one of them succeeds, and no upload stays for good."""
+"""Aborts that meet the completion of a multipart upload: only one of them succeeds, and no upload stays forever."""
 
 import asyncio
 import random

@@ -179,7 +179,7 @@ async def rebuild_runs_out_of_room(stage: Stage) -> None:
     await _begin_rebuild(stage)
     await _fill(stage, ABOVE_SOFT)
     resume_jobs(stage)
-    await within(6 * REBUILD_AFTER_S, lambda: world.ring_state.step is Step.STABLE, "a rebuild waits for good")
+    await within(6 * REBUILD_AFTER_S, lambda: world.ring_state.step is Step.STABLE, "a rebuild waits forever")
     await asyncio.sleep(2 * REBUILD_AFTER_S)
     expect(not world.ring_state.newest.vacated, "a rebuild goes on without room")
     await _fill(stage, 0.5)

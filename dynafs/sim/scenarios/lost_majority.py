@@ -1,4 +1,4 @@
-"""A majority of the members lose their disks, or are gone for good."""
+"""A majority of the members lose their disks, or are gone forever."""
 
 import asyncio
 import random

@@ -105,7 +105,7 @@ async def dead_node_returns(matrix: Matrix) -> None:
 
 
 async def dead_node_is_given_up(matrix: Matrix) -> None:
-    """A node dies for good. It may have had the only copy with W = 1, so the operator has to recover the ring."""
+    """A node dies permanently. It may have had the only copy with W = 1, so the operator has to recover the ring."""
     await matrix.spare_single_copies()
     await matrix.kill()
     plan = await matrix.stage.client.ask("n1", lambda services: services.recovery.plan({}))
@@ -118,7 +118,7 @@ async def dead_node_is_given_up(matrix: Matrix) -> None:
 
 
 async def dead_node_is_removed(matrix: Matrix) -> None:
-    """A node dies for good, and an ordinary change of the ring removes or replaces it."""
+    """A node dies permanently, and an ordinary change of the ring removes or replaces it."""
     await matrix.kill()
     await asyncio.sleep(5.0)  # for conditional writes to fail, and leave their promises behind
     await matrix.operator.follow(gone=VICTIM)

@@ -1,4 +1,4 @@
-"""The specification of one version: it is created once, changes as its lock allows, and is removed for good."""
+"""The specification of one version: it is created once, changes as its lock allows, and is permanently removed."""
 
 import math
 from collections.abc import Callable, Sequence

@@ -12,7 +12,7 @@ from tests.support.local_cluster import LocalCluster
 FILE = {"Bucket": "demo", "Key": "k"}
 
 
-async def test_contents_are_refused_for_good_and_everything_else_works(tmp_path):
+async def test_contents_are_refused_permanently_and_everything_else_works(tmp_path):
     cluster = LocalCluster(tmp_path, **SINGLE)
     async with encrypting(cluster) as (server, s3):
         await s3.create_bucket(Bucket="demo")

@@ -151,7 +151,7 @@ def _never_overtaken(state):
 
 
 async def _wait_for_room(self, state, now_s):
-    """Let a rebuild wait for room for good."""
+    """Let a rebuild wait for room forever."""
 
 
 def _up_unless_out(self, peer):

@@ -54,7 +54,7 @@ class LockRoutes:
         return _changed(await self._services.gateway.change(call.target, change))
 
     async def purge(self, call: Call[FileName, DeleteQuery, None], version_id: str) -> web.StreamResponse:
-        """Remove a version for good."""
+        """Remove a version permanently."""
         request, name, query = call.request, call.target, call.query
         await self._admit(call, Action.DELETE_VERSION, NO_LOCK, bypasses=query.bypass_governance)
         if request_key(request) is not None:

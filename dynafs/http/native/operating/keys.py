@@ -99,7 +99,7 @@ class KeyRoutes:
         return json_response(self._shown(found))
 
     async def revoke(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
-        """End a key for good."""
+        """End a key permanently."""
         await self._keys.revoke(call.target)
         return web.Response(status=204)
 

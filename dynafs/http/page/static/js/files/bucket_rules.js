@@ -20,7 +20,7 @@ const VERBATIM = { autocomplete: "off", autocapitalize: "off", spellcheck: "fals
 /** @param {string} bucket @param {import("./history/requests.js").Versioning} versioning */
 export function editLifecycle(bucket, versioning) {
   const effect = versioning.status === "off"
-    ? "Rules delete objects for good, including those that are already stored. Clauses for old versions have no effect without versioning."
+    ? "Rules delete objects permanently, including those that are already stored. Clauses for old versions have no effect without versioning."
     : `Rules also apply to what is already stored. An expired object ${fate(versioning)}. Locked versions are never removed.`;
   return editRules(bucket, {
     setting: "lifecycle",
@@ -118,7 +118,7 @@ function removalInWords(rule) {
   const { is_enabled: isEnabled = true, noncurrent_days: days, keep_noncurrent: kept } = rule;
   if (!isEnabled || !(days || kept)) return "";
   const when = days ? ` ${counted(days, "day")} after they were replaced or deleted` : "";
-  return `Removes old versions${filterInWords(rule)} for good${when}${kept ? `, except for the newest ${kept} of each object` : ""}.`;
+  return `Removes old versions${filterInWords(rule)} permanently${when}${kept ? `, except for the newest ${kept} of each object` : ""}.`;
 }
 
 /** @param {string} bucket */

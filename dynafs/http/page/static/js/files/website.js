@@ -63,7 +63,7 @@ function websiteFields(site) {
   const documents = h("div", { class: "side-by-side" }, field("Index document", index.input), field("Error document", error.input));
   const serving = h("fieldset", { class: "stack" }, documents, rules && h("p", { class: "soft" }, `Saving keeps its ${rules}, which an S3 client or dynafs apply can change.`));
   const redirecting = h("fieldset", { class: "side-by-side" }, field("Host name", host), field("Protocol", protocol));
-  const consent = h("fieldset", {}, h("label", { class: "box attention" }, h("input", { type: "checkbox", required: true }), `Also remove its ${rules} for good`));
+  const consent = h("fieldset", {}, h("label", { class: "box attention" }, h("input", { type: "checkbox", required: true }), `Also remove its ${rules} permanently`));
   const choose = (/** @type {string} */ chosen) => {
     mode = chosen;
     // Browsers also validate hidden fields, unless they are disabled.

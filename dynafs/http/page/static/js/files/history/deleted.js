@@ -1,4 +1,4 @@
-/** Undeleting files, and removing deleted files for good. */
+/** Undeleting files, and removing deleted files permanently. */
 
 import { h } from "../../element.js";
 import { count, counted } from "../../format.js";
@@ -35,7 +35,7 @@ export async function purgeDeleted({ bucket }, targets) {
   const chosen = paths.length < COUNTED_MAX ? new Set(paths) : null;
   const what = paths.length === 1 ? `“${paths[0]}”` : `${chosen ? "" : "at least "}${counted(paths.length, "deleted object")}`;
   const text = `All versions of ${what} are removed, except for objects that have a locked version. This cannot be undone.`;
-  if (!(await confirmByTyping({ title: "Remove for good?", text, name: bucket, submit: "Remove for good", act: async () => {} }))) return;
+  if (!(await confirmByTyping({ title: "Remove permanently?", text, name: bucket, submit: "Remove permanently", act: async () => {} }))) return;
   const tally = new Tally();
   await withProgress("Removing", async ({ report, signal }) => {
     try {
@@ -48,7 +48,7 @@ export async function purgeDeleted({ bucket }, targets) {
       tally.add("failed", "All further objects", reasonOf(error, signal));
     }
   });
-  await showOutcomes(tally, "removed for good");
+  await showOutcomes(tally, "permanently removed");
 }
 
 /** @param {string} bucket @param {Target[]} targets @param {number} [limit] @returns {Promise<string[]>} */

@@ -102,7 +102,7 @@ function retentionInWords({ default_retention: one }) {
 function lastingEffects(saved, wanted) {
   const effects = [];
   if (saved.status !== "off" && wanted.keep_days && wanted.keep_days < (saved.keep_days ?? Infinity)) {
-    effects.push(`Versions that were replaced or deleted more than ${counted(wanted.keep_days, "day")} ago will be removed for good, unless they are locked.`);
+    effects.push(`Versions that were replaced or deleted more than ${counted(wanted.keep_days, "day")} ago will be permanently removed, unless they are locked.`);
   }
   if (wanted.object_lock && !saved.object_lock) effects.push("Object Lock can never be turned off, and versioning can no longer be suspended.");
   if (wanted.default_retention?.mode === "compliance" && retentionInWords(wanted) !== retentionInWords(saved)) {

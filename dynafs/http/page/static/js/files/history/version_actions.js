@@ -26,7 +26,7 @@ export function actionsFor(scope, version) {
     ...(isLockable && scope.may("s3:PutObjectRetention") && { "Retention…": editRetention }),
     ...(isLockable && scope.may("s3:PutObjectLegalHold") && !version.legal_hold && { "Legal hold…": toggleLegalHold }),
     ...(version.legal_hold && scope.may("dynafs:LiftLegalHold") && { "Lift hold…": toggleLegalHold }),
-    ...(mayPurge(scope) && !version.legal_hold && !isRetentionBinding(scope, version) && { "Remove for good…": removeVersion }),
+    ...(mayPurge(scope) && !version.legal_hold && !isRetentionBinding(scope, version) && { "Remove permanently…": removeVersion }),
   };
 }
 
@@ -58,5 +58,5 @@ function removeVersion({ bucket }, version) {
     await purge(bucket, version, bypass.input.checked);
     return true;
   };
-  return ask({ title: `Remove this ${what} for good?`, content: activeRetention(version) ? [text, bypass.element] : [text], submit: "Remove for good", isDanger: true, read });
+  return ask({ title: `Remove this ${what} permanently?`, content: activeRetention(version) ? [text, bypass.element] : [text], submit: "Remove permanently", isDanger: true, read });
 }
