@@ -1,4 +1,4 @@
-"""Recovery: a new ring made from the survivors, after too many members are gone forever.
+"""Recovery: a new ring made from the survivors, after too many members are permanently gone.
 
 A recovery is a transition with three differences. It is decided unanimously by the survivors instead of by a majority
 of the members. The new owners pull from all remaining nodes instead of from a read quorum, so they get everything that

@@ -1,4 +1,4 @@
-"""The procedure for a majority that is gone forever."""
+"""The procedure for a majority that is permanently gone."""
 
 import shutil
 

@@ -206,7 +206,7 @@ class Maintenance:
         needed = majority_of(plan.after.n)
         coming = reason_of("of the next ring,", plan.after.owners, serving | newcomers, needed, _away(reports))
         if coded := _lack_of_fragments("of the present ring,", plan.before, reports):
-            coded += "; if nodes are gone forever, see `dynafs ring recover --help`"
+            coded += "; if nodes are permanently gone, see `dynafs ring recover --help`"
         self._raise(", ".join(going), [present, coming, coded])
 
     def _lack_of_sources(self, ring: Ring, reports: Mapping[str, NodeReport], quorums: QuorumsInUse) -> str:
@@ -217,7 +217,7 @@ class Maintenance:
             if not any(one.problem for one in reports.values()):
                 at_risk = quorums.at_risk(ring, serving)
                 return f"{reason}; the others may lack objects of {named_buckets(at_risk)}" if at_risk else reason
-            return f"{reason}; if nodes are gone forever, {recover_without(cluster.view.state, serving, quorums)}"
+            return f"{reason}; if nodes are permanently gone, {recover_without(cluster.view.state, serving, quorums)}"
         # They would wait for the full quorums of every bucket.
         older = [node for node in cluster.lacking(features.MAJORITY_READS, unknown="new") if node in serving]
         if older and (reason := lack(quorums.needed(ring.n))):

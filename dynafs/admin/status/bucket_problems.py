@@ -96,7 +96,7 @@ def way_out(survey: Survey, node: str) -> str:
     if not view.is_stable and not needs_recovery(survey):
         can_end = view.state.step is Step.SWITCHED or node not in view.ring.zones or node in view.ring.vacated
         removal = WAIT_FOR_RING if can_end else f"run `dynafs ring cancel`, then {removal}"
-    return f"; if it is gone forever, {removal}"
+    return f"; if it is permanently gone, {removal}"
 
 
 def _full(survey: Survey) -> set[str]:

@@ -163,7 +163,9 @@ class Fill:
     def _postpone(self, partition: int, replies: Mapping[str, ListedFragments], remedy: str) -> None:
         self._incomplete.add(partition)
         node = min(set(self._view.holders_of(partition)) - replies.keys())
-        self._job.note(PeerError(f"some chunks need the fragments on {node}; if it is gone forever, {remedy}", node))
+        self._job.note(
+            PeerError(f"some chunks need the fragments on {node}; if it is permanently gone, {remedy}", node)
+        )
 
     def _may_return(self, node: str) -> bool:
         ring = self._view.ring

@@ -21,7 +21,7 @@ def recover(
     ] = None,
     yes: YesOption = False,
 ) -> None:
-    """Build a new ring from the survivors, after too many members are gone forever.
+    """Build a new ring from the survivors, after too many members are permanently gone.
 
     Send it to a survivor. Members that it cannot reach are expelled, and what only they held is lost.
     """

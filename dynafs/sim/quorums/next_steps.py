@@ -13,7 +13,7 @@ from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
 
 STEPS_MAX, PAUSE_S = 40, 4.0
-_IF_GONE = "if it is gone forever"
+_IF_GONE = "if it is permanently gone"
 
 
 class Operator:

@@ -54,7 +54,7 @@ async def _expect_all_files(stage: Stage) -> None:
 
 @scenario(ONE_SPARE, faults=("lost_disk",))
 async def stuck_rebuild_is_recovered_as_advised(stage: Stage) -> None:
-    """Too few can vote for the last step of a rebuild again. The dead member is gone forever."""
+    """Too few can vote for the last step of a rebuild again. The dead member is permanently gone."""
     expect("`dynafs ring recover" in await _lose_the_last_step(stage), "the next step does not name the recovery")
     await recover(stage, "n2")
     await settled(stage)

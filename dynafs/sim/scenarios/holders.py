@@ -133,7 +133,7 @@ async def recovery_leaves_two_zones(stage: Stage) -> None:
 
 @scenario(WorldOptions(nodes=5, zones="abcab", partitions=8), faults=("lost_disk",))
 async def dead_zone_leaves(stage: Stage) -> None:
-    """The only node of a zone is gone forever. The other four rebuild its fragments, and can then lose another."""
+    """The only node of a zone is permanently gone. The other four rebuild its fragments, and can then lose another."""
     await put_coded(stage, LARGE)
     await asyncio.sleep(5.0)
     stage.world.kill("n3")

@@ -1,4 +1,4 @@
-"""A majority of the members lose their disks, or are gone forever."""
+"""A majority of the members lose their disks, or are permanently gone."""
 
 import asyncio
 import random

@@ -1,6 +1,6 @@
 """Segment files that go missing, get shorter, or return, as with an incomplete copy of a data directory.
 
-Problem: a node cannot know whether such a file is gone forever, or still on the old disk.
+Problem: a node cannot know whether such a file is permanently gone, or still on the old disk.
 
 Rule: its chunks go into quarantine like any other damaged replica, so repair replaces them, the status reports them,
 and compaction leaves the file alone. The quarantine keeps their places, which name the file. Its number is never used

@@ -1,4 +1,4 @@
-"""Recovering the ring after too many members are gone forever, or after it has split."""
+"""Recovering the ring after too many members are permanently gone, or after it has split."""
 
 from aiohttp import web
 
