@@ -1,4 +1,7 @@
-"""Deletes of one version of a file in an available bucket where the last writer wins.
+"""Deletes of one known version of an object, in a bucket with sloppy quorums where the last writer wins.
+
+In such an "available" bucket this takes the place of a conditional delete. Versions are ordered by their stamps: a
+hybrid time plus an actor, which normally names the writing node.
 
 Problem: such a bucket has no conditional writes, and a tombstone with a new stamp also wins over the writes that its
 node has not seen.
@@ -23,7 +26,7 @@ from dynafs.wire.records import encode_record
 
 BACKDATED_MS_MAX = 3_600_000
 #: Sorts before the actors of all nodes, whose writes therefore win a tie. Any node may use it: its tombstones have no
-#: upload id, so those with equal stamps are equal.
+#: write id, so those with equal stamps are equal.
 ACTOR = "!backdated"
 
 
@@ -33,17 +36,24 @@ def written_by_ms(stamp: Stamp) -> int:
 
 
 class BackdatedDeleter:
-    """Deletes a version without the writes that follow it."""
+    """Deletes a version of an object, but not the writes that follow it."""
 
     def __init__(self, cluster: Cluster, clock: Clock) -> None:
-        self._cluster, self._clock = cluster, clock
+        self._cluster = cluster
+        self._clock = clock
 
     async def delete(self, key: bytes, stamp: Stamp, policy: QuorumPolicy) -> Receipt:
-        """Store a tombstone over the version with this stamp at any W live nodes. Raises WriteQuorumLost."""
+        """Store a tombstone over one version at any W live nodes.
+
+        stamp: the stamp of the version to delete.
+        Raises WriteQuorumLost.
+        """
         tombstone = Version(Stamp(self._time_after(stamp), ACTOR), VersionKind.TOMBSTONE)
         record = encode_record(Record.of({stamp.actor: stamp.time}, [tombstone]))
-        fold = await sloppy_writer(self._cluster, file_hash(key), StoreRecord(key), record, policy).run()
-        return receipt_of(tombstone, fold)
+        writer = sloppy_writer(self._cluster, file_hash(key), StoreRecord(key), record, policy)
+        tally = await writer.run()
+        return receipt_of(tombstone, tally)
 
     def _time_after(self, stamp: Stamp) -> int:
+        """Return the tombstone's hybrid time: right after the stamp, but at most `BACKDATED_MS_MAX` ago."""
         return max(stamp.time + 1, hybrid_time(self._clock.wall_ms() - BACKDATED_MS_MAX))

@@ -1,14 +1,17 @@
-"""Deletes of many files that share their messages.
+"""Deletes of many objects in shared messages, which a bulk delete tries before it deletes them one by one.
 
-Problem: a delete is a read and a write at a quorum. For a thousand files, the calls, timers and tasks around these cost
-more than the records themselves.
+An object's owners are the N nodes of its preference list, and fallbacks take hints for owners that fail. Its record is
+what a node stores under its key: versions and their causal context. A stamp is a version's hybrid timestamp.
 
-Rule: files with the same owners and fallbacks form a batch, which takes the steps of a single delete together. This
-node reads its own records, and R - 1 other owners confirm that they have the same. Each file gets a tombstone with a
+Problem: a delete is a read and a write at a quorum. For a thousand objects, the calls, timers and tasks around these
+cost more than the records themselves.
+
+Rule: objects with the same owners and fallbacks form a batch, which takes the steps of a single delete together. This
+node reads its own records, and R - 1 other owners confirm that they have the same. Each object gets a tombstone with a
 stamp of its own, above its record. All go to the owners in one message, which an owner acknowledges only if it has
-stored every one. A batch is no transaction: each file is a register of its own.
+stored every one. A batch is no transaction: each object is a register of its own.
 
-Only the common case is handled here. A file is left to a single delete if its owners differ, and so are all files
+Only the common case is handled here. An object is left to a single delete if its owners differ, and so are all objects
 unless the fast path of reads applies, this node is an owner, and the bucket has no versions. If fewer than W owners
 acknowledge a batch, each tombstone is sent again by itself, with the same stamp: it may have taken effect already.
 
@@ -43,14 +46,14 @@ from dynafs.wire.messages.records import ConfirmRecords, ReadRecord, StoreWrites
 from dynafs.wire.messages.trees import Differing
 from dynafs.wire.records import decode_record, encode_record
 
-#: Returns whether to delete the file with this key and newest version.
+#: Returns whether to delete the object with this key and newest version.
 Chooses = Callable[[bytes, Version], bool]
 
 _DRAFT = Version(UNSTAMPED, VersionKind.TOMBSTONE)
 
 
 def any_file(_key: bytes, _version: Version) -> bool:
-    """Choose every file."""
+    """Choose every object for deletion."""
     return True
 
 
@@ -63,20 +66,25 @@ class DeleteBatch(NamedTuple):
 
 
 class BatchDeleter:
-    """Deletes files of strong buckets that this node owns."""
+    """Deletes batches of objects that this node owns, in buckets with strict quorums."""
 
     def __init__(self, cluster: Cluster, stamps: StampSource, gate: CommitGate, blind: BlindWriter) -> None:
-        self._cluster, self._stamps, self._gate, self._blind = cluster, stamps, gate, blind
+        self._cluster = cluster
+        self._stamps = stamps
+        self._gate = gate
+        self._blind = blind
 
     def batches(self, keys: Iterable[bytes], policy: QuorumPolicy) -> list[DeleteBatch]:
         """Return the batches for distinct keys of one bucket. Keys that fit into none are left out."""
-        cluster, view = self._cluster, self._cluster.view
+        cluster = self._cluster
+        view = self._cluster.view
         if not may_read_fast(cluster, policy.at(view.n)) or not cluster.all_support(StoreWrites, unknown="old"):
             return []
         groups: dict[tuple[frozenset[str], tuple[str, ...]], list[bytes]] = {}
         for key in keys:
             place = file_hash(key)
-            if cluster.me in (owners := view.owners(place)) and cluster.me not in view.away:
+            owners = view.owners(place)
+            if cluster.me in owners and cluster.me not in view.away:
                 groups.setdefault((frozenset(owners), view.fallbacks(place)), []).append(key)
         return [
             DeleteBatch(group[start : start + BATCH_FILES_MAX], policy, view)
@@ -85,9 +93,12 @@ class BatchDeleter:
         ]
 
     async def delete(self, batch: DeleteBatch, chooses: Chooses = any_file) -> dict[bytes, Receipt | DynafsError]:
-        """Return {key: what a single delete would return or raise}. Nothing was written for keys that are left out.
+        """Delete the objects of a batch; return {key: what a single delete would return or raise}.
 
-        chooses: other files count as missing. It is no condition: a write after the read may be deleted, too.
+        Nothing was written for keys that the result leaves out. The caller must delete those one by one.
+
+        chooses: selects the objects to delete; the others count as missing. The check is not atomic with the delete, so
+            a write that follows the read may be deleted, too.
         """
         outcomes: dict[bytes, Receipt | DynafsError] = {}
         tombstones: dict[bytes, Record] = {}
@@ -107,33 +118,47 @@ class BatchDeleter:
                     tombstones[key] = await self._blind.stamped(_DRAFT, context)
                 except DynafsError as error:
                     outcomes[key] = error
-            return outcomes | await self._store(batch, tombstones) if tombstones else outcomes
+            if tombstones:
+                outcomes |= await self._store(batch, tombstones)
+            return outcomes
 
     async def _read(self, batch: DeleteBatch, chooses: Chooses) -> dict[bytes, Context | None]:
-        """Return {key: its context, None without a file} of the records that are plain and the same at R owners.
-        Raises DynafsError if this node cannot read its own."""
-        cluster, version = self._cluster, batch.view.version
-        wall_ms, offset_ms = self._stamps.wall_ms(), self._stamps.offset_ms
+        """Read the batch at a quorum; return {key: causal context, or None if there is nothing to delete}.
+
+        Only unversioned records that are the same at R owners are included.
+
+        Raises DynafsError if this node cannot read its local records.
+        """
+        cluster = self._cluster
+        version = batch.view.version
+        wall_ms = self._stamps.wall_ms()
+        offset_ms = self._stamps.offset_ms
         contexts: dict[bytes, Context | None] = {}
         digests: list[tuple[bytes, bytes]] = []
         for key in batch.keys:
             answer = await cluster.call(cluster.me, ReadRecord(key, whole=True, ring_version=version))
             record = decode_record(answer.body)
             if not record.versions or record.versions[0].history is None:
-                contexts[key] = record.context if record.files and chooses(key, record.files[0]) else None
+                is_chosen = record.files and chooses(key, record.files[0])
+                contexts[key] = record.context if is_chosen else None
             digests.append((key, answer.message.digest))
         differing = await self._confirm(batch, ConfirmRecords(wall_ms, version), msgspec.msgpack.encode(digests))
         if differing is None:
             return {}
         self._stamps.note_clock_accepted(offset_ms)
         return {
-            key: contexts[key] for number, key in enumerate(batch.keys) if number not in differing and key in contexts
+            key: contexts[key] for index, key in enumerate(batch.keys) if index not in differing and key in contexts
         }
 
     async def _confirm(self, batch: DeleteBatch, request: ConfirmRecords, body: bytes) -> set[int] | None:
-        """Return the numbers of the records that differ at the first R - 1 other owners to reply, None if fewer do.
-        All are asked, which takes the place of hedging."""
-        cluster, needed = self._cluster, batch.policy.at(batch.view.n).readers - 1
+        """Return the indexes of the records that differ at the first R - 1 other owners to reply.
+
+        Returns None if fewer reply. All owners are asked at once, which takes the place of hedging.
+
+        body: the encoded (key, digest) pairs of the local records.
+        """
+        cluster = self._cluster
+        needed = batch.policy.at(batch.view.n).readers - 1
         others = [node for node in batch.view.owners(file_hash(batch.keys[0])) if node != cluster.me]
         ended: asyncio.Queue[asyncio.Future[Answer[Differing]]] = asyncio.Queue()
         for node in others:
@@ -142,7 +167,10 @@ class BatchDeleter:
             call.add_done_callback(ended.put_nowait)
         differing: set[int] = set()
         for _ in others:
-            if needed and not (call := await ended.get()).cancelled() and call.exception() is None:
+            if not needed:
+                break
+            call = await ended.get()
+            if not call.cancelled() and call.exception() is None:
                 differing.update(call.result().message.rows)
                 needed -= 1
         return None if needed else differing
@@ -150,18 +178,21 @@ class BatchDeleter:
     async def _store(
         self, batch: DeleteBatch, tombstones: Mapping[bytes, Record]
     ) -> dict[bytes, Receipt | DynafsError]:
+        """Store the tombstones in one message per owner, or singly if that fails; return each key's outcome."""
         body = msgspec.msgpack.encode([(key, encode_record(record)) for key, record in tombstones.items()])
         with suppress(DynafsError):
             request = StoreWrites(batch.view.version)
-            fold = await self._blind.store_by(batch.view, batch.keys[0], request, body, batch.policy)
-            if fold.verdict is Verdict.MET:
+            tally = await self._blind.store_by(batch.view, batch.keys[0], request, body, batch.policy)
+            if tally.verdict is Verdict.MET:
                 metrics.write_rounds.labels("two").inc(len(tombstones))
-                return {key: receipt_of(record.versions[0], fold) for key, record in tombstones.items()}
+                return {key: receipt_of(record.versions[0], tally) for key, record in tombstones.items()}
         # All at once: what was read may be relied on only for a few request timeouts (`replica.disk_gate`).
         resent = (self._resend(CommitRequest(key, _DRAFT, batch.policy), record) for key, record in tombstones.items())
-        return dict(zip(tombstones, await asyncio.gather(*resent), strict=True))
+        outcomes = await asyncio.gather(*resent)
+        return dict(zip(tombstones, outcomes, strict=True))
 
     async def _resend(self, commit: CommitRequest, tombstone: Record) -> Receipt | DynafsError:
+        """Store one tombstone under the stamp that it already has; return the receipt or the error."""
         try:
             return await self._blind.store(commit, tombstone)
         except DynafsError as error:

@@ -1,12 +1,12 @@
-"""Conditional writes at the node that decides them.
+"""Conditional writes at their coordinator, between `Committer.commit_if` and the Paxos rounds of `decision`.
 
-Problem: when many clients change one file by its ETag, all but one of them fail each time. If each reads the file to
-learn that, and promises get in each other's way, the one that could succeed waits for all the others.
+Problem: when many clients change one object by its ETag, all but one of them fail each time. If each reads the object
+to learn that, and their prepares preempt each other, the one that could succeed waits for all the others.
 
-Rule: the conditional writes of a file take turns. A version that one of them has found answers those that were waiting
-by then: it stood at some moment after their requests had begun, so a condition that it does not meet has failed. For
-other requests, the copy of this node is checked, which nearly always is the newest; if it does not meet the condition,
-the file is read. Promises are made only for conditions that seem to hold.
+Rule: the conditional writes of an object take turns. A version that one of them has found also answers those that were
+already waiting: it was current at some moment after their requests had begun, so a condition that it does not meet has
+failed. Other requests check the local replica, which is nearly always up to date; if it does not meet the condition,
+the object is read at a quorum. Paxos runs only for conditions that seem to hold.
 """
 
 import asyncio
@@ -30,7 +30,7 @@ from dynafs.storage.index.stored import stored_record
 
 
 class Turns:
-    """The conditional writes of one file that are under way at this node."""
+    """The queue of one object's conditional writes at this node, and the version that they last found."""
 
     def __init__(self) -> None:
         self.lock = asyncio.Lock()
@@ -40,7 +40,10 @@ class Turns:
 
     @asynccontextmanager
     async def take(self, timeout_s: float) -> AsyncIterator[Self]:
-        """Wait for a turn. Raises Overloaded."""
+        """Wait for a turn, and keep it until the block ends.
+
+        Raises Overloaded if the turn does not come within the timeout.
+        """
         try:
             async with asyncio.timeout(timeout_s):
                 await self.lock.acquire()
@@ -52,20 +55,31 @@ class Turns:
             self.lock.release()
 
     def note(self, found: Version | None, since_s: float) -> None:
-        """Record which version stood at some moment after a loop time; None: there was no file."""
-        self.found, self._since_s = found, since_s
+        """Remember the result of a quorum read or a Paxos decision for the writes that are waiting.
+
+        found: the version that was current, or None if there was none.
+        since_s: the loop time at which the read or decision began.
+        """
+        self.found = found
+        self._since_s = since_s
 
     def answers(self, started_s: float) -> bool:
-        """Return whether `found` stood after a request had started."""
+        """Return whether `found` is known to have been current after a request began at this loop time."""
         return started_s < self._since_s
 
 
 class ConditionalWriter:
-    """Writes files if a condition holds."""
+    """Writes or deletes an object if its current version meets a condition."""
 
     def __init__(self, reader: ReplicatedRecords, store: Store, decider: Decider, timeout_s: float) -> None:
-        """timeout_s: how long a write waits for its turn."""
-        self._reader, self._store, self._decider, self._timeout_s = reader, store, decider, timeout_s
+        """Create the writer of one node.
+
+        timeout_s: how long a write waits for its turn.
+        """
+        self._reader = reader
+        self._store = store
+        self._decider = decider
+        self._timeout_s = timeout_s
         self._turns = WeakValueDictionary[bytes, Turns]()
 
     async def write(
@@ -76,16 +90,20 @@ class ConditionalWriter:
         policy: QuorumPolicy,
         summary: Summary | None = None,
     ) -> Receipt:
-        """Make the draft the newest version if the condition holds. Raises what `Committer.commit_if` does.
+        """Make the draft the current version of the object if the condition holds.
 
-        summary: stands in for the replica of a node that has none. Such a node gives up when it meets other writes.
+        draft: the new version or tombstone, which has no timestamp yet.
+        summary: the object's state at a read quorum, if this node has no replica. Such a node gives up when it meets
+            other writes.
+        Raises PreconditionFailed, NotFound if there is nothing to delete, OutcomeUnknown, WriteQuorumLost, Overloaded.
         """
-        turns, started_s = self._turns.setdefault(key, Turns()), asyncio.get_running_loop().time()
+        turns = self._turns.setdefault(key, Turns())
+        started_s = asyncio.get_running_loop().time()
         async with turns.take(self._timeout_s):
             return await self._write(key, draft, condition, policy, turns, started_s, summary)
 
     def is_writing(self, key: bytes) -> bool:
-        """Return whether a conditional write of the file is under way at this node."""
+        """Return whether a conditional write of the object is under way at this node."""
         turns = self._turns.get(key)
         return turns is not None and turns.lock.locked()
 
@@ -99,7 +117,13 @@ class ConditionalWriter:
         started_s: float,
         summary: Summary | None,
     ) -> Receipt:
+        """Run a write that has its turn: check the condition cheaply, and run Paxos if it seems to hold.
+
+        started_s: the loop time at which the write began to wait for its turn.
+        """
+
         def judge(newest: Version | None) -> Version | None:
+            """Return the draft if the condition holds, unless it is a tombstone with nothing to delete."""
             has_work = draft.is_file or (newest is not None and newest.is_file)
             return draft if has_work and condition.failure(newest) is None else None
 
@@ -121,10 +145,15 @@ class ConditionalWriter:
         raise condition.failure(newest) or NotFound("file", str(FileName.from_key(key)))
 
     async def _read(self, key: bytes, policy: QuorumPolicy, turns: Turns) -> Version | None:
+        """Read the current version at a quorum, and share it with the waiting writes.
+
+        Raises WriteQuorumLost if the read fails, because the client has asked for a write.
+        """
         since_s = asyncio.get_running_loop().time()
         try:
-            newest = (await self._reader.read_durable(key, policy)).newest
+            record = await self._reader.read_durable(key, policy)
         except ReadQuorumLost as error:
             raise WriteQuorumLost(error.needed, error.answered, error.failures, "not_written") from error
+        newest = record.newest
         turns.note(newest, since_s)
         return newest

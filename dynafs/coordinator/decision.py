@@ -1,16 +1,17 @@
-"""Decisions: replacing the newest version of a file only if it is the expected one.
+"""Decisions: the Paxos proposer that replaces an object's current version only if it is the expected one.
 
-Problem: between a read and a write, another client can write. Conditional writes must not fall for that, nor for
-owners that fail half-way, and blind writes must stay as fast as they are.
+Problem: between a read and a write, another client can write. Conditional and versioned writes must be safe from that,
+and from owners (the object's N nodes) that fail half-way. Blind (unconditional) writes must stay as fast as they are.
 
-Rule: prepare a stamp at the owners. R of them promise to store nothing below it, and return what they hold. Judge the
-newest of these versions, then store the new one at the promised stamp. If the old version stays, W owners must hold it
-before the client learns of it; else it is stored again at the promised stamp. When an attempt ends open, the lineage of
-the version that stands at the next one shows whether it took effect. Blind writes and reads that meet a promise are
-decided in the same way.
+Rule: prepare a stamp, the hybrid timestamp that serves as the ballot. R owners promise to store nothing below it, and
+return their records. The caller's `Goal` judges the newest version, and the owners accept the new one at the promised
+stamp. If the old version stays, W owners must have it before the client learns of it; otherwise it is stored again at
+the promised stamp. A version is "offered" once its accept is sent. If that fails, the next attempt learns whether it
+took effect from the current version's lineage, the stamps of its predecessors. Blind writes and reads that meet a
+promise are decided in the same way.
 
-Alternatives: CASPaxos decides every write of a file like this, also blind ones. Cassandra decides only conditional
-writes, beside blind ones that ignore them, and promises nothing for files that see both.
+Alternatives: CASPaxos decides every write of an object like this, also blind ones. Cassandra decides only conditional
+writes, beside blind ones that ignore them, and promises nothing for objects that see both.
 
 Tested by the model in `tests/model`, by the simulator with planted bugs, and with real nodes.
 """
@@ -56,22 +57,27 @@ from dynafs.wire.records import decode_record, encode_record
 #: Attempts of one decision; each one after the first means that another write was in the way.
 ATTEMPTS_MAX = 12
 
-#: So long after a conditional write of a file, another one is likely to meet others.
+#: For this long after a conditional write of an object, another one is likely to meet competitors.
 CONTENDED_MS = 10_000
-#: How long after another node's promise an attempt waits for its version, and the pause between checks.
-GIVE_WAY_MS, GIVE_WAY_PAUSE_S = 500, 0.005
-#: Round trips that it waits in addition: those of the other attempt.
+#: How long after another node's promise an attempt waits for its version.
+GIVE_WAY_MS = 500
+#: The pause between checks for that version.
+GIVE_WAY_PAUSE_S = 0.005
+#: Round trips that an attempt waits in addition: those of the other attempt.
 GIVE_WAY_ROUNDS = 3
 #: Attempts of a decision that give way. After these it is likely to be the one that has waited longest.
 GIVING_WAY_ATTEMPTS = 2
 
 
 class Decider:
-    """Decides writes that depend on the newest version, for one node."""
+    """Runs Paxos for one node's writes that depend on an object's current version."""
 
     def __init__(self, cluster: Cluster, stamps: StampSource, clock: Clock, promises: PromiseBook) -> None:
-        """promises: of this node."""
-        self._cluster, self._stamps, self._clock, self.promises = cluster, stamps, clock, promises
+        """Create the proposer. `promises` holds what this node has promised as an acceptor."""
+        self._cluster = cluster
+        self._stamps = stamps
+        self._clock = clock
+        self.promises = promises
         self._latencies = PeerLatency(cluster.loop.time)
 
     def is_contended(self, promised: Stamp, newest: Version | None) -> bool:
@@ -84,10 +90,15 @@ class Decider:
         if promised.time > since and (newest is None or newest.stamp < promised):
             return True
         decided = () if newest is None or newest.lineage is None else (newest.stamp, *newest.lineage.below)
-        return any(one.time > since and node_actor(one.actor) != self._stamps.actor for one in (promised, *decided))
+        return any(
+            stamp.time > since and node_actor(stamp.actor) != self._stamps.actor for stamp in (promised, *decided)
+        )
 
     async def decide(self, goal: Goal) -> CommitDecision:
-        """Decide by the current ring. Raises WriteQuorumLost, OutcomeUnknown, ClockSkewed."""
+        """Run Paxos until the goal is decided, following any change of the ring.
+
+        Raises WriteQuorumLost, OutcomeUnknown, ClockSkewed.
+        """
         # Both rounds of an attempt and `Goal.wanted` take one timeout at most, so it ends within `limits.decided_s`.
         deadline_s = self._cluster.loop.time() + self._cluster.timeout_s
         try:
@@ -101,11 +112,17 @@ class Decider:
             raise _lost(goal, self._cluster.view, [], {self._cluster.me: error.code}) from error
 
     async def try_store(self, goal: Goal, version: Version) -> bool:
-        """Store a stamped version in one round, without judging; return False if owners hold or have promised a later
-        stamp. It may take effect even then. Raises WriteQuorumLost."""
-        return await with_current_ring(self._cluster, partial(self._accept, goal, Record.of({}, [version]))) is not None
+        """Store a stamped version by the accept phase alone, without judging the current one.
+
+        Returns False if owners have stored or promised a later stamp. The version may take effect even then.
+
+        Raises WriteQuorumLost.
+        """
+        stored_on = await with_current_ring(self._cluster, partial(self._accept, goal, Record.of({}, [version])))
+        return stored_on is not None
 
     async def _decide_by(self, goal: Goal, deadline_s: float, view: RingView) -> CommitDecision:
+        """Repeat prepare and accept in one view of the ring, until they succeed or time or attempts run out."""
         took_s = 0.0
         if goal.needs_new_stamp:
             self._exceed_future_promise(goal)
@@ -122,31 +139,40 @@ class Decider:
             if not self._stamps.is_clock_accepted:
                 continue  # the clock has jumped ahead since
             promised = await self._prepare(goal, stamp, view)
-            if promised is not None and goal.policy.at(view.n).readers > 1:
-                self._stamps.note_clock_accepted(offset_ms)
-            if promised is not None and (decision := await self._settle(goal, stamp, promised, view)) is not None:
-                return decision
-            took_s, goal.is_contended = self._cluster.loop.time() - started_s, True
+            if promised is not None:
+                if goal.policy.at(view.n).readers > 1:
+                    self._stamps.note_clock_accepted(offset_ms)
+                decision = await self._settle(goal, stamp, promised, view)
+                if decision is not None:
+                    return decision
+            took_s = self._cluster.loop.time() - started_s
+            goal.is_contended = True
             if started_s + took_s > deadline_s or (goal.gives_up and not goal.offered):
                 break
         raise _lost(goal, view, [], dict.fromkeys(view.readers(file_hash(goal.key)), Promised.code))
 
     def _exceed_future_promise(self, goal: Goal) -> None:
-        """A fresh stamp is to lift this node's promise. The other owners may not have one that a wrong clock has asked
-        for, and waiting does not pass it."""
-        if (promised := self.promises.of(goal.key).time) >= self._stamps.highest_time():
+        """Make the goal's stamps exceed this node's promise if that lies in the future.
+
+        The new stamp is meant to supersede the promise. If a wrong clock asked for it, the other owners may not have
+        it, and waiting does not get past it.
+        """
+        promised = self.promises.of(goal.key).time
+        if promised >= self._stamps.highest_time():
             goal.exceed(promised)
 
     async def _give_way(self, key: bytes, deadline_s: float) -> None:
         """Wait a moment for an attempt that another node has begun.
 
-        Two owners compete while the changes of a file move from one to the other, as in a restart. The one with a
+        Two owners compete while the changes of an object move from one to the other, as in a restart. The one with a
         steady stream would keep interrupting the last change of the other, until its outcome is unknown.
         """
-        promised, loop = self.promises.of(key), self._cluster.loop
+        promised = self.promises.of(key)
+        loop = self._cluster.loop
         if promised.actor in ("", self._stamps.actor):
             return
-        round_s = min(filter(None, map(self._latencies.recent_s, self._cluster.owners(file_hash(key)))), default=0.0)
+        latencies_s = map(self._latencies.recent_s, self._cluster.owners(file_hash(key)))
+        round_s = min(filter(None, latencies_s), default=0.0)
         wait_ms = GIVE_WAY_MS + round(1000 * GIVE_WAY_ROUNDS * round_s)
         # The promise may be from a clock that is ahead.
         deadline_s = min(deadline_s, loop.time() + wait_ms / 1000)
@@ -157,39 +183,51 @@ class Decider:
             await asyncio.sleep(GIVE_WAY_PAUSE_S)
 
     async def _check_clock(self, goal: Goal, view: RingView) -> None:
-        """Have another owner check this node's clock before it makes a stamp: if it is far ahead, the others reject the
-        stamp, and this node's promise of it would block the file until they have caught up."""
+        """Have another owner check this node's clock before this node makes a stamp.
+
+        The others reject a stamp that is far ahead, and this node's own promise of it would block the object until
+        their clocks have caught up.
+        """
         offset_ms = self._stamps.offset_ms
-        what = ReadGoal(goal.key, goal.policy.for_stamps, self._stamps.wall_ms())
+        clock_read = ReadGoal(goal.key, goal.policy.for_stamps, self._stamps.wall_ms())
         try:
-            await QuorumReader(self._cluster, what, view, SLOW_S, None).run()
+            await QuorumReader(self._cluster, clock_read, view, SLOW_S, None).run()
         except ReadQuorumLost as error:
             raise _lost(goal, view, list(error.answered), error.failures) from error
         self._stamps.note_clock_accepted(offset_ms)
 
     async def _prepare(self, goal: Goal, stamp: Stamp, view: RingView) -> PromisedState | None:
-        """Return what R owners hold that have promised the stamp, None if a later promise is in the way. During a ring
-        change, R owners of each ring have to promise: else a version that the new ones got from the old ones could
-        become readable below the promise."""
-        if not goal.offered and (shared := _shared_rounds(goal, view)) is not None:
+        """Run the prepare phase; return what the promising owners store, or None if another attempt is needed.
+
+        During a ring change, R owners of each ring have to promise. Otherwise a version that the new owners got from
+        the old ones could become readable below the promise.
+        """
+        shared = None if goal.offered else _shared_rounds(goal, view)
+        if shared is not None:
             return await _prepare_shared(shared, goal, stamp, view)
-        sets = view.writers(file_hash(goal.key))
-        needed = [promises_needed(goal.policy.at(len(owners))) for owners in sets]
-        fold = WriteFold(max(needed), *sets, needed=needed)
+        owner_sets = view.writers(file_hash(goal.key))
+        needed = [promises_needed(goal.policy.at(len(owners))) for owners in owner_sets]
+        tally = WriteFold(max(needed), *owner_sets, needed=needed)
         request = PrepareRecord(goal.key, stamp, view.version)
-        promises = SparingRound(self._cluster, request, fold, self._latencies, is_retry=goal.is_contended)
+        promises = SparingRound(self._cluster, request, tally, self._latencies, is_retry=goal.is_contended)
         await promises.run()
-        if fold.verdict is not Verdict.MET:
-            _check_is_contended(goal, view, fold)
+        if tally.verdict is not Verdict.MET:
+            _check_is_contended(goal, view, tally)
             goal.above = max(goal.above, *(promised_time(error) for error in promises.errors.values()))
             return None
         return _promised_state(promises.replies, goal, view)
 
     async def _settle(self, goal: Goal, stamp: Stamp, promised: PromisedState, view: RingView) -> CommitDecision | None:
-        """Judge what stands, and store the result. Returns None if other writes were in the way."""
-        stamp = named_stamp(goal.key, stamp, [*(one.actor for one in goal.offered), *promised.context])
-        newest, taken = promised.version, goal.effective_offer(promised.lineage)
-        wanted = None if taken is not None else await goal.wanted(promised, stamp)
+        """Finish a prepared attempt: write the goal's version, or make sure that W owners have the current one.
+
+        Returns None if other writes were in the way.
+        """
+        stamp = named_stamp(goal.key, stamp, [*(offered.actor for offered in goal.offered), *promised.context])
+        newest = promised.version
+        effective = goal.effective_offer(promised.lineage)
+        wanted = None
+        if effective is None:
+            wanted = await goal.wanted(promised, stamp)
         if wanted is not None:
             if not self._cluster.may_commit:
                 raise _lost(goal, view, [], {self._cluster.me: RingChanged.code})
@@ -198,81 +236,98 @@ class Decider:
             version = promised.followed_by(self._stamps.dated(goal.key, wanted, stamp), stamp)
             goal.offer(version)
             record = promised.record(version)
-            # No client writes a plain tombstone where there is no record; see `promised_records`.
+            # No client writes an unversioned tombstone where there is no record; see `promised_records`.
             if not version.is_file and (version.history is not None or newest is None):
                 record = _noting_no_versions(goal.key, record, view)
             acked = await self._accept(goal, record, view)
             return None if acked is None else CommitDecision(promised.record(version), is_written=True, stored_on=acked)
-        is_written = taken is not None
+        is_written = effective is not None
         if newest is None:
             return CommitDecision(EMPTY, is_written, promised.up_to_date)
-        is_last = is_written or not goal.offered or newest.stamp > max(goal.offered)
-        if promised.is_at_write_quorum and is_last and not goal.needs_new_stamp:
-            return CommitDecision(promised.record(taken or newest), is_written, promised.up_to_date)
+        # An offer above the current version could still take effect later, unless a new stamp supersedes it.
+        are_offers_settled = is_written or not goal.offered or newest.stamp > max(goal.offered)
+        if promised.is_at_write_quorum and are_offers_settled and not goal.needs_new_stamp:
+            return CommitDecision(promised.record(effective or newest), is_written, promised.up_to_date)
         newest = promised.followed_by(self._stamps.dated(goal.key, newest, stamp), stamp)
-        stored_on = await self._accept(goal, _noting_no_versions(goal.key, promised.record(newest), view), view)
-        return None if stored_on is None else CommitDecision(promised.record(taken or newest), is_written, stored_on)
+        record = _noting_no_versions(goal.key, promised.record(newest), view)
+        stored_on = await self._accept(goal, record, view)
+        return (
+            None if stored_on is None else CommitDecision(promised.record(effective or newest), is_written, stored_on)
+        )
 
     async def _accept(self, goal: Goal, record: Record, view: RingView) -> list[str] | None:
-        """Store a decided record; return the nodes that have it, None if other writes were in the way."""
+        """Run the accept phase; return the nodes that stored the record, or None if another attempt is needed."""
         if (shared := _shared_rounds(goal, view)) is not None:
             return await _accept_shared(shared, goal, record, view)
         place = file_hash(goal.key)
-        fold = WriteFold.of(goal.policy, view.writers(place))
+        tally = WriteFold.of(goal.policy, view.writers(place))
         request = StoreRecord(goal.key, ring_version=view.version, is_accept=True, is_forced=goal.is_forced)
-        await store_record_at(self._cluster, request, encode_record(record), fold, partial(view.fallbacks, place))
-        if fold.verdict is Verdict.MET:
+        await store_record_at(self._cluster, request, encode_record(record), tally, partial(view.fallbacks, place))
+        if tally.verdict is Verdict.MET:
             # A copy: later acks still arrive.
-            return list(fold.acked)
-        _check_is_contended(goal, view, fold)
+            return list(tally.acked)
+        _check_is_contended(goal, view, tally)
         return None
 
 
 def promises_needed(quorum: QuorumPolicy) -> int:
-    """Return how many owners must promise. They are at least as many as must accept, so that no version is offered
-    which cannot reach its quorum, and so that a retry learns of every promise that it has to exceed."""
+    """Return how many owners must promise.
+
+    They are at least as many as must accept, so that no version is offered which cannot reach its quorum, and so that a
+    retry learns of every promise that it has to exceed.
+    """
     return max(quorum.readers, quorum.w)
 
 
 def _shared_rounds(goal: Goal, view: RingView) -> SharedRounds | None:
-    """Return the rounds that an attempt shares with other deletes. Only the first one does."""
+    """Return the batched rounds of the surrounding bulk delete, if any. Only a first attempt may join them."""
     shared = WAVE.get()
     is_first = not (goal.is_contended or goal.is_forced)
     return shared if shared is not None and is_first and shared.takes(goal.key, goal.policy, view) else None
 
 
 async def _prepare_shared(shared: SharedRounds, goal: Goal, stamp: Stamp, view: RingView) -> PromisedState | None:
+    """Prepare in a message shared with other objects; return None if the goal must retry alone."""
     found = await shared.prepare(goal.key, goal.policy, stamp)
     if found is None or found.record is None:
         _go_alone(goal, view, None if found is None else found.fold)
         return None
     # R owners have this record, and rounds are shared only if R is at least W.
-    record, is_at_write_quorum = found.record, True
+    record = found.record
+    is_at_write_quorum = True
     return PromisedState(
         record.newest, record.context, is_at_write_quorum, found.fold.acked, found.clocks_ms, found.reached_ms
     )
 
 
 async def _accept_shared(shared: SharedRounds, goal: Goal, record: Record, view: RingView) -> list[str] | None:
-    fold = await shared.accept(goal.key, goal.policy, encode_record(record))
-    if fold is None or fold.verdict is not Verdict.MET:
-        _go_alone(goal, view, fold)
+    """Accept in a shared message; return the nodes that stored the record, or None if the goal must retry alone."""
+    tally = await shared.accept(goal.key, goal.policy, encode_record(record))
+    if tally is None or tally.verdict is not Verdict.MET:
+        _go_alone(goal, view, tally)
         return None
-    return list(fold.acked)
+    return list(tally.acked)
 
 
-def _go_alone(goal: Goal, view: RingView, fold: WriteFold | None) -> None:
-    """Share no further round: a refusal may have been due to another file. Raises WriteQuorumLost if the owners have
-    not replied at all."""
+def _go_alone(goal: Goal, view: RingView, tally: WriteFold | None) -> None:
+    """Keep the goal out of further shared rounds, since a refusal may have been due to another object.
+
+    Raises WriteQuorumLost if the round was lost only because owners did not reply.
+    """
     goal.is_contended = True
     silent = {PeerTimeout.code, PeerUnreachable.code}
-    if fold is not None and fold.verdict is Verdict.LOST and silent.issuperset(fold.failed.values()):
-        raise _lost(goal, view, fold.acked, fold.failed)
+    if tally is not None and tally.verdict is Verdict.LOST and silent.issuperset(tally.failed.values()):
+        raise _lost(goal, view, tally.acked, tally.failed)
 
 
 def _noting_no_versions(key: bytes, record: Record, view: RingView) -> Record:
-    """Return a decided record that is no plain write of a client. If it has no versions, its context says so: an
-    earlier head that some replica still holds is removed or has failed, and must not withstand what follows."""
+    """Return the record, with a `NO_VERSIONS` mark in its context if the object has no S3 version history.
+
+    A stale replica may still have a versioned record that was removed or whose write failed. The mark keeps that from
+    rejecting later unversioned writes. Internal keys and clusters that never used versioning need no mark.
+
+    record: a decided record, other than a client's unversioned write.
+    """
     version = record.versions[0]
     if version.has_history or not view.state.has_history or key.startswith((b"\0", b".")):
         return record
@@ -280,34 +335,42 @@ def _noting_no_versions(key: bytes, record: Record, view: RingView) -> Record:
 
 
 def _promised_state(replies: Mapping[str, Answer[RecordReply]], goal: Goal, view: RingView) -> PromisedState:
+    """Combine the replies to a prepare into the newest version, the joined context and the up-to-date owners."""
     records = {node: decode_record(reply.body) for node, reply in replies.items()}
     clocks_ms = {node: reply.message.wall_ms for node, reply in replies.items() if reply.message.wall_ms}
     versions = {
         node: record.newest
         for node, record in records.items()
-        if not any(one.rejects_unversioned(record) for one in records.values())
+        if not any(other.rejects_unversioned(record) for other in records.values())
     }
-    newest = max((one for one in versions.values() if one is not None), key=lambda one: one.stamp, default=None)
+    candidates = (version for version in versions.values() if version is not None)
+    newest = max(candidates, key=lambda version: version.stamp, default=None)
     context: Context = {}
-    if (kept := kept_bucket(goal.key, records.values())) is not None:
-        newest, context = kept, {kept.stamp.actor: kept.stamp.time}
-    up_to_date = [node for node, one in versions.items() if newest is None or (one and one.stamp == newest.stamp)]
-    held = WriteFold.of(goal.policy, view.writers(file_hash(goal.key)))
+    # The merge of a re-created bucket's records can yield a version above them all.
+    kept = kept_bucket(goal.key, records.values())
+    if kept is not None:
+        newest = kept
+        context = {kept.stamp.actor: kept.stamp.time}
+    up_to_date = [
+        node for node, version in versions.items() if newest is None or (version and version.stamp == newest.stamp)
+    ]
+    stored = WriteFold.of(goal.policy, view.writers(file_hash(goal.key)))
     for node in up_to_date:
-        held.add_ack(node)
+        stored.add_ack(node)
     for record in records.values():
         context = join(context, record.context)
     reached_ms = max([reply.message.reached_ms for reply in replies.values()], default=0)
-    return PromisedState(newest, context, held.verdict is Verdict.MET, up_to_date, clocks_ms, reached_ms)
+    return PromisedState(newest, context, stored.verdict is Verdict.MET, up_to_date, clocks_ms, reached_ms)
 
 
-def _check_is_contended(goal: Goal, view: RingView, fold: WriteFold) -> None:
+def _check_is_contended(goal: Goal, view: RingView, tally: WriteFold) -> None:
     """Raise WriteQuorumLost unless a lost round failed because of other writes, so that another attempt may succeed."""
-    codes = fold.failed.values()
+    codes = tally.failed.values()
     if Promised.code not in codes or RingOutdated.code in codes:
-        raise _lost(goal, view, fold.acked, fold.failed)
+        raise _lost(goal, view, tally.acked, tally.failed)
 
 
 def _lost(goal: Goal, view: RingView, answered: list[str], failed: Mapping[str, str]) -> WriteQuorumLost:
+    """Return the error for a failed decision. Its outcome is unknown once a version has been offered."""
     outcome = "unknown" if goal.offered else "not_written"
     return WriteQuorumLost(goal.policy.at(view.ring.n).w, answered, failed, outcome)

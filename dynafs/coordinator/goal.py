@@ -1,4 +1,9 @@
-"""What a decision is to achieve, what it finds at the owners, and its result (`decision`)."""
+"""The input, intermediate state and result of a decision: one run of Paxos for an object (`decision`).
+
+The ballot is a stamp, the hybrid timestamp that the new version gets. A version is "offered" once an accept for it is
+sent to the owners, the object's N nodes. Its lineage lists the stamps of its predecessors, back to the last blind
+(unconditional) write.
+"""
 
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
@@ -13,17 +18,21 @@ from dynafs.errors import (
 from dynafs.files.version import Record, Version
 from dynafs.quorum import QuorumPolicy
 
-#: Returns the version to write above the newest one (None: the file never existed), or None to leave that one.
+#: Returns the version to write above the newest one (None: the object never existed), or None to leave that one.
 Judge = Callable[[Version | None], Version | None]
 
 
 def keep(_: Version | None) -> None:
-    """Judge that the newest version stays."""
+    """Leave the current version as it is. This is the `Judge` of decisions that write nothing new."""
 
 
 class CommitDecision(NamedTuple):
-    """The result. record: with the version that stands, or that stood just before others. is_written: whether the
-    judge's version took effect. stored_on: nodes that have stored the record."""
+    """The result of a decision.
+
+    record: has the current version, or the goal's own if that took effect and others have followed it.
+    is_written: whether the judge's version took effect.
+    stored_on: the nodes that have stored the record.
+    """
 
     record: Record
     is_written: bool
@@ -31,11 +40,12 @@ class CommitDecision(NamedTuple):
 
 
 class Goal:
-    """What to decide, and the stamps under which it was offered so far.
+    """What a decision is to write, and the state that it keeps between its attempts.
 
-    is_blind: the judge writes the same version whatever stands. needs_new_stamp: a version that stays must get a new
-    stamp.
-    is_forced: as in StoreRecord.
+    judge: chooses the version to write, given the current one.
+    is_blind: the judge writes the same version whatever the current one is.
+    needs_new_stamp: if the current version stays, it must be stored again under a new stamp.
+    is_forced: owners store the record even on a full disk, because a delete fails without it.
     """
 
     #: whether its attempts wait for those of other nodes; only for goals that take turns at their own node
@@ -69,12 +79,17 @@ class Goal:
         self.is_contended = False
 
     async def wanted(self, promised: "PromisedState", stamp: Stamp) -> Version | None:  # noqa: ARG002  for subclasses
-        """Return the version to write under a promised stamp, None to leave the one that stands. May take one request
-        timeout at most."""
+        """Return the version to write under a promised stamp, or None to leave the current one.
+
+        An override may take one request timeout at most.
+        """
         return self.judge(promised.version)
 
     def offer(self, version: Version, *, is_unread: bool = False) -> None:
-        """Note that the owners get this version now. is_unread: its stamp was made without reading R owners."""
+        """Note that this version is about to be sent to the owners, after which it may take effect.
+
+        is_unread: its stamp was made without reading R owners first.
+        """
         self.offered[version.stamp] = version
         if not is_unread:
             self._read.add(version.stamp)
@@ -85,12 +100,15 @@ class Goal:
         self.above = max(self.above, time)
 
     def require_new_stamp(self) -> None:
-        """Give a version that stays a new stamp."""
+        """Have the current version stored again under a new stamp if it stays."""
         self.needs_new_stamp = True
 
     def effective_offer(self, lineage: Lineage) -> Version | None:
-        """Return the offered version that took effect below a version with this lineage, None if there is none. Raises
-        OutcomeUnknown."""
+        """Return the version of an earlier attempt that took effect, or None if none did.
+
+        lineage: the stamps of the current version and its predecessors.
+        Raises OutcomeUnknown if the lineage does not reach back far enough to tell.
+        """
         if not self.offered:
             return None
         effect = lineage.effect(self.offered)
@@ -100,14 +118,21 @@ class Goal:
             return next(self.offered[stamp] for stamp in lineage.below if stamp in self.offered)
         if effect is Effect.HIDDEN and self.is_blind and self._read and lineage.floor >= min(self._read):
             # The blind write above it was not complete when this one began, so no client can have seen that this one
-            # did not stand just before it.
+            # was not current just before it.
             return self.offered[min(self._read)]
         raise OutcomeUnknown
 
 
 class PromisedState(NamedTuple):
-    """What the owners that promised hold. version: the newest, None if the file never existed. is_at_write_quorum: W
-    owners have it. context: of all their records. clocks_ms: {owner: its wall clock}. reached_ms: see `AgreedTime`."""
+    """The result of a prepare: what the owners that promised have stored.
+
+    version: their newest version, or None if the object never existed.
+    context: the joined causal context of their records.
+    is_at_write_quorum: whether W owners are known to have that version.
+    up_to_date: the owners that replied with that version.
+    clocks_ms: {owner: its wall clock}, from which Object Lock takes its time (`AgreedTime`).
+    reached_ms: the time that owners had already reached, if their clocks have gone back since; otherwise 0.
+    """
 
     version: Version | None
     context: Context
@@ -118,14 +143,14 @@ class PromisedState(NamedTuple):
 
     @property
     def lineage(self) -> Lineage:
-        """The lineage of a version that follows."""
+        """The lineage for the next version: the stamps of the current version and its predecessors."""
         newest = self.version
         return Lineage((), Stamp(0, "")) if newest is None else lineage_above(newest.stamp, newest.lineage)
 
     def followed_by(self, draft: Version, stamp: Stamp) -> Version:
-        """Return the draft as the version that follows."""
+        """Return the draft with the stamp and lineage that make it the successor of the current version."""
         return msgspec.structs.replace(draft, stamp=stamp, lineage=self.lineage)
 
     def record(self, version: Version) -> Record:
-        """Return the record with this version in place of what the owners hold."""
+        """Return a record in which this version supersedes everything that the promising owners store."""
         return Record.of(self.context, [version])

@@ -1,9 +1,12 @@
-"""Deletes in one round trip.
+"""Deletes in one round trip, which a coordinator tries before the usual read followed by a write.
 
-Problem: a delete reads first, because without a file it must write nothing and say so. Its tombstone cannot simply be
-sent in one round like a blind write: the coordinator may have missed an earlier delete.
+An object's owners are its N nodes, a stamp is a version's hybrid timestamp, and a blind write is an unconditional one.
+An "offer" asks another owner to store the tombstone only if it has the same version as the coordinator.
 
-Rule: with R = 2, an owner that finds the file in its own copy stamps the tombstone at once. Beside the usual read, it
+Problem: a delete reads first, because without an object it must write nothing and say so. Its tombstone cannot simply
+be sent in one round like a blind write: the coordinator may have missed an earlier delete.
+
+Rule: with R = 2, an owner that finds the object in its own copy stamps the tombstone at once. Beside the usual read, it
 asks the other owners to store the tombstone if they have the same version. One that does makes a read quorum with the
 coordinator. So wherever the tombstone is stored, it is the one that a delete in two rounds would have written. The
 coordinator stores it only when it knows that, from the read or from an ack. If all others refuse, no node has it, and
@@ -49,40 +52,54 @@ from dynafs.wire.messages.message import Stored
 from dynafs.wire.messages.records import ReadRecord, ReplaceRecord, StoreRecord
 from dynafs.wire.records import decode_record, encode_record
 
-#: Refusals of an owner that has not stored the tombstone; first those that come after it has accepted the stamp's time.
+#: Refusals that an owner gives only after it has accepted the stamp's time, and thus this node's clock.
 AFTER_CLOCK_CHECK = frozenset({NewerStored.code, Promised.code})
+#: Refusals which prove that the owner has not stored the tombstone.
 NOT_STORED = AFTER_CLOCK_CHECK | {ClockSkewed.code, ReplicaIncomplete.code, RingBehind.code, RingOutdated.code}
 
 _Found = tuple[Record, Context | None]
-#: See `Committer.read_to_replace`.
+#: Reads a record at a quorum. It returns a causal context too if the owners agree and have accepted this node's clock.
 Read = Callable[[bytes, QuorumPolicy], Coroutine[Any, Any, _Found]]
 _Offers = Mapping[str, "asyncio.Future[Answer[Stored]]"]
 _in_one_round = metrics.write_rounds.labels("one")
 
 
 class QuickDeleter:
-    """Deletes files of strong buckets that this node owns and has."""
+    """Deletes unversioned objects that this node owns and stores, in buckets with strict quorums."""
 
     def __init__(self, cluster: Cluster, read: Read, gate: CommitGate, blind: BlindWriter) -> None:
-        self._cluster, self._read, self._gate, self._blind = cluster, read, gate, blind
-        #: A second delete of these files would be refused, and then depend on the slowest owner.
+        self._cluster = cluster
+        self._read = read
+        self._gate = gate
+        self._blind = blind
+        #: Keys being deleted. A second delete of one would be refused, and then depend on the slowest owner.
         self._deleting: set[bytes] = set()
 
     async def delete(self, key: bytes, policy: QuorumPolicy, upload_id: bytes) -> Receipt | None:
-        """Write a tombstone; return None if nothing was written, and the delete needs two rounds. upload_id: of the
-        tombstone. Raises WriteQuorumLost, ClockSkewed."""
+        """Write a tombstone in one round; return None if nothing was written and the delete needs two rounds.
+
+        upload_id: the write id of the tombstone.
+        Raises WriteQuorumLost, ClockSkewed.
+        """
         if key in self._deleting or not self._is_possible(key, policy):
             return None
         self._deleting.add(key)
         try:
-            return await self._delete_held(key, policy, upload_id)
+            return await self._delete_if_stored_locally(key, policy, upload_id)
         finally:
             self._deleting.remove(key)
 
-    async def _delete_held(self, key: bytes, policy: QuorumPolicy, upload_id: bytes) -> Receipt | None:
+    async def _delete_if_stored_locally(self, key: bytes, policy: QuorumPolicy, upload_id: bytes) -> Receipt | None:
+        """Delete the object if the local record is one live version and versioning is off; otherwise return None."""
         try:
-            held = decode_record((await self._cluster.call(self._cluster.me, ReadRecord(key, whole=True))).body)
-            if len(held.versions) != 1 or not held.files or held.versions[0].history is not None:
+            answer = await self._cluster.call(self._cluster.me, ReadRecord(key, whole=True))
+            local_record = decode_record(answer.body)
+            del answer  # the encoded record may be large, and is not needed during the round
+            if (
+                len(local_record.versions) != 1
+                or not local_record.files
+                or local_record.versions[0].history is not None
+            ):
                 return None
             gate = await self._gate.enter(key)
         except DynafsError:
@@ -90,10 +107,11 @@ class QuickDeleter:
         with gate as versioning:
             if versioning.is_versioned:
                 return None
-            draft = Version(UNSTAMPED, VersionKind.TOMBSTONE, upload_id, keeps_both=held.files[0].keeps_both)
-            return await self._delete(CommitRequest(key, draft, policy), held)
+            draft = Version(UNSTAMPED, VersionKind.TOMBSTONE, upload_id, keeps_both=local_record.files[0].keeps_both)
+            return await self._delete(CommitRequest(key, draft, policy), local_record)
 
     def _is_possible(self, key: bytes, policy: QuorumPolicy) -> bool:
+        """Return whether the quorum, this node's state and its peers' releases allow a delete in one round."""
         cluster = self._cluster
         view = cluster.view
         return (
@@ -104,17 +122,25 @@ class QuickDeleter:
             and self._blind.can_skip_read(key, policy)
         )
 
-    async def _delete(self, commit: CommitRequest, held: Record) -> Receipt | None:
-        cluster, view = self._cluster, self._cluster.view
+    async def _delete(self, commit: CommitRequest, local_record: Record) -> Receipt | None:
+        """Offer the tombstone to the other owners during a quorum read, and finish the write once it is justified.
+
+        Returns None if it is certain that no node has stored the tombstone.
+
+        Raises WriteQuorumLost if the delete has failed but an owner may have stored it.
+        """
+        cluster = self._cluster
+        view = self._cluster.view
         # The reply to the read comes without a sync, so that this node's own sync can overlap those of the others.
         reading = asyncio.create_task(self._read(commit.key, commit.policy))
         reading.add_done_callback(note_failure)
         await asyncio.sleep(0)  # the read goes first, or it would find the tombstone
-        tombstone = await self._blind.stamped(commit.draft, held.context)
+        tombstone = await self._blind.stamped(commit.draft, local_record.context)
         if cluster.view is not view or not self._is_possible(commit.key, commit.policy):
             return None
-        request = ReplaceRecord(commit.key, ring_version=view.version, replaces=held.versions[0].stamp)
-        data, others = encode_record(tombstone), set(view.owners(file_hash(commit.key))) - {cluster.me}
+        request = ReplaceRecord(commit.key, ring_version=view.version, replaces=local_record.versions[0].stamp)
+        data = encode_record(tombstone)
+        others = set(view.owners(file_hash(commit.key))) - {cluster.me}
         offers = {node: cluster.call(node, request, data) for node in sorted(others)}
         calls: list[asyncio.Future[Any]] = [reading, *offers.values()]
         await wait_for_enough(calls, partial(self._is_justified, tombstone, reading, offers))
@@ -126,33 +152,41 @@ class QuickDeleter:
         raise WriteQuorumLost(commit.policy.at(view.n).w, [], failures)
 
     def _is_justified(self, tombstone: Record, reading: "asyncio.Future[_Found]", offers: _Offers) -> bool:
-        """Return whether a read quorum had the file, and nothing above the tombstone, and another owner has accepted
-        this node's clock."""
+        """Return whether the replies so far prove that a delete in two rounds would have written this tombstone.
+
+        A read quorum must have had the object and nothing above the tombstone, and another owner must have accepted
+        this node's clock. One acknowledged offer proves both.
+        """
         if any(map(has_replied, offers.values())):
             return True
         if not has_replied(reading):
             return False
-        record, checked = reading.result()
-        is_checked = checked is not None or any(_failure(one) in AFTER_CLOCK_CHECK for one in offers.values())
-        return is_checked and bool(record.files) and record.time_max < tombstone.time_max
+        record, context = reading.result()
+        is_clock_accepted = context is not None or any(
+            _failure(offer) in AFTER_CLOCK_CHECK for offer in offers.values()
+        )
+        return is_clock_accepted and bool(record.files) and record.time_max < tombstone.time_max
 
     def _is_refused(self, offer: "asyncio.Future[Answer[Stored]]") -> bool:
+        """Return whether a finished offer was certainly not stored: the owner refused it, or it was never sent."""
         error = offer.exception()
         return _failure(offer) in NOT_STORED or (isinstance(error, PeerUnreachable) and not error.is_sent)
 
     async def _finish(self, commit: CommitRequest, tombstone: Record, view: RingView, offers: _Offers) -> Receipt:
         """Store a justified tombstone at all owners. The acks of the offers count."""
-        place, data = file_hash(commit.key), encode_record(tombstone)
+        place = file_hash(commit.key)
+        data = encode_record(tombstone)
         request = StoreRecord(commit.key, ring_version=view.version)
-        fold = WriteFold.of(commit.policy, view.writers(place))
-        writer = QuorumWriter(self._cluster, request, data, fold, StandIns(partial(view.fallbacks, place)))
+        tally = WriteFold.of(commit.policy, view.writers(place))
+        writer = QuorumWriter(self._cluster, request, data, tally, StandIns(partial(view.fallbacks, place)))
         for node, offer in offers.items():
             offer.add_done_callback(partial(_follow, writer, node))
         writer.send(self._cluster.me)
-        if (await writer.run()).verdict is not Verdict.MET:
+        result = await writer.run()
+        if result.verdict is not Verdict.MET:
             return await self._blind.store(commit, tombstone)
         _in_one_round.inc()
-        return receipt_of(tombstone.versions[0], fold)
+        return receipt_of(tombstone.versions[0], tally)
 
 
 def _failure(offer: "asyncio.Future[Answer[Stored]]") -> str:

@@ -1,4 +1,8 @@
-"""Rounds that ask few owners, such as the first of a decision, in which they promise a stamp."""
+"""Quorum rounds that ask as few of an object's N owners as possible, and helpers for retrying Paxos.
+
+A coordinator uses such a round for the prepare phase (`decision`), in which owners promise to store nothing below a
+stamp (the ballot), and for reads that only confirm or summarize records. A `WriteFold` is the tally of the replies.
+"""
 
 import asyncio
 from functools import partial
@@ -14,18 +18,18 @@ from dynafs.quorum import Verdict, WriteFold
 from dynafs.timing.latency import PeerLatency
 from dynafs.wire.messages.message import Question
 
-#: Least length from which pauses between the attempts of a decision are drawn.
+#: The backoff between Paxos attempts assumes that an attempt takes at least this long.
 PAUSE_S = 0.01
 #: An owner that has not promised after this time counts as slow.
 SLOW_S = 0.1
 
 
 class SparingRound(Generic[R]):
-    """Asks nodes that a fold waits for to promise a stamp, or to confirm records, until enough have.
+    """Sends one request to just enough owners for a quorum, and to the others only if necessary.
 
-    Only as many are asked as have to promise, since each promise costs a write to its disk; all of them when one
-    refuses, fails or is slow, when it is unknown which are quick, while the ring changes, and in a retry, so that the
-    competitor learns of it. A round that has met another write's promise ends without the owners that are late.
+    Owners are spared because each promise costs a disk write. All are asked when one refuses, fails or is slow, when it
+    is unknown which are quick, and while the ring changes. A round that has met another write's promise ends without
+    the owners that are late.
     """
 
     def __init__(
@@ -38,14 +42,22 @@ class SparingRound(Generic[R]):
         *,
         is_retry: bool = False,
     ) -> None:
-        """latencies: of earlier requests of this kind. Promises include a sync, so reads do not compare."""
-        self._cluster, self._request, self.fold, self._latencies = cluster, request, fold, latencies
+        """Choose the order in which the owners are asked; `run` sends the requests.
+
+        fold: the tally, which names the owners and how many of them must reply.
+        latencies: those of earlier requests of this kind. A promise includes a disk sync, so reads are no guide to it.
+        is_retry: ask all owners at once, so that a competing coordinator learns of this attempt.
+        """
+        self._cluster = cluster
+        self._request = request
+        self.fold = fold
+        self._latencies = latencies
         self._body = body
         self._unasked = latencies.slow_last(cluster.by_read_preference(fold.waiting))
         peers = [node for node in self._unasked if node != cluster.me and cluster.is_up(node)]
-        is_known = fold.w == 1 or None not in map(latencies.recent_s, peers)
+        can_rank_peers = fold.w == 1 or None not in map(latencies.recent_s, peers)
         #: whether only as many nodes are asked as have to promise
-        self._is_sparing = is_known and not is_retry and cluster.view.is_stable
+        self._is_sparing = can_rank_peers and not is_retry and cluster.view.is_stable
         self._decided: asyncio.Future[None] = cluster.loop.create_future()
         self.replies: dict[str, Answer[R]] = {}
         self.errors: dict[str, BaseException] = {}
@@ -53,7 +65,10 @@ class SparingRound(Generic[R]):
         self._sent_s: dict[str, float] = {}
 
     async def run(self) -> None:
-        """Return at the fold's verdict. `replies` and `errors` are complete then; whatever comes later is ignored."""
+        """Ask the owners, and return once the quorum is met or lost.
+
+        `replies` and `errors` are complete then; whatever comes later is ignored.
+        """
         timer = self._cluster.loop.call_later(SLOW_S, self._ask_all)
         self._ask()
         try:
@@ -62,6 +77,7 @@ class SparingRound(Generic[R]):
             timer.cancel()
 
     def _ask_all(self) -> None:
+        """Hedge a slow round: record the wait so far as the silent peers' latency, and ask all remaining owners."""
         # A frozen node gives no sample for seconds, during which every round would begin with it.
         for node, sent_s in self._sent_s.items():
             waited_s = self._cluster.loop.time() - sent_s
@@ -71,15 +87,18 @@ class SparingRound(Generic[R]):
         self._ask()
 
     def _ask(self) -> None:
+        """Send the request to as many more owners as the quorum needs, or to all if none is to be spared."""
         fold = self.fold
         under_way = len(fold.waiting) - len(self._unasked)
         count = max(fold.w - len(fold.acked) - under_way, 0) if self._is_sparing else len(self._unasked)
-        asked, self._unasked = self._unasked[:count], self._unasked[count:]
+        asked = self._unasked[:count]
+        self._unasked = self._unasked[count:]
         for node in asked:
             self._sent_s[node] = self._cluster.loop.time()
             self._cluster.call(node, self._request, self._body).add_done_callback(partial(self._on_reply, node))
 
     def _on_reply(self, node: str, future: "asyncio.Future[Answer[R]]") -> None:
+        """Count a reply or failure, then end the round or ask further owners."""
         took_s = self._cluster.loop.time() - self._sent_s.pop(node)
         if node != self._cluster.me and has_replied(future):
             self._latencies.add(node, took_s)
@@ -102,6 +121,7 @@ class SparingRound(Generic[R]):
             self._cluster.loop.call_later(SLOW_S + took_s, self._end_without_late)
 
     def _end_without_late(self) -> None:
+        """End an undecided round as lost, counting the owners that have not replied as timed out."""
         if not self._decided.done():
             for node in self.fold.waiting:
                 self.fold.add_failure(node, PeerTimeout.code)
@@ -118,9 +138,14 @@ def is_split(fold: WriteFold) -> bool:
 
 
 async def pause_before(attempt: int, took_s: float, clock: Clock) -> None:
-    """Wait for a random time before another attempt; the first one, number 0, starts at once. took_s: duration of the
-    last one. Coordinators that compete for one file get out of each other's way only if some of them wait for longer
-    than an attempt takes, which may be a second between distant nodes."""
+    """Back off for a random time before a Paxos attempt.
+
+    Coordinators that compete for one object get out of each other's way only if some of them wait for longer than an
+    attempt takes, which may be a second between distant nodes.
+
+    attempt: the number of the coming attempt. The first, number 0, starts at once.
+    took_s: the duration of the previous attempt.
+    """
     if attempt:
         await asyncio.sleep(max(PAUSE_S, took_s) * attempt * clock.random_bytes(1)[0] / 255)
 
@@ -136,4 +161,5 @@ def promise_in(error: BaseException) -> Promised:
         return error
     remote = error.remote if isinstance(error, PeerRefused) and error.remote_code == Promised.code else {}
     promised = remote.get("promised")
-    return Promised(max(promised, 0) if isinstance(promised, int) else 0, is_assumed=remote.get("is_assumed") is True)
+    time = max(promised, 0) if isinstance(promised, int) else 0
+    return Promised(time, is_assumed=remote.get("is_assumed") is True)

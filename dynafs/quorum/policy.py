@@ -1,4 +1,9 @@
-"""Quorum sizes and their limits."""
+"""Quorum sizes (N, R and W) and their limits.
+
+A request takes its bucket's policy, may override R and W, and hands it to the coordinator. Owners are the N nodes of an
+object's preference list. A strong bucket counts only owners and has R + W > N. An available bucket uses sloppy quorums,
+in which fallback nodes replace owners that fail.
+"""
 
 from dataclasses import dataclass, field, replace
 from enum import Enum
@@ -6,7 +11,7 @@ from functools import lru_cache
 
 from dynafs.errors import PolicyRefused
 
-#: As a request's r or w: every owner, whatever the number of copies.
+#: As a request's r or w: every owner, whatever the number of replicas.
 ALL_OWNERS = 1000
 _AVAILABLE = "; a bucket made with `dynafs mb --available` allows less, but its reads can be stale"
 
@@ -17,7 +22,12 @@ def majority_of(n: int) -> int:
 
 
 class Verdict(Enum):
-    """PENDING: outstanding replies can still decide either way. MET: enough nodes replied. LOST: too many failed."""
+    """The state of a quorum after the replies so far.
+
+    PENDING: outstanding replies can still decide either way.
+    MET: enough nodes have replied.
+    LOST: too many nodes have failed.
+    """
 
     PENDING = "pending"
     MET = "met"
@@ -26,16 +36,17 @@ class Verdict(Enum):
 
 @dataclass(frozen=True, slots=True)
 class QuorumPolicy:
-    """n copies; a read needs r owners, a write w.
+    """The quorums of a bucket or request: of n replicas, a read needs r and a write needs w.
 
-    is_available: fallbacks count like the owners that they replace, so a read can miss a confirmed write.
-    asked_r, asked_w: a request's own numbers, 0 if it has none.
-    w_min: the lowest w that the bucket has had, 0 if it was never changed. is_exact: see `for_upkeep`.
-    readers: the owners that are asked wherever r is meant. In strong mode they are at least a majority, so that a read
-    need not make sure of more holders than a majority, however high w is.
-
-    The ring's number of copies can change at any await. So pass the policy on as it is, and take r and w from `at`
+    The ring's number of replicas can change at any await. So pass the policy on as it is, and take r and w from `at`
     for the owners that are being counted.
+
+    is_available: fallbacks count like the owners that they replace, so a read can miss an acknowledged write.
+    asked_r, asked_w: the request's own r and w, or 0 if it has none.
+    w_min: the lowest w that the bucket has had, or 0 if it was never changed.
+    is_exact: `readers` is r even if that is less than a majority. `for_upkeep` sets this.
+    readers: the effective r. In strong mode it is at least a majority, so that a read need not make sure that more than
+        a majority stores its result, however high w is.
     """
 
     n: int
@@ -49,27 +60,30 @@ class QuorumPolicy:
     readers: int = field(init=False, compare=False)
 
     def __post_init__(self) -> None:
-        is_free = self.is_available or self.is_exact
-        object.__setattr__(self, "readers", self.r if is_free else max(self.r, majority_of(self.n)))
+        keeps_r = self.is_available or self.is_exact
+        object.__setattr__(self, "readers", self.r if keeps_r else max(self.r, majority_of(self.n)))
 
     def at(self, n: int) -> "QuorumPolicy":
-        """Return the numbers for a ring with n copies. r and w apply to the n that they were chosen for. With any
-        other, a write needs a majority, and a read the fewest owners that overlap every majority."""
+        """Return the policy for a ring with n replicas.
+
+        r and w apply only to the n that they were chosen for. With any other, a write needs a majority, and a read the
+        fewest owners that overlap every majority. A request's own r and w still apply.
+        """
         return self if n == self.n else _majority(n, self.asked_r, self.asked_w, self.is_available)
 
     def asking(self, r: int | None = None, w: int | None = None) -> "QuorumPolicy":
-        """Return the policy with a request's own numbers, capped at n. In strong mode they are lower bounds."""
+        """Return the policy with a request's own r and w, capped at n. In strong mode they can only raise a quorum."""
 
-        def number(asked: int | None, own: int) -> int:
+        def clamp(asked: int | None, own: int) -> int:
             return max(min(asked or own, self.n), 1 if self.is_available else own)
 
         return replace(
-            self, r=number(r, self.r), w=number(w, self.w), asked_r=r or self.asked_r, asked_w=w or self.asked_w
+            self, r=clamp(r, self.r), w=clamp(w, self.w), asked_r=r or self.asked_r, asked_w=w or self.asked_w
         )
 
     @property
     def needed(self) -> int:
-        """The number of owners that can serve both reads and writes."""
+        """The number of owners that must be up to serve both reads and writes."""
         return max(self.r, self.w)
 
     @property
@@ -79,7 +93,7 @@ class QuorumPolicy:
 
     @property
     def sources(self) -> int:
-        """The fewest owners that are sure to have every such version among them."""
+        """How many owners must be read to find every version that was acknowledged or returned to a client."""
         return self.n + 1 - self.copies_min
 
     @property
@@ -88,21 +102,29 @@ class QuorumPolicy:
         return replace(self, r=self.readers, w=min(self.w, majority_of(self.n)), asked_w=0)
 
     def for_upkeep(self, staying: int) -> "QuorumPolicy":
-        """Return the least numbers that are safe for giving a version a new stamp, of which no client is told. Such a
-        decision must see every version that a client knows of, but may end at any number of owners.
+        """Return the smallest safe quorums for storing an existing version again under a new timestamp.
 
-        staying: the owners that are not being removed for being dead.
+        This must see every version that a client knows of. No client is told of the result, so any number of owners may
+        store it.
+
+        staying: the number of owners, not counting dead ones that are being removed.
         """
         r = max(self.sources, min(majority_of(self.n), staying))
         return replace(self, r=r, w=max(min(self.w, staying), 1), is_exact=True)
 
     def needed_at(self, n: int) -> int:
-        """Return the same for a ring with n copies."""
+        """Return how many owners must be up to serve both reads and writes in a ring with n replicas."""
         return self.at(n).needed
 
     def may_hide_writes(self, default: "QuorumPolicy", n: int) -> bool:
-        """Return whether an acknowledged write can be on members alone that are out. Those leave every partition the
-        owners that the cluster's default quorums need."""
+        """Return whether all replicas of an acknowledged write could be on absent members.
+
+        A member is absent while it is marked out or returning. Every partition keeps enough other owners for the
+        cluster's default quorums, but a write with a smaller or sloppy quorum may have reached none of them.
+
+        default: the cluster's default policy.
+        n: the ring's number of replicas.
+        """
         return self.is_available or self.at(n).copies_min <= n - default.needed_at(n)
 
     @property
@@ -112,19 +134,21 @@ class QuorumPolicy:
 
     @property
     def has_majorities(self) -> bool:
-        """Whether r and w are both majorities, as in all requests to a bucket whose numbers are the least ones."""
+        """Whether r and w are both majorities, as in every request to a bucket with `is_least_majority`."""
         return 2 * min(self.r, self.w) > self.n
 
     @property
     def for_stamps(self) -> "QuorumPolicy":
-        """The policy of a read that checks this node's clock: with several copies it asks another node, which rejects
-        a clock that is far ahead. Else this node would keep a version that the others reject, and stamps never go back:
-        it could write nothing until that time."""
+        """The policy of a read that checks this node's clock before it timestamps a write.
+
+        With several replicas the read asks at least one other node, which rejects a clock that is far ahead. Otherwise
+        this node would keep a version that the others reject. As its timestamps never go back, it could write nothing
+        until that time.
+        """
         return replace(self, r=2, is_available=True) if self.readers == 1 < self.n else self
 
     def check(self) -> None:
-        """Raise PolicyRefused unless 1 <= r, w <= n and, in strong mode, r + w > n, so that read and write quorums
-        overlap."""
+        """Raise PolicyRefused unless 1 <= r, w <= n and, in strong mode, the quorums overlap (r + w > n)."""
         for name, value in (("r", self.r), ("w", self.w)):
             if not 1 <= value <= self.n:
                 raise PolicyRefused(name, f"use 1 to {self.n} (the number of replicas), not {value}", n=self.n)
@@ -139,11 +163,16 @@ class QuorumPolicy:
             )
 
     def check_change(self, r_min: int, w_min: int) -> None:
-        """Raise PolicyRefused unless a bucket can change to these numbers. r_min, w_min: the lowest that it has had."""
+        """Check that a bucket can change to this policy: in strong mode, old and new quorums must overlap.
+
+        r_min, w_min: the lowest r and w that the bucket has had.
+        Raises PolicyRefused.
+        """
         self.check()
         if self.is_available:
             return
-        earlier, n = QuorumPolicy(self.n, r_min, w_min), self.n
+        earlier = QuorumPolicy(self.n, r_min, w_min)
+        n = self.n
         if self.readers < earlier.sources:
             raise PolicyRefused(
                 "r",
@@ -161,26 +190,30 @@ class QuorumPolicy:
             )
 
     def override(self, r: int | None, w: int | None, n: int = 0) -> "QuorumPolicy":
-        """Return the policy of one request. n: the ring's number of copies, if it may differ from the policy's.
+        """Validate the r and w that a client has asked for, and return the policy of its request.
 
-        Raises PolicyRefused if r or w is below the bucket's in strong mode: two requests with lowered numbers could
-        miss each other. Available buckets give no such guarantee and allow lower numbers.
+        In strong mode they must not be below the bucket's, because two requests with lowered quorums could miss each
+        other. Available buckets give no such guarantee and allow lower numbers.
+
+        r, w: the requested quorums; None keeps the bucket's.
+        n: the ring's number of replicas, if it may differ from the policy's.
+        Raises PolicyRefused.
         """
-        now = self.at(n or self.n)
+        current = self.at(n or self.n)
         if self.is_available:
-            replace(now, r=now.r if r is None else r, w=now.w if w is None else w).check()
+            replace(current, r=current.r if r is None else r, w=current.w if w is None else w).check()
             return self.asking(r, w)
-        for name, value, chosen, least in (("r", r, self.r, now.r), ("w", w, self.w, now.w)):
+        for name, value, chosen, least in (("r", r, self.r, current.r), ("w", w, self.w, current.w)):
             # Numbers that were valid before n was raised stay valid, as lower bounds.
-            if value is not None and not min(chosen, least) <= value <= now.n:
+            if value is not None and not min(chosen, least) <= value <= current.n:
                 hints = {"r": "; a read with consistency=available may ask fewer, but can be stale", "w": _AVAILABLE}
                 fewer = hints[name] if 0 < value < least else ""
                 raise PolicyRefused(
                     name,
-                    f"use {least} (the bucket's {name}) to {now.n} (the number of replicas), not {value}{fewer}",
-                    n=now.n,
-                    r=now.r,
-                    w=now.w,
+                    f"use {least} (the bucket's {name}) to {current.n} (the number of replicas), not {value}{fewer}",
+                    n=current.n,
+                    r=current.r,
+                    w=current.w,
                 )
         return self.asking(r, w)
 
@@ -191,5 +224,6 @@ ANY_COPY = QuorumPolicy(1, 1, 1, is_available=True).asking(1, 1)
 
 @lru_cache(maxsize=1000)
 def _majority(n: int, asked_r: int, asked_w: int, is_available: bool) -> QuorumPolicy:  # noqa: FBT001
+    """Return the policy with majority writes for n replicas, adjusted by a request's own r and w."""
     w = majority_of(n)
     return QuorumPolicy(n, n + 1 - w, w, is_available).asking(asked_r, asked_w)

@@ -1,7 +1,8 @@
-"""The read fold: combines owners' replies into the newest record and a repair plan.
+"""The tally of a quorum read: combines replies into the newest record and a plan for read repair.
 
-One owner sends its whole record, the others a digest. If all digests are equal, that record is the result; otherwise
-the fold names the owners to fetch whole records from.
+The coordinator asks an object's owners (its N nodes) and enters their replies here. One owner sends its whole record,
+that is, the versions and their causal context; the others send a digest. If all digests are equal, that record is the
+result. Otherwise the tally names the owners to fetch whole records from.
 """
 
 from collections.abc import Callable, Collection, Sequence
@@ -10,13 +11,18 @@ from dataclasses import dataclass
 from dynafs.files.version import EMPTY, Record
 from dynafs.quorum.policy import Verdict
 
-#: Digest of a file that an owner has no record of.
+#: Digest of an object that an owner has no record of.
 ABSENT = b""
 
 
 @dataclass(frozen=True, slots=True)
 class RepairPlan:
-    """Of the owners that replied: `up_to_date` store `record`, `stale` ones need it."""
+    """The result of a read, and the read repair that it calls for.
+
+    record: the merge of all replies.
+    up_to_date: the owners that replied and store this record.
+    stale: the owners that replied and need it.
+    """
 
     record: Record
     up_to_date: tuple[str, ...]
@@ -24,7 +30,7 @@ class RepairPlan:
 
 
 class ReadFold:
-    """Collects the owners' replies for one file.
+    """Collects the owners' replies for one object.
 
     During a ring change there are two sets of owners. The read goes to one of them, but also waits for some of the
     other, because the returned record must be stored there, too.
@@ -35,10 +41,16 @@ class ReadFold:
     __slots__ = ("_also", "_digests", "_needed_also", "_readers", "_records", "_targets", "failed", "r")
 
     def __init__(self, r: int, targets: Sequence[str], also: Sequence[str] = (), needed_also: int = 0) -> None:
-        """targets: owners of which r must reply. also: owners of which `needed_also` must reply; the two may
-        overlap."""
-        self.r, self._needed_also = r, needed_also
-        self._readers, self._also = frozenset(targets), frozenset(also)
+        """Start a tally without replies.
+
+        targets: the owners of which r must reply.
+        also: during a ring change, the other set of owners. It may overlap with `targets`.
+        needed_also: how many of `also` must reply.
+        """
+        self.r = r
+        self._needed_also = needed_also
+        self._readers = frozenset(targets)
+        self._also = frozenset(also)
         self._targets = dict.fromkeys((*targets, *also))
         self._digests: dict[str, bytes] = {}
         self._records: dict[str, Record] = {}
@@ -87,6 +99,7 @@ class ReadFold:
         return verdict
 
     def _verdict_of(self, nodes: Collection[str], needed: int) -> Verdict:
+        """Return the verdict for one set of owners, of which `needed` must reply."""
         if sum(node in nodes for node in self._digests) >= needed:
             return Verdict.MET
         if len(nodes) - sum(node in nodes for node in self.failed) < needed:

@@ -1,4 +1,8 @@
-"""The write fold: turns acks and failures into a verdict."""
+"""The tally of a quorum write: turns acknowledgements and failures into a verdict.
+
+The coordinator sends a write to an object's owners (its N nodes) and enters each outcome here. Other rounds that only
+count replies, such as a Paxos prepare, use the same tally.
+"""
 
 from collections.abc import Sequence
 from itertools import chain
@@ -7,8 +11,9 @@ from dynafs.quorum.policy import QuorumPolicy, Verdict
 
 
 class WriteFold:
-    """Counts the acks of one write. During a ring change there are two sets of owners and w of each must ack; a node in
-    both sets counts in both.
+    """Counts the acks of one write.
+
+    During a ring change there are two sets of owners, and each must reach its quorum. A node in both counts in both.
 
     Invariant: every target is in exactly one of `waiting`, `acked` and `failed`.
     """
@@ -16,10 +21,16 @@ class WriteFold:
     __slots__ = ("_needed", "_sets", "_waiting", "acked", "failed", "w")
 
     def __init__(self, w: int, *sets: Sequence[str], needed: Sequence[int] = ()) -> None:
-        """sets: one or more sets of owners. needed: acks for each set, if they differ; w is then the highest."""
+        """Start a tally that waits for every owner.
+
+        w: the acks that each set needs, or the highest of `needed` if that is given.
+        sets: one or more sets of owners.
+        needed: the acks for each set, if they differ.
+        """
         for owners in sets:
             assert len(set(owners)) == len(owners)
-        self.w, self._needed = w, needed
+        self.w = w
+        self._needed = needed
         self._sets = list(map(list, sets))
         self._waiting = dict.fromkeys(chain(*sets))
         #: nodes that have stored the write durably, in the order of their acks
@@ -29,14 +40,17 @@ class WriteFold:
 
     @classmethod
     def of(cls, policy: QuorumPolicy, sets: Sequence[Sequence[str]]) -> "WriteFold":
-        """Return the fold of a strong write. sets: all owners in each ring, so that their number is the ring's n."""
+        """Return the tally of a write with a strict quorum.
+
+        sets: the object's owners in each ring. Each set must be complete, because its size is taken as that ring's n.
+        """
         if len(sets) == 1:
             return cls(policy.at(len(sets[0])).w, sets[0])
         needed = [policy.at(len(owners)).w for owners in sets]
         return cls(max(needed), *sets, needed=needed)
 
     def add_target(self, node: str) -> None:
-        """Let one more node ack: a fallback for an owner."""
+        """Add a fallback node, whose ack counts in every set in place of an owner's (a sloppy quorum)."""
         if node not in self.acked and node not in self.failed:
             self._waiting[node] = None
             for owners in self._sets:
@@ -68,7 +82,8 @@ class WriteFold:
                 return Verdict.MET
             return Verdict.LOST if len(self.acked) + len(self._waiting) < self.w else Verdict.PENDING
         is_met = True
-        for owners, needed in zip(self._sets, self._needed or [self.w] * len(self._sets), strict=True):
+        needed_per_set = self._needed or [self.w] * len(self._sets)
+        for owners, needed in zip(self._sets, needed_per_set, strict=True):
             acked = sum(node in owners for node in self.acked)
             if acked < needed:
                 is_met = False
