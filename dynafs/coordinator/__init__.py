@@ -1,17 +1,20 @@
 """How is one client request carried out at a quorum?
 
-Problem: every file must behave as a linearizable register, and every chunk must stay readable, while any minority of
-owners is down, slow or faulty. There is no leader.
+Problem: every object must behave as a linearizable register, and every chunk must stay readable, while any minority of
+its owners (the N nodes of its preference list) is down, slow or faulty. There is no leader.
+
+An object's record holds its versions and its context, a version vector. Versions are ordered by their stamps, each a
+hybrid time and the name of the node that made it.
 
 Rule (strong mode): the node that receives a client's request coordinates it. A PUT cuts the body into chunks, stores
 each at W of its owners, and then commits the record: read the context from R owners, stamp the version above it, store
-it at W. It needs no replica for that (`non_owner`), and forwards only a few writes. A GET merges the records of R
+it at W. The node needs no replica for that (`non_owner`), and forwards only a few writes. A GET merges the records of R
 owners, and before it replies, makes sure that W owners have the result, or a majority if that is less. Chunks are
 immutable and named by their hash, so any verified copy will do.
 
-Rule (available mode): n live nodes of the preference list count like owners, and W of them suffice. A fallback that
-counts keeps its copy until it has handed it over. Of concurrent versions, the one with the greatest stamp wins, or all
-are kept (`keep-both`) until a client that has read them writes again.
+Rule (available mode): the quorum is sloppy. Fallbacks replace the owners that are down, and any W of these N live nodes
+suffice. A fallback that counts keeps its copy until hinted handoff has delivered it. Of concurrent versions, the
+greatest stamp wins, or all are kept as siblings (`keep-both`) until a client that has read them writes again.
 
 Once any node was offered a record, its outcome may be unknown, and the error says so. The coordinator never retries
 such a write with another stamp, because that could make it win over a later write.

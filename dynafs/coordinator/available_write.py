@@ -1,4 +1,9 @@
-"""Writes in available buckets: any W live nodes store them, and concurrent versions may stay as siblings."""
+"""The commit of a write in an available bucket: any W live nodes store it (a sloppy quorum).
+
+`commit` passes a draft, a version without a stamp. A stamp is a hybrid time plus an actor, the name under which this
+node appears in the object's context (its version vector). Of concurrent versions the greatest stamp wins, unless the
+draft `keeps_both`: then the versions that the client has not read stay as siblings.
+"""
 
 from collections.abc import Awaitable
 
@@ -31,7 +36,7 @@ from dynafs.storage.index.stored import stored_record
 from dynafs.wire.messages.records import StoreRecord
 from dynafs.wire.records import encode_record
 
-#: Attempts to stamp a version while other clients write the same file.
+#: Attempts to stamp a version while other clients write the same object.
 STAMP_ATTEMPTS_MAX = 8
 
 
@@ -52,27 +57,35 @@ class AvailableWriter:
         """Store the version at any W live nodes. To keep siblings, this node must be one of those that get it.
 
         There must be no await between reading the local record and offering the new one to this node: the new record
-        covers everything that this actor has ever written of the file.
+        covers everything that this actor has ever written of the object.
+
+        known: the context that was read for this write.
+
+        Raises TooManySiblings, TooManyActors, BucketStateInvalid, Overloaded, ClockSkewed and WriteQuorumLost.
         """
-        key, policy, seen = commit.key, commit.policy, commit.seen or {}
+        key = commit.key
+        policy = commit.policy
+        seen = commit.seen or {}
         place = file_hash(key)
         check_quorum_is_up(self._cluster, place, policy)
         if commit.draft.keeps_both:
             others = await self._read_others(key, policy)
-            stamp, held = await self._stamp_above(key, join(known, seen), others)
-            siblings = held.unseen(commit.draft, seen)
-            if len(siblings) >= max(SIBLINGS_MAX, len(held.versions)):
+            stamp, local = await self._stamp_above(key, join(known, seen), others)
+            siblings = local.unseen(commit.draft, seen)
+            if len(siblings) >= max(SIBLINGS_MAX, len(local.versions)):
                 raise TooManySiblings(SIBLINGS_MAX)
             is_owner = self._cluster.me in self._cluster.owners(place)
             draft = self._stamps.dated(key, commit.draft, stamp)
-            version = as_blind(draft, self._actors.name(key, stamp, held.context, is_owner=is_owner))
-            record = held.with_sibling(version, seen).resolved()
+            actor_stamp = self._actors.name(key, stamp, local.context, is_owner=is_owner)
+            version = as_blind(draft, actor_stamp)
+            record = local.with_sibling(version, seen).resolved()
         else:
             # Earlier versions of this actor have smaller stamps, so they lose even if this context does not cover them.
-            stamp, held = await self._stamp_above(key, join(known, seen), EMPTY)
+            stamp, local = await self._stamp_above(key, join(known, seen), EMPTY)
             version = as_blind(self._stamps.dated(key, commit.draft, stamp), stamp)
-            record = Record.of(join(known, held.context), [version])
-        return receipt_of(version, await self._store_record(commit, record))
+            record = Record.of(join(known, local.context), [version])
+        tally = await self._store_record(commit, record)
+        return receipt_of(version, tally)
 
     async def write_without_replica(self, commit: CommitRequest, known: Context) -> Receipt:
         """Store a version that keeps no siblings at any W live nodes, without reading this node's disk."""
@@ -80,17 +93,21 @@ class AvailableWriter:
         above = max(join(known, commit.seen or {}).values(), default=0)
         stamp = await self._stamps.next(above=above)
         version = as_blind(self._stamps.dated(commit.key, commit.draft, stamp), stamp)
-        fold = await self._store_record(commit, Record.of(known, [version]))
-        return receipt_of(version, fold)
+        tally = await self._store_record(commit, Record.of(known, [version]))
+        return receipt_of(version, tally)
 
     def _store_record(self, commit: CommitRequest, record: Record) -> Awaitable[WriteFold]:
+        """Send a record to a sloppy quorum. The result is the tally of the replies."""
         key = commit.key
         data = encode_record(record)
         return sloppy_writer(self._cluster, file_hash(key), StoreRecord(key), data, commit.policy).run()
 
     async def _read_others(self, key: bytes, policy: QuorumPolicy) -> Record:
-        """Read the file from other nodes if the local record lacks this node's last write, to avoid a new actor name.
-        Returns the empty record if that is not necessary or fails."""
+        """Read the record from a quorum if the local one lacks this node's last write of the object.
+
+        Without that write, this node would need a new actor name, which makes the context grow. Returns the empty
+        record if the read is unnecessary or fails.
+        """
         if self._actors.is_covered(key, stored_record(self._store.latest_record(key)).context):
             return EMPTY
         try:
@@ -99,18 +116,23 @@ class AvailableWriter:
             return EMPTY
 
     async def _stamp_above(self, key: bytes, known: Context, others: Record) -> tuple[Stamp, Record]:
-        """Return a new stamp, and the current local record merged with `others`. The stamp exceeds every stamp in the
-        record and in `known`, so that the new version is newer than any that it replaces."""
+        """Return a new stamp, and the current local record merged with `others`.
+
+        The stamp exceeds every stamp in that record and in `known`, so the new version is newer than any it replaces.
+        Another write can arrive while this one waits for its stamp; it then takes another.
+
+        Raises BucketStateInvalid if the object was written under versioning, and Overloaded after too many attempts.
+        """
         above = max(known.values(), default=0)
         for _ in range(STAMP_ATTEMPTS_MAX):
             stamp = await self._stamps.next(above=above)
-            held = stored_record(self._store.latest_record(key))
+            local = stored_record(self._store.latest_record(key))
             if others.context:
-                held = held.merge(others)
-            if any(one.has_history for one in held.versions):
+                local = local.merge(others)
+            if any(version.has_history for version in local.versions):
                 self._gate.forget(FileName.from_key(key).bucket)
                 raise unversioned_write_refused(key)
-            if held.time_max < stamp.time:
-                return stamp, held
-            above = held.time_max
+            if local.time_max < stamp.time:
+                return stamp, local
+            above = local.time_max
         raise Overloaded("the object is being written faster than a version can be stamped")

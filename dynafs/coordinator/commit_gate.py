@@ -1,6 +1,7 @@
-"""The gate in front of an owner's commits: tells each how its bucket keeps history, and tracks it while in flight.
+"""The gate that a commit (the last step of a write) passes at its coordinator to learn its bucket's versioning state.
 
-A change of that configuration drains the commits that still use the old one (`catalog.versioning`).
+The gate tracks the commit until it ends. A change of versioning can therefore wait for the commits that still use the
+old state (`catalog.versioning`), so that no unversioned write overwrites an object's history.
 """
 
 import asyncio
@@ -13,12 +14,14 @@ _UNTRACKED = nullcontext(UNVERSIONED)
 
 
 class _InFlight:
-    """One commit, as a context whose value is the configuration that it must follow."""
+    """A context manager that registers one commit as in flight, and yields the versioning state it must follow."""
 
     __slots__ = ("_commits", "_versioning", "bucket", "done")
 
     def __init__(self, commits: dict["_InFlight", None], bucket: str, versioning: Versioning) -> None:
-        self._commits, self.bucket, self._versioning = commits, bucket, versioning
+        self._commits = commits
+        self.bucket = bucket
+        self._versioning = versioning
         #: created only when a drain waits for this commit
         self.done: asyncio.Event | None = None
 
@@ -44,19 +47,26 @@ class CommitGate:
         self._commits: dict[_InFlight, None] = {}
 
     async def enter(self, key: bytes) -> AbstractContextManager[Versioning]:
-        """Return the context of one commit, to be entered at once: `with await gate.enter(key) as versioning`.
+        """Return the context manager of one commit. Enter it at once: `with await gate.enter(key) as versioning`.
 
-        Waits while the bucket's configuration changes. Raises NotFound, BucketClosing, WriteQuorumLost.
+        Waits while the bucket's versioning changes. Internal records are always unversioned, and are not tracked.
+
+        Raises NotFound, BucketClosing and WriteQuorumLost.
         """
-        # Only the names of clients' buckets start with a letter or digit.
+        # A key begins with its bucket's name and a zero byte. Only clients' buckets start with a letter or digit.
         if self.look_up is None or not key[:1].isalnum():
             return _UNTRACKED
         bucket = key[: key.index(0)].decode()
-        return _InFlight(self._commits, bucket, await self.look_up(bucket))
+        versioning = await self.look_up(bucket)
+        return _InFlight(self._commits, bucket, versioning)
 
     async def drain(self, bucket: str | None) -> None:
-        """Return when the bucket's commits that are in flight now have ended; None means all buckets."""
-        for commit in [one for one in self._commits if bucket in (one.bucket, None)]:
+        """Wait for the commits that are in flight now, but not for later ones.
+
+        bucket: the bucket whose commits to wait for; None for all buckets.
+        """
+        in_flight = [commit for commit in self._commits if bucket in (commit.bucket, None)]
+        for commit in in_flight:
             if commit in self._commits:
                 commit.done = commit.done or asyncio.Event()
                 await commit.done.wait()

@@ -1,4 +1,8 @@
-"""An owner's side of forwarding: it coordinates the commits that other nodes send to it, each at most once."""
+"""The receiving side of `forwarding`: this node coordinates the commits that others send to it, each at most once.
+
+A commit is the last step of a write, which stores the new version at a quorum. An entry node (the one that got the
+client's request) that cannot do so itself sends it to an owner, one of the N nodes of the object's preference list.
+"""
 
 import asyncio
 from collections import OrderedDict
@@ -38,30 +42,35 @@ class CommitService:
         self._stamps = stamps
         #: {commit id: the commit, None if its reply is dropped}, oldest first
         self._served: OrderedDict[bytes, asyncio.Task[Answer[CommitReply]] | None] = OrderedDict()
-        #: commits for gateways that are in flight
+        #: commits for entry nodes that are in flight
         self._serving: dict[asyncio.Task[Answer[CommitReply]], None] = {}
         self._is_stopping = False
 
     def register(self, dispatcher: Dispatcher) -> None:
-        """Register the handlers for commits that gateways forward."""
+        """Register the handlers for commits that entry nodes forward."""
         dispatcher.register(CommitVersion, lambda _, request, body: self.serve(request, bytes(body)))
         dispatcher.register(CommitChange, lambda _, request, body: self.serve(request, bytes(body)))
         dispatcher.register(CommitIf, lambda _, request, body: self.serve(request, bytes(body)))
         dispatcher.register(ProbeCommit, lambda *_: self._answer_probe())
 
     async def _answer_probe(self) -> Answer[Stored]:
-        """Answer once a commit would not wait for this node's disk. The disk gate has loaded the object's record."""
+        """Answer once a commit would not wait for this node's disk. The object's record is loaded before this runs."""
         await self._stamps.probe_disk()
         return Answer(Stored())
 
     async def serve(self, request: CommitVersion | CommitIf | CommitChange, body: bytes) -> Answer[CommitReply]:
-        """Commit for a gateway. A repeated request gets the reply of the first one."""
+        """Run a forwarded commit, which continues even if the request is cancelled.
+
+        A repeated request gets the reply of the first one.
+
+        Raises OutcomeUnknown if that reply was dropped, RingBehind if this node is stopping, and the commit's errors.
+        """
         task = self._served.get(request.commit_id)
         if task is None:
             if request.commit_id in self._served:
                 raise OutcomeUnknown
             if self._is_stopping:
-                # With this error, gateways of all versions try the next owner.
+                # With this error, entry nodes of all versions try the next owner.
                 raise RingBehind("this node is stopping")
             task = asyncio.create_task(self._serve(request, body))
             self._serving[task] = None
@@ -77,34 +86,39 @@ class CommitService:
         note_failure(task)
 
     async def drain(self) -> None:
-        """Return when the commits that are in flight now have ended."""
+        """Wait for the commits that are in flight at this node, both forwarded ones and its own."""
         if self._serving:
             await asyncio.wait(list(self._serving))
         await self._committer.gate.drain(None)
 
     async def finish(self, timeout_s: float) -> None:
-        """Before this node stops: refuse further commits of gateways, and wait for those in flight. A gateway cannot
-        repeat a commit elsewhere unless it knows that it was not started."""
+        """Prepare for shutdown: refuse further forwarded commits, and wait for those in flight.
+
+        An entry node can repeat a refused commit elsewhere, but not one that was interrupted.
+        """
         self._is_stopping = True
         if self._serving:
             await asyncio.wait(self._serving, timeout=timeout_s)
 
     async def _serve(self, request: CommitVersion | CommitIf | CommitChange, body: bytes) -> Answer[CommitReply]:
+        """Decode a forwarded commit and coordinate it with the sender's quorum.
+
+        Raises RingOutdated (the sender's ring is older) or RingBehind if this node may not coordinate the object.
+        """
         is_available = isinstance(request, CommitVersion) and request.is_available
         n = request.n or self._cluster.view.n
         policy = QuorumPolicy(n, request.r, request.w, is_available, request.asked_r, request.asked_w)
         policy.check()
         place = file_hash(request.key)
-        if self._cluster.me not in (
-            self._cluster.owners_and_fallbacks(place) if policy.is_available else self._cluster.owners(place)
-        ):
+        eligible = self._cluster.owners_and_fallbacks(place) if policy.is_available else self._cluster.owners(place)
+        if self._cluster.me not in eligible:
             current = self._cluster.view.version
-            raise (RingOutdated if request.ring_version < current else RingBehind)(
-                f"this node does not own the object by ring version {current}", version=current
-            )
+            refusal = RingOutdated if request.ring_version < current else RingBehind
+            raise refusal(f"this node does not own the object by ring version {current}", version=current)
         if isinstance(request, CommitChange):
             return await self._serve_change(request, decode_change(body), policy)
-        key, draft = request.key, decode_version(body)
+        key = request.key
+        draft = decode_version(body)
         if isinstance(request, CommitIf):
             receipt = await self._committer.commit_if(key, draft, request.condition, policy, is_forwarded=True)
         else:
@@ -114,13 +128,16 @@ class CommitService:
     async def _serve_change(
         self, request: CommitChange, change: HeadChange, policy: QuorumPolicy
     ) -> Answer[CommitReply]:
+        """Apply a forwarded change of a versioned object. A `PurgeMany` permanently removes a batch of its versions."""
         if not isinstance(change, PurgeMany):
-            return answer_of(await self._committer.change_here(request.key, change, policy))
+            receipt = await self._committer.change_here(request.key, change, policy)
+            return answer_of(receipt)
         self._cluster.loop.call_later(self._cluster.limits.forwarding_s, self._drop_reply, request.commit_id)
         with self._committer.bulk.sharing(len(change.purges)):
-            return answer_of_batch(await self._committer.change_here(request.key, change, policy))
+            receipt = await self._committer.change_here(request.key, change, policy)
+            return answer_of_batch(receipt)
 
     def _drop_reply(self, commit_id: bytes) -> None:
-        """Free a large reply that its gateway no longer waits for."""
+        """Free a large reply that its entry node no longer waits for."""
         if commit_id in self._served:
             self._served[commit_id] = None

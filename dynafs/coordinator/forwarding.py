@@ -1,5 +1,8 @@
 """Forwarding: a node that cannot coordinate a write itself sends it to one owner, which commits it.
 
+An owner is one of the N nodes of the object's preference list. To commit is to give a new version its stamp (hybrid
+time plus node name) and store it at a quorum. `commit` and `change_router` call this module; `commit_service` answers.
+
 The next owner gets the write only if the previous one has certainly not begun it. Otherwise it could take effect twice.
 """
 
@@ -53,12 +56,13 @@ from dynafs.wire.messages.records import CommitChange, CommitIf, CommitReply, Co
 from dynafs.wire.records import decode_removed, decode_version, encode_change, encode_removed, encode_version
 
 COMMIT_ID_SIZE_BYTES = 16
-#: Concurrent versions that a file may have; a client then has to resolve them before it can add another.
+#: Concurrent versions that an object may have; a client then has to resolve them before it can add another.
 SIBLINGS_MAX = 32
-#: Error codes of a node that rejected a commit without starting it, and errors of calls that were never sent.
+#: Error codes of a node that rejected a commit without starting it.
 NOT_STARTED = (RingOutdated.code, RingBehind.code, TooManyActors.code)
+#: Errors of calls that never left this node.
 NOT_SENT = (RequestTooLarge, PeerOverloaded, PeerOutdated)
-#: {code: class} of an owner's refusals whose evidence is their arguments.
+#: {code: class} of the errors that can be rebuilt by passing the details in an owner's reply to the constructor.
 _REFUSALS: dict[str, Callable[..., DynafsError]] = {
     kind.code: kind
     for kind in (
@@ -74,8 +78,11 @@ _REFUSALS: dict[str, Callable[..., DynafsError]] = {
 
 
 class Receipt(NamedTuple):
-    """An acknowledged write: its version, and the nodes that had stored it durably by then. others: further
-    versions that a `PurgeMany` has removed."""
+    """The result of an acknowledged write.
+
+    stored_on: the nodes that had stored it durably when it was acknowledged.
+    others: the versions besides `version` that a batch removal (`PurgeMany`) has removed.
+    """
 
     version: Version
     stored_on: list[str]
@@ -94,8 +101,13 @@ def may_be_written(error: BaseException) -> bool:
 
 
 class CommitRequest(NamedTuple):
-    """A version to commit. seen: the context of the versions that the client has read; a draft that keeps siblings
-    replaces only these. None if the client did not send one. condition: on the file, None for a blind write."""
+    """A version to commit in an unversioned bucket, or in one whose versioning has not been looked up yet.
+
+    draft: the version, still without a stamp.
+    seen: the version vector that the client has read, if it sent one. A draft that keeps siblings replaces only the
+        versions that it covers.
+    condition: what the current version must meet; None for an unconditional write.
+    """
 
     key: bytes
     draft: Version
@@ -105,7 +117,10 @@ class CommitRequest(NamedTuple):
 
 
 class ChangeRequest(NamedTuple):
-    """A change of a file in a versioned bucket. decide_here: applies it at this node, if it is the owner to ask."""
+    """A change of an object in a versioned bucket: a version is added, amended or removed.
+
+    decide_here: applies the change at this node, if this node turns out to be the chosen owner.
+    """
 
     key: bytes
     change: HeadChange
@@ -118,7 +133,12 @@ TryHere = Callable[[], Awaitable[Receipt | None]]
 
 
 def coordinators(cluster: Cluster, place: bytes, policy: QuorumPolicy) -> Sequence[str]:
-    """Return the nodes that may commit a file: its owners, in an available bucket also live fallbacks."""
+    """Return the nodes to which a commit may be forwarded: the owners, and in an available bucket live fallbacks.
+
+    Absent members (marked out, or returning) are left out.
+
+    place: the object's hash on the ring.
+    """
     view = cluster.view
     nodes = [node for node, _ in cluster.live_preference_list(place)] if policy.is_available else view.owners(place)
     return [node for node in nodes if node not in view.away] if view.away else nodes
@@ -135,38 +155,47 @@ class CommitForwarder:
     async def forward(
         self, commit: CommitRequest | ChangeRequest, failures: dict[str, str], try_here: TryHere | None = None
     ) -> Receipt:
-        """Send a commit to the first coordinator that takes it. When nodes reject it as sent by an old ring, fetch
-        theirs and try again.
+        """Have the first coordinator that accepts a commit carry it out.
 
-        failures: {node: error code} of nodes that cannot commit.
-        try_here: is tried first.
+        If nodes reject it because this node's ring is outdated, fetch theirs and try again.
 
-        Raises WriteQuorumLost, TooManySiblings.
+        failures: {node: error code} of the nodes to skip, because they are known to be unable to commit.
+        try_here: an attempt to coordinate at this node, made before anything is forwarded.
+
+        Raises the coordinator's error, or WriteQuorumLost if no node accepts the commit or its reply is lost.
         """
         # Idempotent retries assume that a commit reaches its coordinator within this time, whatever was tried before.
         deadline_s = self._cluster.loop.time() + self._cluster.limits.forwarding_s
-        if try_here is not None and (receipt := await self._try_here(try_here)) is not None:
-            return receipt
+        if try_here is not None:
+            receipt = await self._try_here(try_here)
+            if receipt is not None:
+                return receipt
         for _ in range(VIEWS_MAX):
-            view, rejected = self._cluster.view, dict(failures)
-            receipt, is_open = await self._try_each(commit, rejected, deadline_s)
+            view = self._cluster.view
+            rejected = dict(failures)
+            receipt, may_have_committed = await self._try_each(commit, rejected, deadline_s)
             if receipt is not None:
                 return receipt
             ahead = [node for node, code in rejected.items() if code == RingOutdated.code]
-            if is_open or not ahead:
+            if may_have_committed or not ahead:
                 break
             await self._cluster.catch_up_to_serve(ahead)
             if self._cluster.view is view:
                 break
-        raise WriteQuorumLost(commit.policy.at(view.ring.n).w, [], rejected, "unknown" if is_open else "not_written")
+        outcome = "unknown" if may_have_committed else "not_written"
+        raise WriteQuorumLost(commit.policy.at(view.ring.n).w, [], rejected, outcome)
 
     async def _try_each(
         self, commit: CommitRequest | ChangeRequest, failures: dict[str, str], deadline_s: float
     ) -> tuple[Receipt | None, bool]:
         """Try one coordinator after another, as long as the previous one has certainly not started the commit.
 
-        Returns the receipt, None without one, and whether a node may have committed nevertheless. Adds to `failures`.
-        Raises WriteQuorumLost or TooManySiblings when a node tried and failed.
+        Returns (receipt, False) on success, (None, True) if a node may have committed without replying, and
+        (None, False) if nothing was written.
+
+        failures: {node: error code} of the nodes to skip. Those that fail now are added.
+
+        Raises the error of a coordinator that started the commit and failed.
         """
         untried = [
             node for node in coordinators(self._cluster, file_hash(commit.key), commit.policy) if node not in failures
@@ -180,7 +209,7 @@ class CommitForwarder:
                 failures[node] = PeerTimeout.code
                 break
             try:
-                return await self._send(node, commit, left_s), False
+                receipt = await self._send(node, commit, left_s)
             except (ClockSkewed, WriteQuorumLost) as error:
                 if not _is_passed_on(commit, error):
                     raise
@@ -193,13 +222,19 @@ class CommitForwarder:
                     raise _remote_error(error, commit.policy.at(self._cluster.ring.n)) from error
             except PeerError as error:
                 failures[node] = error.code
-                if not isinstance(error, NOT_SENT) and (not isinstance(error, PeerUnreachable) or error.is_sent):
+                is_unsent = isinstance(error, NOT_SENT) or (isinstance(error, PeerUnreachable) and not error.is_sent)
+                if not is_unsent:
                     return None, True
+            else:
+                return receipt, False
         return None, False
 
     async def _try_here(self, try_here: TryHere) -> Receipt | None:
-        """Coordinate a write at this node. Returns None if nothing was written, and an owner may do better: other
-        writes were in the way, or this node's clock, disk or links are at fault."""
+        """Try to coordinate a write at this node.
+
+        Returns None if nothing was written and an owner may do better: other writes competed, or this node's clock,
+        disk or links are at fault.
+        """
         # After this, too little time would be left for an owner.
         deadline_s = self._cluster.loop.time() + self._cluster.timeout_s
         try:
@@ -210,6 +245,7 @@ class CommitForwarder:
             return None
 
     async def _send(self, node: str, commit: CommitRequest | ChangeRequest, timeout_s: float) -> Receipt:
+        """Have one node coordinate a commit, and build the receipt from its reply."""
         if isinstance(commit, ChangeRequest) and node == self._cluster.me:
             return await commit.decide_here()
         answer = await self._cluster.call(node, *self._encoded(commit), timeout_s=timeout_s)
@@ -223,22 +259,27 @@ class CommitForwarder:
 
     def _encoded(self, commit: CommitRequest | ChangeRequest) -> tuple[CommitVersion | CommitIf | CommitChange, bytes]:
         """Return the message for a commit and its body. A new commit id lets a node detect repeated requests."""
-        policy, version = commit.policy, self._cluster.view.version
+        key = commit.key
+        policy = commit.policy
+        ring_version = self._cluster.view.version
         commit_id = self._clock.random_bytes(COMMIT_ID_SIZE_BYTES)
-        numbers = policy.n, policy.asked_r, policy.asked_w
+        quorum = (policy.n, policy.asked_r, policy.asked_w)
         if isinstance(commit, ChangeRequest):
             body = encode_change(commit.change)
-            return CommitChange(commit.key, policy.r, policy.w, commit_id, version, *numbers), body
-        body, seen = encode_version(commit.draft), None if commit.seen is None else dict(commit.seen)
+            return CommitChange(key, policy.r, policy.w, commit_id, ring_version, *quorum), body
+        body = encode_version(commit.draft)
+        seen = None if commit.seen is None else dict(commit.seen)
         if commit.condition is not None:
-            return CommitIf(commit.key, commit.condition, policy.r, policy.w, commit_id, version, *numbers), body
-        request = CommitVersion(commit.key, policy.r, policy.w, commit_id, policy.is_available, seen, version, *numbers)
+            return CommitIf(key, commit.condition, policy.r, policy.w, commit_id, ring_version, *quorum), body
+        request = CommitVersion(key, policy.r, policy.w, commit_id, policy.is_available, seen, ring_version, *quorum)
         return request, body
 
 
 def _is_passed_on(commit: CommitRequest | ChangeRequest, error: DynafsError) -> bool:
-    """Return whether the next owner gets a change, because this one wrote nothing and its clock may be wrong. The
-    changes of a busy file go to the same owner, so clients could not avoid it."""
+    """Return whether a versioned change goes to the next owner, as this one wrote nothing and its clock may be wrong.
+
+    All changes of a busy object go to the same owner, so a client could not avoid that owner by retrying.
+    """
     if not isinstance(commit, ChangeRequest):
         return False
     if failure_code(error) == ClockSkewed.code:
@@ -252,7 +293,7 @@ def _is_passed_on(commit: CommitRequest | ChangeRequest, error: DynafsError) -> 
 
 
 def answer_of(receipt: Receipt) -> Answer[CommitReply]:
-    """Return the reply to a forwarded commit."""
+    """Return the reply to a forwarded commit: the stamp, and under versioning also the version's metadata."""
     version = receipt.version
     reply = CommitReply(version.stamp, receipt.stored_on)
     if version.history is None:
@@ -261,8 +302,8 @@ def answer_of(receipt: Receipt) -> Answer[CommitReply]:
 
 
 def answer_of_batch(receipt: Receipt) -> Answer[CommitReply]:
-    """Return the reply to a forwarded `PurgeMany`."""
-    removed = [_without_contents(one) for one in (receipt.version, *receipt.others)]
+    """Return the reply to a forwarded batch removal (`PurgeMany`), with the metadata of each removed version."""
+    removed = [_without_contents(version) for version in (receipt.version, *receipt.others)]
     return Answer(CommitReply(receipt.version.stamp, receipt.stored_on), encode_removed(removed))
 
 
@@ -271,10 +312,10 @@ def _without_contents(version: Version) -> Version:
 
 
 def _remote_error(error: PeerRefused, policy: QuorumPolicy) -> DynafsError:
-    """Return the error of the remote coordinator. An unexpected one leaves the outcome unknown."""
+    """Rebuild the error that a remote coordinator raised. An unexpected one leaves the write's outcome unknown."""
     evidence = error.remote
     if (refusal := _REFUSALS.get(error.remote_code)) is not None:
-        with suppress(TypeError):  # other evidence than this release knows
+        with suppress(TypeError):  # another release may send fields that this one does not know
             return refusal(**evidence)
     match error.remote_code:
         case TooManySiblings.code:
@@ -288,7 +329,8 @@ def _remote_error(error: PeerRefused, policy: QuorumPolicy) -> DynafsError:
         case NotSupported.code | BucketStateInvalid.code:
             kind = NotSupported if error.remote_code == NotSupported.code else BucketStateInvalid
             return kind(error.remote_message)
-    failures, answered = evidence.get("failures"), evidence.get("answered")
+    failures = evidence.get("failures")
+    answered = evidence.get("answered")
     if error.remote_code == WriteQuorumLost.code and isinstance(failures, dict) and isinstance(answered, list):
         return WriteQuorumLost(policy.w, answered, failures, str(evidence.get("outcome", "unknown")))
     return WriteQuorumLost(policy.w, [], {error.node: failure_code(error)})

@@ -1,12 +1,15 @@
 """Writes that a node coordinates although it has no replica of the object.
 
+`commit` sends a write here if this node is not an owner, one of the N nodes of the object's preference list.
+
 Problem: a write that is forwarded to an owner depends on that one node. If it freezes, the write may have begun there,
 and so it cannot be repeated elsewhere.
 
 Rule: the node that receives a write asks the owners itself, and goes on when a quorum has answered. It first reads a
-summary from R owners, which takes the place of a replica of its own. The rest is what an owner does in two rounds.
+summary from R owners, which takes the place of a replica of its own. It holds the object's context (version vector),
+which the new stamp (hybrid time plus node name) must exceed. The rest is what an owner does in two rounds.
 
-Every method returns None if it has written nothing and an owner should take the write (`forwarding`).
+A write returns None if it has written nothing and should be sent to an owner (`forwarding`).
 
 Tested by `sim/scenarios/non_owners.py` with planted bugs. `docs/internals/coordinators.md` has the argument.
 """
@@ -33,7 +36,7 @@ from dynafs.replica.remade_buckets import node_actor
 from dynafs.replica.stamps import StampSource
 from dynafs.wire.messages.records import ReadSummary
 
-#: The entries of a record's context at which only owners may add another. An entry stays as long as the record.
+#: Once a context has this many entries, only owners may add another. An entry stays as long as the record.
 CONTEXT_ENTRIES_MAX = 32
 
 
@@ -64,7 +67,7 @@ class NonOwnerWriter:
 
     @property
     def may_coordinate(self) -> bool:
-        """Whether this node may coordinate such writes now.
+        """Whether this node may now coordinate writes of objects that it does not own.
 
         It must be a member, because the steps that wait for commits in flight ask only members. With a single replica,
         a write depends on its owner in any case, and forwarding is cheaper.
@@ -76,9 +79,11 @@ class NonOwnerWriter:
         return cluster.knows_confirmed_ring_states and cluster.all_support(ReadSummary, unknown="new")
 
     async def write(self, commit: CommitRequest, context: Awaitable[Context] | Context | None) -> Receipt | None:
-        """Store a blind or conditional write in an unversioned bucket. Raises what `Committer.commit_if` does.
+        """Commit a write in an unversioned bucket, or return None to leave it to an owner.
 
         context: if a delete has just read it with `Committer.read_to_replace`, no summary is needed.
+
+        Raises WriteQuorumLost, ClockSkewed, and for a conditional write the errors of `Committer.commit_if`.
         """
         if not self.may_coordinate or self._needs_replica(commit.draft):
             return None
@@ -98,6 +103,7 @@ class NonOwnerWriter:
             return await self._write_strong(commit, summary)
 
     async def _write_strong(self, commit: CommitRequest, summary: Summary) -> Receipt | None:
+        """Commit a write in a strong (linearizable) bucket, or return None to leave it to an owner."""
         if not self._stamps.is_clock_accepted:
             return None  # the clock has jumped since the owners checked it
         if commit.condition is None:
@@ -112,7 +118,10 @@ class NonOwnerWriter:
         return None
 
     async def change(self, key: bytes, change: HeadChange, policy: QuorumPolicy) -> Receipt | None:
-        """Change an object in a versioned bucket. Raises what `Committer.change` does."""
+        """Change an object in a versioned bucket, or return None to leave that to an owner.
+
+        Raises the errors of `ChangeRouter.change`.
+        """
         # Only an owner can remove many versions in shared rounds, because these compare its records with the others'.
         if not self.may_coordinate or isinstance(change, PurgeMany):
             return None
@@ -124,6 +133,7 @@ class NonOwnerWriter:
         return await self._history.write(key, change, policy, self._gate, summary, gives_up=True)
 
     async def _read(self, key: bytes, policy: QuorumPolicy) -> Summary:
+        """Read an object's summary. In a strong bucket, the replies also show that peers accept this node's clock."""
         offset_ms = self._stamps.offset_ms
         summary = await read_summary(self._cluster, key, policy, self._stamps.wall_ms())
         if not policy.is_available:
@@ -137,8 +147,10 @@ class NonOwnerWriter:
         return await self._stamps.is_ready_within(self._cluster.limits.straggling_s)
 
     def _needs_replica(self, draft: Version) -> bool:
-        """Return whether a write keeps siblings. Its context covers all earlier writes of its node, so that node must
-        have them at hand, or they would be lost."""
+        """Return whether only a node with a replica can coordinate this write, which is so if it keeps siblings.
+
+        Its context covers all earlier writes of its coordinator, so any that this node lacks would be lost.
+        """
         return draft.keeps_both
 
     def _has_room(self, context: Context) -> bool:
@@ -146,6 +158,6 @@ class NonOwnerWriter:
         return len(context) < CONTEXT_ENTRIES_MAX or self._stamps.actor in map(node_actor, context)
 
     def _is_contended(self, key: bytes, summary: Summary) -> bool:
-        """Return whether a decision about an object is likely to meet others, and should queue at an owner."""
+        """Return whether a Paxos round for an object is likely to compete with others, and should queue at an owner."""
         is_running_here = self._conditional.is_writing(key) or self._history.is_changing(key)
         return is_running_here or self._decider.is_contended(summary.promised, summary.newest)

@@ -1,10 +1,10 @@
-"""Reads and writes of records at a node that is a whole cluster.
+"""The shortcut for quorum reads and writes of records (an object's versions and context) in a single-node cluster.
 
 Problem: its quorums are the node itself, and choosing owners, counting replies and hedging cost more than the reply.
 
-Rule: while the view names this node alone (`RingView.only_node`), it only sends the request to itself. That is the same
-request to the same handler, with the version of that view, so the fence, promises and the checks of the disk apply. A
-view with a ring change under way never names a node alone.
+Rule: while the view of the ring names this node alone (`RingView.only_node`), it only sends the request to itself. The
+usual handler gets the usual request, so the checks of the ring version, of Paxos promises and of the disk still apply.
+A view with a ring change under way never names a node alone.
 
 Tested in the simulator, with a node that grows into a cluster.
 """
@@ -23,7 +23,10 @@ from dynafs.wire.records import decode_record
 
 
 async def read_alone(cluster: Cluster, request: ReadRecord) -> Record | None:
-    """Return the record, None if the read fails: the general path then says why."""
+    """Read a record from this node alone.
+
+    Returns None if that fails. The caller then makes an ordinary quorum read, which reports the error.
+    """
     try:
         answer = cluster.serve(request)
         if not isinstance(answer, Answer):
@@ -35,13 +38,18 @@ async def read_alone(cluster: Cluster, request: ReadRecord) -> Record | None:
 
 
 class OwnWrite:
-    """One write of records, with the deadline of a quorum write. It goes on if its waiter is cancelled."""
+    """A write that this node sends to itself, started on construction. Await `decided` for its result.
+
+    It has the deadline of a quorum write, and continues if its waiter is cancelled.
+    """
 
     __slots__ = ("_me", "decided", "is_settled")
 
     def __init__(self, cluster: Cluster, request: StoreRecord | StoreWrites, body: bytes) -> None:
-        self._me, self.is_settled = cluster.me, False
-        #: the fold at its verdict, MET or LOST
+        self._me = cluster.me
+        #: tells `cluster.deadlines` that the write has ended
+        self.is_settled = False
+        #: the tally of a quorum of one, once it is met or lost
         self.decided: asyncio.Future[WriteFold] = cluster.loop.create_future()
         cluster.deadlines.add(self)
         cluster.call(cluster.me, request, body).add_done_callback(self._on_reply)
@@ -50,20 +58,24 @@ class OwnWrite:
         if reply.cancelled():
             self._decide("cancelled")
         else:
-            self._decide("" if (error := reply.exception()) is None else failure_code(error))
+            error = reply.exception()
+            self._decide("" if error is None else failure_code(error))
 
     def expire(self) -> None:
-        """Count this node as failed."""
+        """Fail the write with a timeout. `cluster.deadlines` calls this when its time is up."""
         self._decide(PeerTimeout.code)
 
     def _decide(self, code: str) -> None:
-        """code: of the failure, empty for none."""
+        """Resolve `decided`, unless it is already done.
+
+        code: the error code of a failure; empty for success.
+        """
         self.is_settled = True
         if self.decided.done():
             return
-        fold = WriteFold(1, (self._me,))
+        tally = WriteFold(1, (self._me,))
         if code:
-            fold.add_failure(self._me, code)
+            tally.add_failure(self._me, code)
         else:
-            fold.add_ack(self._me)
-        self.decided.set_result(fold)
+            tally.add_ack(self._me)
+        self.decided.set_result(tally)

@@ -1,4 +1,4 @@
-"""The choice of the owner that gets a forwarded commit.
+"""Chooses the owner (one of the N nodes of the preference list) that `forwarding` asks to commit a write.
 
 Problem: a commit that an owner may have received cannot be sent to another one, and a node that has frozen still counts
 as up for some seconds. One whose disk hangs counts as up all the time.
@@ -20,8 +20,8 @@ from dynafs.membership.stragglers import has_replied
 from dynafs.timing.latency import HedgeDelay
 from dynafs.wire.messages.records import ProbeCommit, ReadClock
 
-#: An answer is late after SLOW_S and this many times what a read takes. Passing over an owner that is merely busy would
-#: make two owners compete for its objects.
+#: An answer is late after SLOW_S plus this many times the usual duration of a read. Passing over an owner that is
+#: merely busy would make two owners compete for its objects.
 LATE_FACTOR = 2
 
 
@@ -35,7 +35,12 @@ class OwnerProbe:
         self._asked_s: dict[str, float] = {}
 
     async def choose(self, key: bytes, nodes: Sequence[str]) -> str:
-        """Return the first of these nodes to answer, or the first in their order if none does."""
+        """Probe nodes in turn, and return the first to answer.
+
+        Returns the most preferred node if none answers, if fewer than two are up, or if this is the first live one.
+
+        nodes: the candidates, most preferred first.
+        """
         cluster = self._cluster
         live = [node for node in nodes if cluster.is_up(node)]
         if len(live) < 2 or live[0] == cluster.me:
@@ -44,11 +49,13 @@ class OwnerProbe:
         for node in live:
             probes[node] = self._ask(node, key)
             late_s = self._late_s(node) if node != live[-1] else cluster.loop.time() + cluster.limits.handler_s
-            if (chosen := await self._first_answer(probes, late_s)) is not None:
+            chosen = await self._first_answer(probes, late_s)
+            if chosen is not None:
                 return chosen
         return nodes[0]
 
     def _ask(self, node: str, key: bytes) -> "asyncio.Future[Any]":
+        """Send a probe. A node that may be too old to know it is asked for its clock, which shows that it responds."""
         cluster = self._cluster
         probe: asyncio.Future[Any]
         if cluster.supports(node, ProbeCommit, unknown="old"):
@@ -69,7 +76,7 @@ class OwnerProbe:
         return self._asked_s[node] + SLOW_S + LATE_FACTOR * usual_s
 
     async def _first_answer(self, probes: dict[str, "asyncio.Future[Any]"], until_s: float) -> str | None:
-        """Return the first node that answers before a loop time, None if there is none."""
+        """Return the first node that answers its probe; None if all fail, or the loop time `until_s` passes."""
         while True:
             answered = next((node for node, probe in probes.items() if has_replied(probe)), None)
             pending = [probe for probe in probes.values() if not probe.done()]

@@ -1,4 +1,8 @@
-"""Retries of quorum operations that met a node with a newer ring."""
+"""Retries of quorum reads and writes that met a node with a newer ring.
+
+A request carries the version of the ring by which its coordinator chose the replicas. Nodes reject an outdated version,
+because the key may have moved since.
+"""
 
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
@@ -9,14 +13,16 @@ from dynafs.ring.view import RingView
 
 T = TypeVar("T")
 
-#: Ring states that one operation follows before it gives up.
+#: The number of times that one operation fetches a newer ring before it gives up.
 VIEWS_MAX = 4
 
 
 async def with_current_ring(cluster: Cluster, attempt: Callable[[RingView], Awaitable[T]]) -> T:
-    """Run a quorum operation by the current ring; when nodes reject it as outdated, fetch their ring and run it again.
+    """Run a quorum operation, and repeat it with a newer ring if nodes reject this node's as outdated.
 
-    Raises what the attempt raises.
+    attempt: runs the operation with the given snapshot of the ring. It must be safe to repeat.
+
+    Raises the error of the last attempt.
     """
     for _ in range(VIEWS_MAX):
         view = cluster.view

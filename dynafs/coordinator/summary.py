@@ -1,4 +1,8 @@
-"""Summaries: what a node without a replica must know of an object's record before it can coordinate a write."""
+"""Summaries: what a node without a replica must know of an object before it can coordinate a write.
+
+`non_owner` reads one from the owners (the N nodes of the preference list) as the first round of a write. Stamps, each a
+hybrid time plus a node name, order the versions and also serve as Paxos ballots.
+"""
 
 from collections.abc import Iterable
 from typing import NamedTuple, Self
@@ -23,7 +27,7 @@ class Summary(NamedTuple):
     context: the joined version vectors, which a new version must exceed.
     newest: the version with the greatest stamp, without its contents. It may not have reached a write quorum.
     has_history: whether any of these owners holds a version that was written under versioning.
-    promised: the greatest stamp that any of them has promised to a conditional or versioned write.
+    promised: the greatest Paxos ballot that any of them has promised to a conditional or versioned write.
     """
 
     context: Context
@@ -33,7 +37,10 @@ class Summary(NamedTuple):
 
     @classmethod
     def of(cls, replies: Iterable[Answer[SummaryReply]]) -> Self:
-        """Combine the replies of owners. Raises RemoteProtocolError."""
+        """Combine the replies of owners into one summary.
+
+        Raises RemoteProtocolError if a reply cannot be decoded.
+        """
         context: Context = {}
         versions: list[Version] = []
         promised = NONE
@@ -45,19 +52,24 @@ class Summary(NamedTuple):
                 versions += record.versions
         if not versions:
             return cls(context, promised=promised)
-        return cls(context, Record.of(context, versions).newest, any(one.has_history for one in versions), promised)
+        newest = Record.of(context, versions).newest
+        has_history = any(version.has_history for version in versions)
+        return cls(context, newest, has_history, promised)
 
 
 async def read_summary(cluster: Cluster, key: bytes, policy: QuorumPolicy, wall_ms: int) -> Summary:
-    """Ask R owners for the state of an object. Raises WriteQuorumLost with the outcome "not_written".
+    """Ask R owners for the state of an object.
 
     wall_ms: the clock that will stamp the write. An owner refuses if it is far ahead of its own.
+
+    Raises WriteQuorumLost with the outcome "not_written".
     """
     view = cluster.view
     owners = view.readers(file_hash(key))
-    fold = WriteFold(policy.at(len(owners)).readers, owners)
-    asked = SparingRound(cluster, ReadSummary(key, wall_ms, view.version), fold, cluster.latencies)
+    # A WriteFold only counts replies, which is all that this read needs.
+    tally = WriteFold(policy.at(len(owners)).readers, owners)
+    asked = SparingRound(cluster, ReadSummary(key, wall_ms, view.version), tally, cluster.latencies)
     await asked.run()
-    if fold.verdict is not Verdict.MET:
-        raise WriteQuorumLost(fold.w, fold.acked, fold.failed, "not_written")
+    if tally.verdict is not Verdict.MET:
+        raise WriteQuorumLost(tally.w, tally.acked, tally.failed, "not_written")
     return Summary.of(asked.replies.values())
