@@ -1,7 +1,10 @@
-"""The search for a chunk that may be stored as whole copies or as fragments.
+"""Finds a chunk for a GET, whether it is replicated or erasure-coded.
 
-Rule: try the likelier form, then the other, then the first again: a conversion may have ended in between. Before
-failing, fetch the newest ring from the nodes that had nothing, and repeat if it is another.
+A chunk is stored in one of two forms: as whole replicas on its owners, or as a stripe, a set of erasure-coded fragments
+on nodes called holders. A piece is one replica or fragment. A background job converts chunks between the forms.
+
+Rule: try the likelier form, then the other, then the first again, because a conversion may have ended in between.
+Before failing, fetch the newest ring from the nodes that had nothing, and repeat the search if the ring has changed.
 """
 
 from contextlib import suppress
@@ -25,7 +28,7 @@ from dynafs.wire.messages.trees import ReadLeaves
 
 
 class Sources(NamedTuple):
-    """What a search reads from."""
+    """The services that all chunk searches of a node share."""
 
     cluster: Cluster
     store: Store
@@ -35,34 +38,53 @@ class Sources(NamedTuple):
 
 
 class ChunkSearch:
-    """One read of a chunk. lacking: afterwards, the places without a good piece of the form that was found."""
+    """One read of a chunk, in whichever form it is stored.
+
+    size_bytes: the size of the chunk, or 0 if it is unknown.
+    is_timed: whether the duration of a replica read is a sample for the hedge delay.
+    """
 
     def __init__(self, sources: Sources, chunk_id: bytes, size_bytes: int = 0, *, is_timed: bool = True) -> None:
-        """size_bytes: of the chunk, 0 if unknown. is_timed: the read counts for the hedge delay."""
         self._cluster = sources.cluster
         self._store = sources.store
         self._stripes = sources.stripes
         self._latency = sources.latency
         self._prefetcher = sources.prefetcher
-        self._chunk_id, self._size_bytes, self._is_timed = chunk_id, size_bytes, is_timed
+        self._chunk_id = chunk_id
+        self._size_bytes = size_bytes
+        self._is_timed = is_timed
         self._range: tuple[int, int] | None = None
+        #: after the read, the missing or damaged pieces of the form that was found; they need read repair
         self.lacking: list[Place] = []
 
     async def whole(self, *, is_likely_coded: bool = False) -> ChunkBytes:
-        """Return the verified chunk. Raises ChunkUnavailable, Overloaded."""
+        """Return the whole chunk, verified.
+
+        is_likely_coded: try the fragments before the replicas.
+
+        Raises ChunkUnavailable or Overloaded.
+        """
         return await self._find(is_stripe_first=is_likely_coded or self._expects_stripe())
 
     async def range(self, start: int, stop: int) -> memoryview:
-        """Return its verified bytes from start to stop (exclusive). Raises like `whole`."""
+        """Return the chunk's verified bytes from `start` to `stop` (exclusive).
+
+        Raises ChunkUnavailable or Overloaded.
+        """
         self._range = start, stop
-        if expects_stripe := self._expects_stripe():
+        expects_stripe = self._expects_stripe()
+        if expects_stripe:
             origin = FragmentOrigin(self._chunk_id, self._size_bytes)
-            if (part := await self._stripes.read_quarters(origin, start, stop, self.lacking)) is not None:
+            # Each data fragment is a quarter of the chunk, so a range can usually be read without decoding.
+            part = await self._stripes.read_quarters(origin, start, stop, self.lacking)
+            if part is not None:
                 return part
         # A holder that has no fragment most often means that there are none.
-        return memoryview(await self._find(is_stripe_first=expects_stripe and not self.lacking))
+        body = await self._find(is_stripe_first=expects_stripe and not self.lacking)
+        return memoryview(body)
 
     def _expects_stripe(self) -> bool:
+        """Return whether the chunk is probably erasure-coded: it is eligible, and no local replica is known."""
         if not self._cluster.view.has_holders or not is_codable(self._size_bytes):
             return False
         with suppress(DynafsError):
@@ -70,11 +92,14 @@ class ChunkSearch:
         return True
 
     async def _find(self, *, is_stripe_first: bool) -> ChunkBytes:
+        """Try each possible form, and start over whenever the ring turns out to have changed."""
         first, second = (self._decode, self._read_copy) if is_stripe_first else (self._read_copy, self._decode)
         while True:
-            view, failures = self._cluster.view, dict[str, str]()
+            view = self._cluster.view
+            failures = dict[str, str]()
             may_be_coded = view.has_holders and (not self._size_bytes or is_codable(self._size_bytes))
-            for read in (first, second, first) if may_be_coded else (self._read_copy,):
+            attempts = (first, second, first) if may_be_coded else (self._read_copy,)
+            for read in attempts:
                 try:
                     return await read()
                 except ChunkUnavailable as error:
@@ -89,11 +114,15 @@ class ChunkSearch:
                 raise ChunkUnavailable(self._chunk_id.hex(), failures)
 
     async def _catch_up(self, nodes: list[str]) -> None:
+        """Adopt a newer ring if one of these nodes has one."""
         with suppress(DynafsError):  # a disk that cannot store the ring must not hide why the read has failed
             await self._cluster.catch_up([node for node in nodes if node != self._cluster.me])
 
     async def _read_copy(self) -> ChunkBytes:
-        cluster, chunk_id, hedge_s = self._cluster, self._chunk_id, self._latency.hedge_s
+        """Read the chunk or range from a whole replica, starting at the peer that was told to prefetch it."""
+        cluster = self._cluster
+        chunk_id = self._chunk_id
+        hedge_s = self._latency.hedge_s
         if self._range is None:
             read = HedgedChunkRead(cluster, self._store, chunk_id, hedge_s)
         else:
@@ -112,31 +141,38 @@ class ChunkSearch:
         return body
 
     async def _decode(self) -> ChunkBytes:
+        """Reconstruct the chunk or range from erasure-coded fragments."""
         if self._size_bytes:
             start, stop = self._range or (0, self._size_bytes)
-            return await self._stripes.decode_range(
-                FragmentOrigin(self._chunk_id, self._size_bytes), start, stop, self.lacking
-            )
-        body = (await self._stripes.decode(self._chunk_id, self.lacking)).body
-        return body if self._range is None else body[slice(*self._range)]
+            origin = FragmentOrigin(self._chunk_id, self._size_bytes)
+            return await self._stripes.decode_range(origin, start, stop, self.lacking)
+        chunk = await self._stripes.decode(self._chunk_id, self.lacking)
+        return chunk.body if self._range is None else chunk.body[slice(*self._range)]
 
 
 async def make_fragment(sources: Sources, piece_id: bytes) -> ChunkBytes:
-    """Return a fragment from a holder, else from the rest of its stripe or a whole copy. Raises ChunkUnavailable."""
-    cluster, store = sources.cluster, sources.store
+    """Read a fragment from its holder, or else rebuild it from the rest of its stripe or from a whole replica.
+
+    Raises ChunkUnavailable.
+    """
+    cluster = sources.cluster
+    store = sources.store
     with suppress(ChunkUnavailable):
         return await HedgedChunkRead(cluster, store, piece_id, sources.latency.hedge_s).run()
     try:
         chunk_id, body = await sources.stripes.decode(piece_id, [])
     except ChunkUnavailable:
-        if (copy_id := await _id_of_copy(cluster, stripe_of(piece_id))) is None:
+        copy_id = await _id_of_copy(cluster, stripe_of(piece_id))
+        if copy_id is None:
             raise
-        chunk_id, body = copy_id, await HedgedChunkRead(cluster, store, copy_id, sources.latency.hedge_s).run()
-    return (await run_code(len(body), make_stripe, chunk_id, body))[slot_of(piece_id)].body
+        chunk_id = copy_id
+        body = await HedgedChunkRead(cluster, store, copy_id, sources.latency.hedge_s).run()
+    fragments = await run_code(len(body), make_stripe, chunk_id, body)
+    return fragments[slot_of(piece_id)].body
 
 
 async def _id_of_copy(cluster: Cluster, stripe: bytes) -> bytes | None:
-    """Return the id of a stripe's chunk if an owner has a whole copy."""
+    """Look up the id of a stripe's chunk in the owners' Merkle leaves. Return None if none lists a whole replica."""
     for node in cluster.owners(stripe):
         with suppress(DynafsError):
             answer = await cluster.call(node, ReadLeaves("chunks", (leaf_of(stripe),), stripe))

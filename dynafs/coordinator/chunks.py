@@ -1,4 +1,11 @@
-"""Replicated chunks: written to W owners or as a stripe of fragments, read in either form, and repaired on the way."""
+"""Stores the chunks of a PUT on other nodes, and reads those of a GET with read repair.
+
+A chunk is stored either as whole replicas on at least W owners, or as a stripe: a set of erasure-coded fragments. A
+piece is one replica or fragment, and a place is a node together with the id of the piece that belongs there.
+
+Each piece is stored with a reference, which protects it from garbage collection. The reference names the object's
+record (`key`) and the write that uses the chunk (`upload_id`, which every write has, multipart or not).
+"""
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
@@ -30,14 +37,14 @@ from dynafs.wire.messages.references import ConfirmReferences
 
 #: Concurrent repairs of chunks; further ones wait for the next read that finds a copy missing.
 REPAIRS_MAX = 16
-#: One chunk is confirmed, one is on its way, and one covers an owner that is a little behind.
+#: Chunks in flight to distant peers: one is being acknowledged, one is being sent, and one covers a lagging owner.
 DISTANT_WRITES = 3
 #: Attempts of a write whose acks turn out to be outdated.
 SLOW_WRITES_MAX = 2
 
 
 class ChunkUse(NamedTuple):
-    """A chunk or fragment, and an upload that uses it, of the file under `key`."""
+    """A chunk or fragment, with the id of a write that uses it and the record key of that write's object."""
 
     chunk_id: bytes
     upload_id: bytes
@@ -45,10 +52,11 @@ class ChunkUse(NamedTuple):
 
 
 class _BodyUses:
-    """Counts the writes that use a body; calls `on_settled` once when the last one has ended."""
+    """A reference count for a chunk's buffer. It starts at one, for its creator, and calls `on_settled` at zero."""
 
     def __init__(self, on_settled: Callable[[], None] | None) -> None:
-        self._on_settled, self._count = on_settled, 1
+        self._on_settled = on_settled
+        self._count = 1
 
     def begin(self) -> None:
         self._count += 1
@@ -63,14 +71,17 @@ class ReplicatedChunks:
     """Writes and reads single chunks at their owners."""
 
     def __init__(self, cluster: Cluster, store: Store, stragglers: Stragglers, latency: HedgeDelay) -> None:
-        self._cluster, self._store, self._stragglers = cluster, store, stragglers
-        self.stripes, self._stripe_writer = StripeReader(cluster, store, latency), StripeWriter(cluster, store)
+        self._cluster = cluster
+        self._store = store
+        self._stragglers = stragglers
+        self.stripes = StripeReader(cluster, store, latency)
+        self._stripe_writer = StripeWriter(cluster, store)
         self.prefetcher = Prefetcher(cluster, store, self.stripes)
         self._sources = Sources(cluster, store, self.stripes, latency, self.prefetcher)
         self.repairs = BoundedTasks("repair of chunks", REPAIRS_MAX)
         #: chunks that are being repaired
         self._repairing: set[bytes] = set()
-        #: called when a chunk that was wanted for a file is lost, see `is_lost`
+        #: called when the read of an object finds that one of its chunks is lost
         self.on_lost: Callable[[ChunkUse], None] = lambda _: None
 
     async def store(
@@ -85,13 +96,18 @@ class ReplicatedChunks:
         *,
         is_followed: bool = False,
     ) -> WriteFold:
-        """Return when all fragments of a chunk are stored, or else W copies. Raises WriteQuorumLost ("not_written").
+        """Store all fragments of a chunk, or else W replicas, and return the tally of acknowledgements.
 
-        on_settled: called exactly once, when no request uses `body` any more. checksum, is_followed: see StoreChunk.
+        on_settled: called exactly once, when no request uses `body` any more, which may be after this returns.
+        checksum: a transfer checksum that receivers verify instead of hashing the body again.
+        is_followed: the write goes on without this reply, so a slow disk may wait briefly for the next chunk.
+
+        Raises WriteQuorumLost with the outcome "not_written".
         """
         uses = _BodyUses(on_settled)
 
         async def attempt(view: RingView) -> WriteFold:
+            # Owners reject an outdated ring version. A sloppy quorum sends 0, which skips that check.
             version = 0 if policy.is_available else view.version
             request = StoreChunk(
                 chunk_id, upload_id, key, ring_version=version, checksum=checksum, is_followed=is_followed
@@ -99,9 +115,11 @@ class ReplicatedChunks:
             for _ in range(SLOW_WRITES_MAX):
                 began_s = self._cluster.loop.time()
                 fold, places = await self._write(view, request, body, policy, uses)
-                if not (failures := await self._lost_since(began_s, request, places)):
+                failures = await self._lost_since(began_s, request, places)
+                if not failures:
                     return fold
-            raise WriteQuorumLost(fold.w, [one for one in fold.acked if one not in failures], failures, "not_written")
+            stored_on = [node for node in fold.acked if node not in failures]
+            raise WriteQuorumLost(fold.w, stored_on, failures, "not_written")
 
         try:
             return await with_current_ring(self._cluster, attempt)
@@ -111,11 +129,12 @@ class ReplicatedChunks:
     async def _write(
         self, view: RingView, request: StoreChunk, body: ChunkBytes, policy: QuorumPolicy, uses: _BodyUses
     ) -> tuple[WriteFold, Sequence[Place]]:
-        """Store a stripe or W copies; return the acks, and the pieces that they stand for."""
+        """Store a stripe if possible, else W replicas. Return the tally and the places that acknowledged."""
         if view.is_coding and is_codable(len(body)):
             uses.begin()
-            if (coded := await self._stripe_writer.store(view, request, body, uses.end)) is not None:
-                return coded, view.slots(request.chunk_id)
+            stripe_fold = await self._stripe_writer.store(view, request, body, uses.end)
+            if stripe_fold is not None:
+                return stripe_fold, view.slots(request.chunk_id)
         uses.begin()
         writer = self._start(request, body, policy, view, uses.end)
         try:
@@ -130,10 +149,13 @@ class ReplicatedChunks:
         return fold, [Place(node, request.chunk_id) for node in fold.acked]
 
     async def _lost_since(self, began_s: float, request: StoreChunk, places: Sequence[Place]) -> dict[str, str]:
-        """Return {node: code} of the acks of a slow write that no longer hold.
+        """After a slow write, check that its pieces still exist. Return {node: error code} for unconfirmed ones.
 
-        A node that loses its disk waits only for the time of a decision before it refills. If the other pieces arrive
-        after that, it never fetches its own. So a slow write counts only after a round with a fixed deadline.
+        A node that acknowledges a piece and then loses its disk waits only a fixed time before it refills from its
+        peers. If their pieces arrive after that, it never fetches its own. So a slow write counts only after a round of
+        confirmations with a fixed deadline. A quick write needs none.
+
+        began_s: the loop time at which the write began.
         """
         if self._cluster.loop.time() - began_s < self._cluster.limits.unconfirmed_s:
             return {}
@@ -141,9 +163,10 @@ class ReplicatedChunks:
         try:
             # Calls to peers end sooner, but one to this node's own disk has no deadline.
             async with asyncio.timeout(self._cluster.limits.unconfirmed_s):
-                found = (await ask_places(self._cluster, {request.chunk_id: places}, ask))[request.chunk_id]
+                found_by_chunk = await ask_places(self._cluster, {request.chunk_id: places}, ask)
         except TimeoutError:
             return {self._cluster.me: PeerTimeout.code}
+        found = found_by_chunk[request.chunk_id]
         return found.failures | {node: ChunkMissing.code for node, _ in found.lacking}
 
     def _start(
@@ -154,11 +177,13 @@ class ReplicatedChunks:
         view: RingView,
         on_settled: Callable[[], None],
     ) -> QuorumWriter:
+        """Begin to send whole replicas, and return the writer that collects the replies."""
         chunk_id = request.chunk_id
         if policy.is_available:
             return sloppy_writer(self._cluster, chunk_id, request, body, policy, on_settled)
-        cluster, fold = self._cluster, WriteFold.of(policy, view.writers(chunk_id))
-        writer = QuorumWriter(cluster, request, body, fold, StandIns(partial(view.fallbacks, chunk_id)), on_settled)
+        fold = WriteFold.of(policy, view.writers(chunk_id))
+        stand_ins = StandIns(partial(view.fallbacks, chunk_id))
+        writer = QuorumWriter(self._cluster, request, body, fold, stand_ins, on_settled)
         for node in fold.waiting:
             writer.send(node)
         return writer
@@ -175,15 +200,17 @@ class ReplicatedChunks:
 
     @property
     def prefers_whole_reads(self) -> bool:
-        """Whether downloads should ask for whole chunks. Those are decoded from the nearest fragments, parity included,
-        which costs processor time and spares the link."""
+        """Whether downloads should ask for whole chunks instead of ranges, to spare a slow link.
+
+        A whole chunk is decoded from the nearest fragments, parity included, at the cost of processor time.
+        """
         cluster = self._cluster
         return cluster.view.has_holders and any(cluster.membership.link(node).is_slow for node in cluster.others)
 
     def read_now(self, chunk_id: bytes) -> bytearray | None:
-        """Return the verified chunk if this node has it in the page cache, else None: then await `read`."""
+        """Return the verified chunk from the local page cache, or None if the caller has to await `read`."""
         try:
-            # Trying would make this node's disk load what a peer is loading.
+            # If a peer is prefetching the chunk, even trying would make the local disk load it too.
             return None if chunk_id in self.prefetcher.chosen else self._store.read_chunk_now(chunk_id)
         except DynafsError:
             return None
@@ -196,10 +223,13 @@ class ReplicatedChunks:
             return None
 
     async def read(self, chunk_id: bytes, upload_id: bytes, key: bytes, size_bytes: int = 0) -> ChunkBytes:
-        """Return the verified chunk from the nearest nodes that have it, and repair those without a good piece.
+        """Return the verified chunk from the nearest nodes, and repair missing or damaged pieces in the background.
 
-        upload_id, key: an upload and its file that use the chunk; a repaired piece gets a reference to them.
-        size_bytes: of the chunk, 0 if unknown. Raises ChunkUnavailable when neither form can be read.
+        upload_id: the write that a repaired piece's reference names.
+        key: the record key of that write's object.
+        size_bytes: the size of the chunk, or 0 if it is unknown.
+
+        Raises ChunkUnavailable when neither replicas nor fragments can be read.
         """
         search = ChunkSearch(self._sources, chunk_id, size_bytes)
         try:
@@ -214,7 +244,14 @@ class ReplicatedChunks:
     async def read_range(
         self, chunk_id: bytes, upload_id: bytes, key: bytes, start: int, stop: int, size_bytes: int = 0
     ) -> memoryview:
-        """Return a chunk's verified bytes from start to stop (exclusive); otherwise like `read`."""
+        """Return a chunk's verified bytes from `start` to `stop` (exclusive), with read repair in the background.
+
+        upload_id: the write that a repaired piece's reference names.
+        key: the record key of that write's object.
+        size_bytes: the size of the whole chunk, or 0 if it is unknown.
+
+        Raises ChunkUnavailable when neither replicas nor fragments can be read.
+        """
         try:
             part = None if chunk_id in self.prefetcher.chosen else self._store.read_range_now(chunk_id, start, stop)
         except DynafsError:
@@ -232,20 +269,25 @@ class ReplicatedChunks:
         return part
 
     async def read_without_repair(self, chunk_id: bytes, *, is_likely_coded: bool = False) -> ChunkBytes:
-        """Return the verified chunk or fragment, for callers without a file to refer to. Raises ChunkUnavailable.
+        """Return a verified chunk or fragment without read repair, which would need an object to refer to.
 
         is_likely_coded: try fragments first. With a hung owner, it takes a whole timeout to find that there is no copy.
+
+        Raises ChunkUnavailable.
         """
         if is_fragment(chunk_id):
             return await make_fragment(self._sources, chunk_id)
         return await ChunkSearch(self._sources, chunk_id, is_timed=False).whole(is_likely_coded=is_likely_coded)
 
     def unanswered(self, error: ChunkUnavailable) -> dict[str, str]:
-        """Return {node: code} of those in a failed read that may have the chunk."""
+        """Return {node: error code} for the nodes of a failed read that may still have the chunk."""
         return {node: code for node, code in error.failures.items() if code not in HedgedChunkRead.LACKING}
 
     def is_lost(self, error: ChunkUnavailable) -> bool:
-        """Return whether all nodes in a failed read have said that they lack the chunk, but for those that are out."""
+        """Return whether a failed read shows that the chunk is lost rather than unreachable.
+
+        At least one node must have replied that it lacks the chunk, and any that did not must be marked out.
+        """
         unanswered = self.unanswered(error)
         return len(unanswered) < len(error.failures) and self._cluster.view.out.issuperset(unanswered)
 
@@ -263,20 +305,28 @@ class ReplicatedChunks:
             self.on_lost(use)
 
     def _repair_later(self, places: Sequence[Place], request: StoreChunk, body: ChunkBytes | None) -> None:
+        """Start a background repair, unless one is running for this chunk or too many are running in all."""
         if request.chunk_id not in self._repairing and not self.repairs.is_full:
             self._repairing.add(request.chunk_id)
             self.repairs.begin(self._repair_all(list(dict.fromkeys(places)), request, body))
 
     async def _repair_all(self, places: Sequence[Place], request: StoreChunk, body: ChunkBytes | None) -> None:
-        """places: all of one form. body: None if it has to be read."""
-        chunk_id, is_stripe = request.chunk_id, is_fragment(places[0].piece_id)
+        """Restore missing or damaged pieces, unless the chunk is being converted to its other form.
+
+        places: the pieces to restore, either all replicas or all fragments.
+        body: the whole chunk, or None if it has to be read first.
+        """
+        chunk_id = request.chunk_id
+        is_stripe = is_fragment(places[0].piece_id)
         try:
-            # A conversion may have removed the pieces on purpose.
             if is_stripe and not self._cluster.view.is_coding:
                 return
-            if not is_stripe and await converted_among(self._cluster, [chunk_id]):
-                return
-            body = await self.read_without_repair(chunk_id, is_likely_coded=is_stripe) if body is None else body
+            if not is_stripe:
+                replaced_by_fragments = await converted_among(self._cluster, [chunk_id])
+                if replaced_by_fragments:
+                    return
+            if body is None:
+                body = await self.read_without_repair(chunk_id, is_likely_coded=is_stripe)
             await repair_pieces(self._cluster, request, body, places)
         finally:
             self._repairing.discard(chunk_id)

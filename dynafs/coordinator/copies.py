@@ -1,4 +1,7 @@
-"""Sends copies of records and chunks to other nodes: for a write, a repair or a hint."""
+"""Sends a record or chunk to a node: the step that quorum writes, repairs and hinted handoff share.
+
+A piece is a whole replica of a chunk or one of its erasure-coded fragments.
+"""
 
 import asyncio
 from collections.abc import Sequence
@@ -27,27 +30,38 @@ StoreRequest = StoreRecord | StoreWrites | StoreChunk
 
 
 def send_copy(cluster: Cluster, node: str, request: StoreRequest, body: Body) -> "asyncio.Future[Answer[Any]]":
-    """Send one copy of a record or a chunk. The future resolves when the node has stored it, and fails with
-    DynafsError."""
+    """Send a record or chunk to one node, over a bulk connection if it is a chunk or large.
+
+    The future resolves when the node has stored it, or fails with DynafsError.
+    """
     return cluster.call(node, request, body, is_bulk=request.is_transfer or len(body) > BULK_SIZE_BYTES_MIN)
 
 
 def can_recall(cluster: Cluster, node: str) -> bool:
-    """Return whether cancelling a copy for a node frees its body. The local store and older connections keep it."""
+    """Return whether cancelling a request to this node frees its body. The local store and older peers' links don't."""
     return node != cluster.me and cluster.supports(node, features.RECEIPTS, unknown="old")
 
 
 async def repair_chunk(cluster: Cluster, node: str, request: StoreChunk, body: Body) -> None:
-    """Send a chunk to a node without a good copy. A reference that is released there stays so. Raises
-    DynafsError."""
+    """Send a piece to a node where it is missing or damaged.
+
+    `keeps_release` marks the write as a repair: it does not revive a reference that the node has released for garbage
+    collection.
+
+    Raises DynafsError.
+    """
     await send_copy(cluster, node, replace(request, keeps_release=True), body)
     metrics.chunks_repaired.inc()
     log.info("chunk.repaired", chunk=request.chunk_id.hex(), node=node)
 
 
 async def repair_pieces(cluster: Cluster, request: StoreChunk, body: Body, places: Sequence[Place]) -> int:
-    """Send a chunk, or its fragments, to places without a good piece; return how many took theirs."""
-    is_stripe = any(is_fragment(one.piece_id) for one in places)
+    """Restore pieces of a chunk concurrently, and return how many were stored. Failed writes are only logged.
+
+    body: the whole chunk, which is erasure-coded here if fragments are needed.
+    places: the node and the id of each piece to restore.
+    """
+    is_stripe = any(is_fragment(place.piece_id) for place in places)
     fragments = await run_code(len(body), encode, request.chunk_id, body) if is_stripe else []
 
     async def repair(node: str, piece_id: bytes) -> bool:
@@ -59,4 +73,5 @@ async def repair_pieces(cluster: Cluster, request: StoreChunk, body: Body, place
             return False
         return True
 
-    return sum(await asyncio.gather(*(repair(*place) for place in places)))
+    succeeded = await asyncio.gather(*(repair(*place) for place in places))
+    return sum(succeeded)

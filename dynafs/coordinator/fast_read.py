@@ -1,9 +1,9 @@
-"""The fast path of reads: one round of requests to the first R owners, which suffices for nearly all reads.
+"""The first attempt to read a record: one round of requests to R owners, which suffices for nearly all reads.
 
-It applies while the ring is stable and the bucket strong. A read ends here if R >= W and R owners have the same record:
-then W owners have it and nothing needs repair. A write gets its context here as soon as the first R owners have
-replied. If an owner is slow, fails or has a different record, the fast path has no result, and the general path
-(`quorum_read.QuorumReader`) continues with the requests that are already on their way.
+It applies while the ring is stable and the bucket uses strict quorums. A GET's read ends here if R >= W and R owners
+have the same record: then W owners have it and nothing needs repair. A PUT gets its causal context here as soon as R
+owners have replied. If an owner is slow, fails or has a different record, the fast read has no result, and
+`quorum_read.QuorumReader` takes over, with the requests that have already been sent.
 """
 
 import asyncio
@@ -30,17 +30,24 @@ def may_read_fast(cluster: Cluster, policy: QuorumPolicy) -> bool:
 
 
 def has_one_owner_set(cluster: Cluster, policy: QuorumPolicy) -> bool:
-    """Return whether a key has a single set of owners, without a ring change or fallbacks that count."""
+    """Return whether quorums come from one fixed set of owners: they are not sloppy, and the ring is not changing."""
     return not policy.is_available and cluster.view.is_stable
 
 
 def context_of(reply: RecordReply, body: bytes | bytearray) -> dict[str, int]:
-    """Return the context of a reply, from its head or its body. Raises RemoteProtocolError."""
+    """Return the causal context from a reply's header or body.
+
+    Raises RemoteProtocolError if the body is malformed.
+    """
     return decode_context(body) if reply.context_in_body else reply.context
 
 
 class PendingRead(NamedTuple):
-    """A read request on its way. whole: it asks for the whole record, not its digest. sent_s: loop time."""
+    """A request that a fast read has sent and hands over to `QuorumReader`.
+
+    whole: it went to the first owner, which a record read asks for the record itself instead of its digest.
+    sent_s: the loop time at which it was sent.
+    """
 
     node: str
     future: "asyncio.Future[Answer[RecordReply]]"
@@ -49,7 +56,10 @@ class PendingRead(NamedTuple):
 
 
 class FastRead:
-    """Reads from the first R owners of a key; ends when all have replied, or when one fails or is slow."""
+    """Reads from the R preferred owners of a key, until all have replied or one fails or is slow.
+
+    hedge_s: the time after which an owner counts as slow.
+    """
 
     __slots__ = (
         "_cluster",
@@ -67,24 +77,31 @@ class FastRead:
     )
 
     def __init__(self, cluster: Cluster, key: bytes, r: int, hedge_s: float) -> None:
-        """hedge_s: time after which an owner counts as slow."""
-        self._cluster, self._key, self._hedge_s, self._left = cluster, key, hedge_s, r
+        self._cluster = cluster
+        self._key = key
+        self._hedge_s = hedge_s
+        self._left = r
         self._view = view = cluster.view
         nodes = cluster.by_read_preference(view.readers(file_hash(key)))
-        self._nodes, self._spare = nodes[:r], len(nodes) - r
-        #: {node: its reply, unless it came at once from this node}
+        self._nodes = nodes[:r]
+        #: how many further owners a hedged read could ask
+        self._spare = len(nodes) - r
+        #: {node: the future of its reply}; an immediate local reply has none
         self._futures: dict[str, asyncio.Future[Answer[RecordReply]]] = {}
         self._sent_s = 0.0
         #: (reply, body) in order of arrival
         self._replies: list[tuple[RecordReply, bytes | bytearray]] = []
-        #: whether a hedge was granted, so that the general path may try another owner at once
+        #: whether a hedge was granted, so that `QuorumReader` may try another owner at once
         self.is_hedged = False
         self._decided: asyncio.Future[bool] = cluster.loop.create_future()
 
     async def read_record(self, wall_ms: int = 0) -> Record | None:
-        """Return the record if all R owners have the same one and reply in time, else None. wall_ms: see
-        `ReadRecord`."""
-        key, version = self._key, self._view.version
+        """Return the record if all R owners have the same one and reply in time, else None.
+
+        wall_ms: this node's clock if it is about to stamp a write, else 0. Owners reject one that is too far ahead.
+        """
+        key = self._key
+        version = self._view.version
         whole = ReadRecord(key, whole=True, wall_ms=wall_ms, ring_version=version)
         digest = ReadRecord(key, wall_ms=wall_ms, ring_version=version)
         replies = await self._send(whole, digest)
@@ -94,14 +111,17 @@ class FastRead:
         for reply, data in rest:
             if reply.digest != first.digest:
                 return None
-            body = data or body
+            body = data or body  # only one reply carries the record, and it need not arrive first
         try:
             return decode_record(body).resolved()
         except RemoteProtocolError:
             return None
 
     async def read_context(self, wall_ms: int) -> dict[str, int] | None:
-        """Return the joined contexts of R owners, None when one fails or is slow. wall_ms: see `ReadRecord`."""
+        """Return the merged causal contexts of R owners, or None if one fails or is slow.
+
+        wall_ms: the clock that will stamp the write. Owners reject one that is too far ahead.
+        """
         request = ReadRecord(
             self._key, context=True, wall_ms=wall_ms, ring_version=self._view.version, context_in_body=True
         )
@@ -116,7 +136,11 @@ class FastRead:
         return joined if replies else None
 
     async def _send(self, request: ReadRecord, others: ReadRecord) -> list[tuple[RecordReply, bytes | bytearray]]:
-        """Return the replies, empty unless all arrive in time. request: to the first node. others: to the rest."""
+        """Ask the R owners, and return each reply with its body, or an empty list unless all arrive in time.
+
+        request: sent to the first owner.
+        others: sent to each remaining owner.
+        """
         cluster = self._cluster
         self._sent_s = sent_s = cluster.loop.time()
         cluster.hedges.count_read()
@@ -130,7 +154,8 @@ class FastRead:
             cluster.hedges.watch(self, sent_s + self._hedge_s)
         is_complete = await self._decided
         # `Hedges` may refer to this object for a while, which must not keep the bodies in memory.
-        replies, self._replies = self._replies, []
+        replies = self._replies
+        self._replies = []
         if not is_complete:
             return []
         self._futures.clear()
@@ -158,13 +183,13 @@ class FastRead:
 
     def _on_reply(self, node: str, future: "asyncio.Future[Answer[RecordReply]]") -> None:
         if self._decided.done():
-            # The general path processes this reply, or the client has disconnected.
+            # `QuorumReader` processes this reply, or the client has disconnected.
             note_failure(future)
             return
         try:
             answer = future.result()
         except (DynafsError, asyncio.CancelledError) as error:
-            drop_tracebacks(error)  # this frame has its future, and the other replies
+            drop_tracebacks(error)  # a cycle through this frame's future would keep the other replies in memory
             self._decide(is_complete=False)
             return
         if node != self._cluster.me:
@@ -172,6 +197,7 @@ class FastRead:
         self._add(answer)
 
     def _add(self, answer: Answer[RecordReply]) -> None:
+        """Collect a reply, and end the read if it was the last one."""
         self._left -= 1
         self._replies.append((answer.message, answer.body))
         if not self._left:
@@ -183,16 +209,20 @@ class FastRead:
 
     @property
     def is_decided(self) -> bool:
-        """Whether the fast path has ended."""
+        """Whether the fast read has ended, with or without a result."""
         return self._decided.done()
 
     def on_late(self, due_s: float) -> None:
-        """End the fast path if another owner may be tried, else keep waiting."""
-        cluster, now_s = self._cluster, self._cluster.loop.time()
+        """Handle the hedge timer: give up if the hedge budget allows asking another owner, else keep waiting.
+
+        due_s: the loop time for which the timer was set.
+        """
+        cluster = self._cluster
+        now_s = self._cluster.loop.time()
+        # If this node's own event loop is lagging, the peers are not to blame.
         if not cluster.hedges.is_behind(due_s):
-            cluster.note_unanswered(
-                [node for node, one in self._futures.items() if not one.done()], now_s - self._sent_s
-            )
+            unanswered = [node for node, future in self._futures.items() if not future.done()]
+            cluster.note_unanswered(unanswered, now_s - self._sent_s)
         if cluster.hedges.admit(due_s):
             self.is_hedged = True
             self._decide(is_complete=False)
@@ -200,8 +230,9 @@ class FastRead:
             cluster.hedges.watch(self, now_s + self._hedge_s)
 
     def take_pending(self, view: RingView) -> list[PendingRead]:
-        """Hand over the requests sent so far to the general path, once; none if it uses a different ring view."""
-        futures, self._futures = self._futures, {}
+        """Remove and return the requests sent so far. Return none if `view` is not the ring view they were sent by."""
+        futures = self._futures
+        self._futures = {}
         if view is not self._view:
             return []
         first = self._nodes[0]

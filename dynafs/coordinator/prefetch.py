@@ -1,10 +1,11 @@
 """Tells nodes which chunks a download is about to read, so that their disks work at the same time.
 
-Problem: a download has memory for a few slices, which are on one disk. The others idle, and that one waits in between.
+Problem: a GET has memory for only a few ranges at a time, which are usually on one disk. The other disks idle, and that
+one waits between reads.
 
-Rule: the nodes load those chunks into their page caches, which costs neither a byte budget nor the link. The node of
-each copy is chosen now, and its reads begin there. If this node has the copies on a slow disk, owners behind fast links
-take their share. All of it is advice: a read works the same without it.
+Rule: nodes load the coming chunks into their page caches, which uses neither the memory budget nor the network. The
+owner that serves each chunk is chosen now, and the later read asks it first. If the local replicas are on a slow disk,
+owners behind fast links take a share. Prefetching is only advice: a read returns the same without it.
 
 Alternatives: fetching that far ahead would take 32 MiB for each download, and two would use up the budget.
 """
@@ -35,7 +36,10 @@ class Prefetcher:
     """
 
     def __init__(self, cluster: Cluster, store: Store, stripes: StripeReader) -> None:
-        self._cluster, self._store, self._stripes, self._suspects = cluster, store, stripes, Suspects(cluster)
+        self._cluster = cluster
+        self._store = store
+        self._stripes = stripes
+        self._suspects = Suspects(cluster)
         self.chosen: dict[bytes, str] = {}
         #: {peer behind a slow link: loop time of its next trial}
         self._trial_s: dict[str, float] = {}
@@ -43,21 +47,26 @@ class Prefetcher:
     def begin(
         self, spans: Sequence[tuple[bytes, Span]], shares: Counter[str], *, is_whole: bool
     ) -> "list[asyncio.Future[Any]]":
-        """Have (chunk id, span) loaded; cancel the returned calls when they are no longer needed.
+        """Send prefetch requests and return their futures, which the caller cancels when it no longer needs them.
 
-        shares: {node: bytes that it has loaded for this download}; they are updated. is_whole: the download asks for
-        whole chunks.
+        spans: the id of each coming chunk, with the byte range that will be read.
+        shares: {node: bytes of replicas assigned to it for this download}, updated in place.
+        is_whole: the download asks for whole chunks, which affects which erasure-coded fragments it reads.
         """
-        cluster, ranges = self._cluster, defaultdict[str, list[PieceRange]](list)
+        cluster = self._cluster
+        ranges = defaultdict[str, list[PieceRange]](list)
         for chunk_id, span in spans:
             copy = PieceRange(chunk_id, span.start, span.stop)
-            if (is_cold := self._store.is_cold(copy)) is False:
+            # True: on the local disk only. False: in the page cache already. None: not stored on this node.
+            is_cold = self._store.is_cold(copy)
+            if is_cold is False:
                 continue
             may_be_coded = cluster.view.has_holders and is_codable(span.size_bytes)
             if may_be_coded:
                 origin = FragmentOrigin(chunk_id, span.size_bytes)
                 for part in self._stripes.parts_to_read(origin, *copy[1:], is_whole=is_whole and span.is_whole):
-                    ranges[cluster.by_read_preference(cluster.owners(part.piece_id))[0]].append(part)
+                    holder = cluster.by_read_preference(cluster.owners(part.piece_id))[0]
+                    ranges[holder].append(part)
             if is_cold or not may_be_coded:
                 node = self._choose(chunk_id, shares)
                 shares[node] += span.stop - span.start
@@ -68,11 +77,16 @@ class Prefetcher:
         return calls
 
     def _choose(self, chunk_id: bytes, shares: Counter[str]) -> str:
+        """Pick the owner that will serve a chunk, and note it in `chosen` if it is a peer.
+
+        That is the preferred owner. If it is this node and its disk is slow, the eligible owner with the smallest share
+        of the download is picked.
+        """
         cluster = self._cluster
         owners = cluster.by_read_preference(cluster.owners(chunk_id))
         node = owners[0]
         if node == cluster.me and self._store.is_disk_slow():
-            # Ties go to this node, so a file that is read often ends up in its own page cache.
+            # Ties go to this node, so an object that is read often ends up in the local page cache.
             node = min([node, *filter(self._can_share, owners[1:])], key=shares.__getitem__)
             self._trial_s[node] = cluster.loop.time() + TRIAL_EVERY_S
         if node != cluster.me:
@@ -80,11 +94,13 @@ class Prefetcher:
         return node
 
     def _can_load(self, node: str) -> bool:
+        """Return whether a node can prefetch: it is this node, or a live peer that understands the request."""
         cluster = self._cluster
-        is_new = cluster.supports(node, PrefetchChunks, unknown="old")
-        return node == cluster.me or (is_new and cluster.is_up(node))
+        is_supported = cluster.supports(node, PrefetchChunks, unknown="old")
+        return node == cluster.me or (is_supported and cluster.is_up(node))
 
     def _can_share(self, node: str) -> bool:
+        """Return whether a peer may relieve the local disk: healthy, nearby, and its link fast or due for a trial."""
         membership = self._cluster.membership
         if not self._can_load(node) or node in self._suspects or node in membership.draining:
             return False
@@ -92,6 +108,6 @@ class Prefetcher:
         return not link.is_distant and (not link.is_slow or self._cluster.loop.time() >= self._trial_s.get(node, 0.0))
 
     def give_up(self, chunk_id: bytes) -> None:
-        """Do without the chosen peer of a chunk, which was late or had no copy, and spare it others for a while."""
+        """Forget the peer chosen for a chunk, which was late or lacked it, and share no load with it for a while."""
         if (node := self.chosen.pop(chunk_id, None)) is not None:
             self._suspects.add([node])

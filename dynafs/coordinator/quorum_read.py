@@ -1,4 +1,11 @@
-"""One read at a quorum of owners: it tries another owner for each one that fails or is slow."""
+"""Collects R replies for one record, asking another node for each that fails or is slow.
+
+`records` uses this when the single round of `fast_read` does not apply or has no result. One node is asked for the
+whole record, and the others for its digest. The replies go into a tally (`ReadFold`); the caller compares and repairs.
+
+During a ring change a key has two sets of owners, and the readers are the set that serves reads. A policy that
+`is_available` uses a sloppy quorum, in which fallbacks count.
+"""
 
 import asyncio
 from functools import partial
@@ -18,7 +25,11 @@ from dynafs.wire.records import decode_record
 
 
 class ReadGoal(NamedTuple):
-    """What to read: the record (wall_ms 0), or only contexts for a write that this node stamps. wall_ms: its clock."""
+    """What a quorum read asks for.
+
+    wall_ms: 0 to read the record. Otherwise only causal contexts are read, for a write, and this is the clock that will
+        stamp it.
+    """
 
     key: bytes
     policy: QuorumPolicy
@@ -26,18 +37,28 @@ class ReadGoal(NamedTuple):
 
 
 class QuorumReader:
-    """Sends requests to R owners, and to one more for each that fails or is slow, until R have replied."""
+    """Sends requests to R owners, and to one more for each that fails or is slow, until R have replied.
+
+    hedge_s: the time after which an owner counts as slow.
+    fast: a fast read that had no result, whose requests are reused.
+    """
 
     def __init__(self, cluster: Cluster, goal: ReadGoal, view: RingView, hedge_s: float, fast: FastRead | None) -> None:
-        """hedge_s: time after which an owner counts as slow. fast: a failed fast read, whose requests are reused."""
-        key, policy, wall_ms = goal.key, goal.policy, goal.wall_ms
-        self._cluster, self._key, self._hedge_s = cluster, key, hedge_s
-        self._whole, self._wall_ms = not wall_ms, wall_ms
+        key = goal.key
+        policy = goal.policy
+        wall_ms = goal.wall_ms
+        self._cluster = cluster
+        self._key = key
+        self._hedge_s = hedge_s
+        #: whether the next request has to ask for the whole record
+        self._whole = not wall_ms
+        self._wall_ms = wall_ms
         self._pending: list[PendingRead] = fast.take_pending(view) if fast is not None else []
         #: whether the fast read was granted a hedge
         self._is_hedged = fast is not None and fast.is_hedged and bool(self._pending)
         self._version = 0 if policy.is_available else view.version
-        place, next_owners = file_hash(key), list[str]()
+        place = file_hash(key)
+        next_owners = list[str]()
         readers = view.readers(place)
         r = policy.at(len(readers)).readers
         if policy.is_available:
@@ -52,7 +73,8 @@ class QuorumReader:
             self._untried = list(cluster.by_read_preference(readers))
             if not wall_ms:
                 next_owners = [node for nodes in view.writers(place) if nodes != readers for node in nodes]
-        self.fold = ReadFold(r, self._untried, next_owners, policy.at(len(next_owners)).w if next_owners else 0)
+        next_w = policy.at(len(next_owners)).w if next_owners else 0
+        self.fold = ReadFold(r, self._untried, next_owners, next_w)
         #: nodes that get a request at once: during a ring change, the result must be stored by both sets of owners
         self._at_once = [node for node in self._untried if node in next_owners]
         self._at_once += [node for node in next_owners if node not in self._untried]
@@ -62,7 +84,10 @@ class QuorumReader:
         self._decided: asyncio.Future[None] = cluster.loop.create_future()
 
     async def run(self) -> ReadFold:
-        """Return the fold once R owners have replied. Raises ReadQuorumLost when that is no longer possible."""
+        """Return the tally once R owners have replied.
+
+        Raises ReadQuorumLost when that is no longer possible, or at the timeout.
+        """
         timer = self._cluster.loop.call_later(self._cluster.timeout_s, self._expire)
         self._send_first()
         self._check()
@@ -78,15 +103,19 @@ class QuorumReader:
         return self.fold
 
     def _send_first(self) -> None:
-        pending, self._pending = self._pending, []
+        """Adopt the fast read's requests, and send the rest of the first round."""
+        pending = self._pending
+        self._pending = []
         if not pending:
             self._cluster.hedges.count_read()
-        for one in pending:
-            self._sent_s[one.node] = one.sent_s
-        for one in pending:
-            whole = one.whole and self._whole
-            self._whole &= not whole
-            self.follow(one.node, one.future, whole=whole)
+        # Note them all first: a request that has already failed makes `follow` look for a node not yet asked.
+        for read in pending:
+            self._sent_s[read.node] = read.sent_s
+        for read in pending:
+            whole = read.whole and self._whole
+            if whole:
+                self._whole = False
+            self.follow(read.node, read.future, whole=whole)
         wanted = self.fold.r + 1 if self._is_hedged else self.fold.r
         for _ in range(wanted - len(pending)):
             self._send_next()
@@ -95,6 +124,7 @@ class QuorumReader:
                 self._send(node)
 
     def _send_next(self) -> None:
+        """Ask the most preferred node that has not been asked yet, if there is one."""
         while self._untried:
             node = self._untried.pop(0)
             if node not in self._sent_s:
@@ -102,15 +132,20 @@ class QuorumReader:
                 return
 
     def _send(self, node: str) -> None:
-        whole, self._whole = self._whole, False
+        whole = self._whole
+        self._whole = False
         self._sent_s[node] = self._cluster.loop.time()
+        wants_context = bool(self._wall_ms)
         request = ReadRecord(
-            self._key, whole, bool(self._wall_ms), self._wall_ms, self._version, context_in_body=bool(self._wall_ms)
+            self._key, whole, wants_context, self._wall_ms, self._version, context_in_body=wants_context
         )
         self.follow(node, self._cluster.call(node, request), whole=whole)
 
     def follow(self, node: str, future: "asyncio.Future[Answer[RecordReply]]", *, whole: bool) -> None:
-        """Process a reply when it arrives, at once if it is there already."""
+        """Process a reply when it arrives, or at once if it is there already.
+
+        whole: the request asked for the record itself, not only its digest.
+        """
         if future.done():
             self._on_reply(node, whole, future)
         else:
@@ -122,14 +157,15 @@ class QuorumReader:
         try:
             self._fold_reply(node, future.result(), whole=whole)
         except (DynafsError, asyncio.CancelledError) as error:
-            drop_tracebacks(error)  # this frame has its future, and the other replies
+            drop_tracebacks(error)  # a cycle through this frame's future would keep the other replies in memory
             self.fold.add_failure(node, failure_code(error))
-            # If this node was to return the whole record, the next one returns it instead.
+            # If the failed node was to return the whole record, the next one returns it instead.
             self._whole |= whole
             self._send_next()
         self._check()
 
     def _fold_reply(self, node: str, answer: Answer[RecordReply], *, whole: bool) -> None:
+        """Add a reply's record or digest to the tally, and collect its causal context."""
         reply = answer.message
         context = context_of(reply, answer.body)
         if whole:
@@ -144,10 +180,15 @@ class QuorumReader:
         return self._decided.done()
 
     def on_late(self, due_s: float) -> None:
-        """Try another owner if a hedge is granted, else keep waiting."""
-        cluster, now_s = self._cluster, self._cluster.loop.time()
+        """Handle the hedge timer: ask another owner if the hedge budget allows it, else keep waiting.
+
+        due_s: the loop time for which the timer was set.
+        """
+        cluster = self._cluster
+        now_s = self._cluster.loop.time()
         if all(node in self._sent_s for node in self._untried):
             return
+        # If this node's own event loop is lagging, the peers are not to blame.
         if not cluster.hedges.is_behind(due_s):
             for node in self.fold.pending:
                 if node in self._sent_s:
@@ -158,6 +199,7 @@ class QuorumReader:
             cluster.hedges.watch(self, now_s + self._hedge_s)
 
     def _expire(self) -> None:
+        """End the read at its timeout by counting every node without a reply as failed."""
         while self._untried:
             self.fold.add_failure(self._untried.pop(), "peer_timeout")
         for node in self.fold.pending:
@@ -165,5 +207,6 @@ class QuorumReader:
         self._check()
 
     def _check(self) -> None:
+        """Wake `run` if the quorum has been met or lost."""
         if not self._decided.done() and self.fold.verdict is not Verdict.PENDING:
             self._decided.set_result(None)

@@ -1,4 +1,9 @@
-"""One write at a quorum of owners, with fallbacks for owners that fail."""
+"""Sends one record or chunk to its owners and waits for W acknowledgements, with hinted handoff for owners that fail.
+
+This is the replication step of a PUT, a DELETE or a read repair. Replies go into a tally (`WriteFold`). A write is
+decided when the tally has a verdict (quorum MET or LOST), and settled when all its requests have ended. A policy that
+`is_available` uses a sloppy quorum.
+"""
 
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -42,8 +47,11 @@ NOT_HINTED = (
 
 
 class StandIns(msgspec.Struct, frozen=True):
-    """How to replace owners that fail. fallbacks: returns the nodes that may stand in; called when the first owner
-    fails. is_sloppy: whether they count towards W."""
+    """How fallbacks replace owners that fail.
+
+    fallbacks: returns the candidates in order of preference; called only when the first one is needed.
+    is_sloppy: whether their acknowledgements count towards W.
+    """
 
     fallbacks: Callable[[], Sequence[str]]
     is_sloppy: bool = False
@@ -55,10 +63,14 @@ class QuorumWriter:
     For each owner that fails, a live fallback stores the write with a hint for that owner. In a sloppy quorum,
     fallbacks count like owners.
 
-    A record has one deadline for all its requests. A chunk has none but those of its transfers.
+    A record has one deadline for all its requests. For a chunk, only the individual transfers can time out.
 
-    An owner that has just lost its disk refuses to be counted (`replica.promises`). It gets a plain copy if the write
-    succeeds without it: anti-entropy would find the same records later, at many times the cost.
+    An owner that has just lost its disk has forgotten its Paxos promises, and refuses to count towards a quorum
+    (`replica.promises`). If the write succeeds without it, it gets the record again outside the quorum: anti-entropy
+    would find the same records later, at many times the cost.
+
+    fold: the tally, which knows the nodes to wait for. The caller calls `send` or `follow` for each of them.
+    on_settled: called exactly once, when this write no longer uses `body`.
     """
 
     def __init__(
@@ -70,17 +82,21 @@ class QuorumWriter:
         stand_ins: StandIns,
         on_settled: Callable[[], None] | None = None,
     ) -> None:
-        """on_settled: called exactly once, when this write no longer uses `body`."""
         self.fold = fold
-        self._cluster, self._request, self._body = cluster, request, body
+        self._cluster = cluster
+        self._request = request
+        self._body = body
         self.on_settled = [] if on_settled is None else [on_settled]
-        self._fallbacks, self._is_sloppy = _lazily(stand_ins.fallbacks), stand_ins.is_sloppy
+        self._fallbacks = _lazily(stand_ins.fallbacks)
+        self._is_sloppy = stand_ins.is_sloppy
         #: {fallback: owner that it stands in for}
         self._owner_of: dict[str, str] = {}
         self.decided: asyncio.Future[None] = cluster.loop.create_future()
-        #: {node: its reply}, of the nodes that count and of the fallbacks that do not
+        #: {node: its pending reply}, for nodes that count towards W
         self._open: dict[str, asyncio.Future[Any]] = {}
+        #: {fallback: its pending reply}, for fallbacks that only store a hint
         self._hinted: dict[str, asyncio.Future[Any]] = {}
+        #: owners that refused to count because they have forgotten their promises
         self._uncounted: tuple[str, ...] = ()
         self.is_settled = False
         #: loop time of the start, None for a write whose duration depends on its size
@@ -89,7 +105,10 @@ class QuorumWriter:
             cluster.deadlines.add(self)
 
     def send(self, node: str, hint_for: str = "") -> None:
-        """Send the write to an owner, or to a fallback that counts. hint_for: the owner that it stands in for."""
+        """Send the write to a node that counts towards W.
+
+        hint_for: if the node is a fallback, the owner that it replaces.
+        """
         if hint_for:
             self._owner_of[node] = hint_for
         self.follow(node, self._call(node, hint_for))
@@ -101,7 +120,7 @@ class QuorumWriter:
         return send_copy(self._cluster, node, request, self._body)
 
     async def run(self) -> WriteFold:
-        """Return the fold at its verdict, MET or LOST. Remaining requests continue in the background."""
+        """Return the tally once the quorum is met or lost. Remaining requests continue in the background."""
         self._check()
         await self.decided
         return self.fold
@@ -132,27 +151,32 @@ class QuorumWriter:
             self._cluster.loop.call_later(SLOW_S + 2 * self._cluster.longest_round_trip_s(), self._end_without_late)
 
     def _is_worth_a_new_attempt(self) -> bool:
-        """Return whether the write has met a promise, and the owners that have answered suffice to decide it.
+        """Return whether retrying the write is better than waiting long for the remaining owners.
 
-        A write in one round waits for the others, because a decision could not always tell whether it took effect.
+        It is when a quorum has replied, but part of it has given a Paxos promise to a later write. A write in a single
+        round (`is_newest`) keeps waiting, because a later Paxos round could not always tell whether it took effect.
         """
         if self.decided.done() or self._uncounted or not isinstance(self._request, StoreRecord):
             return False
         return bool(self._request.ring_version) and not self._request.is_newest and is_split(self.fold)
 
     def _end_without_late(self) -> None:
+        """Stop waiting for late owners if the write is still undecided, so that the caller can retry."""
         if not self.decided.done():
             self.expire()
 
     def _fail(self, node: str, code: str) -> None:
+        """Count a node as failed, and try a fallback if the error allows it."""
         self.fold.add_failure(node, code)
-        # The client's request may succeed, and then nothing else counts this. A node that is down was given no body.
+        # A failure can leave the body in a reference cycle, so it counts towards running Python's cycle collector.
+        # Nothing else counts it if the client's request succeeds. A node that is down was given no body.
         if code != PeerUnreachable.code:
             CYCLE_BACKSTOP.add_failure(len(self._body))
         if code not in NOT_HINTED:
             self._stand_in_for(self._owner_of.get(node, node))
 
     def _stand_in_for(self, owner: str) -> None:
+        """Send the write to the next unused live fallback, if there is one, with a hint for `owner`."""
         for node in self._fallbacks:
             if not self._cluster.is_up(node):
                 continue
@@ -160,11 +184,13 @@ class QuorumWriter:
                 self.fold.add_target(node)
                 self.send(node, owner)
             else:
-                self._owner_of[node], self._hinted[node] = owner, self._call(node, owner)
+                self._owner_of[node] = owner
+                self._hinted[node] = self._call(node, owner)
                 self._hinted[node].add_done_callback(partial(self._on_hinted, node))
             return
 
     def _on_hinted(self, node: str, future: "asyncio.Future[Answer[Any]]") -> None:
+        """Handle the reply of a fallback that does not count towards W, and try the next one if it failed."""
         del self._hinted[node]
         if not future.cancelled() and future.exception() is not None:
             self._stand_in_for(self._owner_of[node])
@@ -172,55 +198,71 @@ class QuorumWriter:
 
     @property
     def receivers(self) -> list[str]:
-        """The nodes whose pending requests can be recalled."""
+        """The nodes with a pending request that would release the body if it were cancelled."""
         return [node for node in (*self._open, *self._hinted) if can_recall(self._cluster, node)]
 
     def recall(self, nodes: Iterable[str]) -> list[str]:
-        """Cancel the requests to some of these nodes; return the owners that they were for."""
+        """Cancel the pending requests to these nodes, and return the owners that the cancelled ones were meant for."""
         calls = self._open | self._hinted
         return [self._owner_of.get(node, node) for node in nodes if calls[node].cancel()]
 
     def expire(self) -> None:
         """Count every node that has not replied yet as failed."""
-        unanswered, self._open = self._open, {}
+        unanswered = self._open
+        self._open = {}
         for node in unanswered:
             self._fail(node, PeerTimeout.code)
         self._check()
 
     def _check(self) -> None:
+        """Act on the tally: wake `run` at the verdict, and release the body once every request has ended."""
         if not self.decided.done() and self.fold.verdict is not Verdict.PENDING:
             self.decided.set_result(None)
         if self._uncounted and self.fold.verdict is Verdict.MET:
             self._copy_to_uncounted()
         if self.fold.is_settled and not self._hinted:
-            self.is_settled, self._body = True, b""
+            self.is_settled = True
+            self._body = b""
             while self.on_settled:
                 self.on_settled.pop()()
 
     def _copy_to_uncounted(self) -> None:
-        nodes, self._uncounted = self._uncounted, ()
+        """Resend a successful write to owners that refused to count, without a ring version: outside any quorum."""
+        nodes = self._uncounted
+        self._uncounted = ()
         copy = StoreRecord(self._request.key) if isinstance(self._request, StoreRecord) else StoreWrites(ring_version=0)
         for node in nodes:
             send_copy(self._cluster, node, copy, self._body).add_done_callback(note_failure)
 
 
 def _as_hint(request: StoreRequest, owner: str, *, is_counted: bool) -> StoreRequest:
+    """Return the request for a fallback that replaces `owner`.
+
+    is_counted: the fallback's acknowledgement counts towards W.
+    """
     hint = msgspec.structs.replace(request, hint_for=owner, is_counted=is_counted)
     # A fallback stores whatever it gets.
     return msgspec.structs.replace(hint, is_newest=False) if isinstance(hint, StoreRecord) else hint
 
 
 def _lazily(nodes: Callable[[], Sequence[str]]) -> Iterator[str]:
+    """Iterate over `nodes()`, without calling it until the first node is needed."""
     yield from nodes()
 
 
 def check_quorum_is_up(cluster: Cluster, place: bytes, policy: QuorumPolicy) -> None:
-    """Raise WriteQuorumLost if fewer nodes are up than must store a record. Those that are up would otherwise keep the
-    write, and readers would see it although its client got an error."""
+    """Reject a write before it is sent if too few nodes are up for its quorum.
+
+    The live nodes would otherwise keep the write, and readers would see it although its client got an error.
+
+    place: the record's position on the ring.
+
+    Raises WriteQuorumLost with the outcome "not_written".
+    """
     view = cluster.view
     quorum = policy.at(view.ring.n)
     if quorum.w <= quorum.readers and view.is_stable:
-        return  # as many nodes have answered the read that comes before the write
+        return  # at least W nodes have answered the read that precedes the write
     if policy.is_available:
         fold = WriteFold(quorum.w, view.owners(place) + view.fallbacks(place))
     else:
@@ -240,8 +282,12 @@ async def store_record_at(
     fold: WriteFold,
     fallbacks: Callable[[], Sequence[str]] = lambda: (),
 ) -> WriteFold:
-    """Send a record to all nodes that a fold waits for, and return the fold at its verdict, MET or LOST. Remaining
-    requests continue in the background."""
+    """Send a record to all nodes that a tally waits for, and return the tally once its quorum is met or lost.
+
+    Remaining requests continue in the background.
+
+    fallbacks: returns the nodes that may store hints for failed owners. They do not count towards W.
+    """
     writer = QuorumWriter(cluster, request, body, fold, StandIns(fallbacks))
     # This node last: its commit thread takes the processor as soon as it has something to do.
     for node in sorted(fold.waiting, key=cluster.me.__eq__):
@@ -257,8 +303,11 @@ def sloppy_writer(
     policy: QuorumPolicy,
     on_settled: Callable[[], None] | None = None,
 ) -> QuorumWriter:
-    """Send one write to n live nodes, owners first, all of which count. Return the writer, which waits for W of
-    them."""
+    """Start a sloppy-quorum write to N live nodes, owners first. Return the writer, which waits for any W of them.
+
+    place: the position of the record or chunk on the ring.
+    on_settled: called exactly once, when the write no longer uses `body`.
+    """
     live = cluster.live_preference_list(place)
     chosen = [node for node, _ in live]
 
@@ -266,7 +315,8 @@ def sloppy_writer(
         return [node for node in cluster.fallbacks(place) if node not in chosen]
 
     stand_ins = StandIns(spare, is_sloppy=True)
-    writer = QuorumWriter(cluster, request, body, WriteFold(policy.at(cluster.ring.n).w, chosen), stand_ins, on_settled)
+    fold = WriteFold(policy.at(cluster.ring.n).w, chosen)
+    writer = QuorumWriter(cluster, request, body, fold, stand_ins, on_settled)
     for node, owner in live:
         writer.send(node, owner)
     return writer

@@ -1,4 +1,12 @@
-"""Quorum reads of records, and read repair."""
+"""Quorum reads of records, with read repair: the first step of a GET, and of a write that needs a causal context.
+
+A record is what a node stores under an object's key: its versions and their causal context. A read first tries a single
+round (`fast_read`), and otherwise collects replies in a tally (`quorum_read`) and merges them. With strict quorums, a
+write quorum must store the result before it is returned, so that no later read finds an older one. A policy that
+`is_available` uses a sloppy quorum, and repairs only in the background.
+
+A wave is a group of bulk deletes that share their requests to the owners. A stamp is the timestamp of a version.
+"""
 
 from collections.abc import Sequence
 from functools import partial
@@ -52,39 +60,62 @@ SUPERSEDED = frozenset({NewerStored.code, Replaced.code})
 
 
 class ReplicatedRecords:
-    """Reads file records at a quorum, and repairs owners that have an old one."""
+    """Reads records at a quorum, and repairs stale owners.
+
+    latency: derives the hedge delay from the durations of reads.
+    throttle: is told the durations too, so that background jobs give way to clients.
+    decider: runs Paxos when a read repair conflicts with concurrent writes.
+    """
 
     def __init__(self, cluster: Cluster, latency: HedgeDelay, throttle: Throttle, decider: Decider) -> None:
-        self._cluster, self.latency, self._throttle, self._decider = cluster, latency, throttle, decider
+        self._cluster = cluster
+        self.latency = latency
+        self._throttle = throttle
+        self._decider = decider
         self.repairs = BoundedTasks("repair of records", REPAIRS_MAX)
 
     async def read(self, key: bytes, policy: QuorumPolicy) -> Record:
-        """Return the newest record at R owners, which every later read finds too. Raises ReadQuorumLost.
+        """Return the newest record at R owners. No later read finds an older one.
 
-        An available read returns the newest record at R live nodes, and repairs afterwards.
+        A sloppy quorum gives no such guarantee: it returns the newest record at R live nodes, and repairs afterwards.
+
+        Raises ReadQuorumLost.
         """
-        if 2 * policy.w > policy.n + 2:  # W is above a majority; the test saves all other reads a call
+        # If W is above a majority, a read may do with a smaller one. Testing that here saves all other reads a call.
+        if 2 * policy.w > policy.n + 2:
             policy = read_quorum(self._cluster, policy)
-        return (await self.read_to_replace(key, policy, 0))[0]
+        record, _ = await self.read_to_replace(key, policy, 0)
+        return record
 
     async def read_durable(self, key: bytes, policy: QuorumPolicy) -> Record:
-        """Like `read`, but W owners hold the record when this returns, so that it can answer a retried write: the
-        record may be the first attempt of that write."""
-        return (await self.read_to_replace(key, policy, 0))[0]
+        """Return the newest record at R owners once W owners store it, even if W is above a majority.
+
+        This can answer a retried write, whose first attempt may be the record that is found.
+
+        Raises ReadQuorumLost.
+        """
+        record, _ = await self.read_to_replace(key, policy, 0)
+        return record
 
     async def read_to_replace(self, key: bytes, policy: QuorumPolicy, wall_ms: int) -> tuple[Record, Context | None]:
-        """Return the record, as `read_durable` does, and the context that a version stamped by this clock after the
-        read must exceed.
+        """Return the newest record, and if possible the causal context that a version replacing it must exceed.
 
-        The context is None unless R >= W owners hold the same record and have checked the clock; then call
-        `read_context`. wall_ms: 0 when nothing will be stamped.
+        With strict quorums, W owners store the record when this returns. The context is returned only if R >= W owners
+        had the same record and accepted the clock. Otherwise it is None, and a writer has to call `read_context`.
+
+        wall_ms: the clock that will stamp the new version, or 0 if nothing will be written.
+
+        Raises ReadQuorumLost.
         """
-        if (wave := WAVE.get()) is not None and wave.takes(key, policy, self._cluster.view):
+        wave = WAVE.get()
+        if wave is not None and wave.takes(key, policy, self._cluster.view):
             record = await wave.read(key, policy, wall_ms)
             if record is not None:
                 return record, record.context if wall_ms else None
-        cluster, view = self._cluster, self._cluster.view
-        started_s, fast = cluster.loop.time(), None
+        cluster = self._cluster
+        view = self._cluster.view
+        started_s = cluster.loop.time()
+        fast = None
         if view.only_node == cluster.me and not policy.is_available:
             record = await read_alone(cluster, ReadRecord(key, whole=True, wall_ms=wall_ms, ring_version=view.version))
             if record is not None:
@@ -97,13 +128,16 @@ class ReplicatedRecords:
             if record is not None:
                 self._note_latency(started_s)
                 return record, record.context if wall_ms else None
-        return await with_current_ring(self._cluster, partial(self._read_by, key, policy, started_s, fast)), None
+        record = await with_current_ring(self._cluster, partial(self._read_by, key, policy, started_s, fast))
+        return record, None
 
     def _note_latency(self, started_s: float) -> None:
+        """Report a read's duration to the hedge delay and, outside a wave, to the throttle of background jobs."""
         took_s = self._cluster.loop.time() - started_s
         self.latency.add(took_s)
         # A job that deletes would otherwise give way to its own reads.
-        if (wave := WAVE.get()) is None or not wave.is_open:
+        wave = WAVE.get()
+        if wave is None or not wave.is_open:
             self._throttle.add("read", took_s)
 
     async def _read_by(
@@ -115,8 +149,12 @@ class ReplicatedRecords:
         view: RingView,
         attempts: int = ATTEMPTS_MAX,
     ) -> Record:
-        """Read by one view of the ring. started_s: loop time at which the client's read started. fast: a fast read
-        that had no result. attempts: how often to read while newer versions arrive or owners go down."""
+        """Run a full quorum read under one ring view: compare digests, fetch records that differ, merge and repair.
+
+        started_s: the loop time at which the client's read started.
+        fast: a fast read that had no result, whose requests are reused.
+        attempts: how many tries remain, including this one, if newer versions arrive or owners fail meanwhile.
+        """
         fold = await QuorumReader(self._cluster, ReadGoal(key, policy), view, self.latency.hedge_s, fast).run()
         self._note_latency(started_s)
         while nodes := fold.wanted_records():
@@ -131,12 +169,12 @@ class ReplicatedRecords:
         plan = fold.plan(partial(merge_records, key))
         if policy.is_available:
             return await self._finish_available(key, plan, fold, policy)
-        held = WriteFold.of(policy, view.writers(file_hash(key)))
+        stored = WriteFold.of(policy, view.writers(file_hash(key)))
         for node in plan.up_to_date:
-            held.add_ack(node)
-        if plan.record.newest is not None and held.verdict is not Verdict.MET:
+            stored.add_ack(node)
+        if plan.record.newest is not None and stored.verdict is not Verdict.MET:
             try:
-                await self._repair_now(key, policy, plan, held, view)
+                await self._repair_now(key, policy, plan, stored, view)
             except ReadQuorumLost as error:
                 codes = set(error.failures.values())
                 if codes & SUPERSEDED and attempts > 1:
@@ -149,10 +187,16 @@ class ReplicatedRecords:
         return plan.record
 
     async def _finish_available(self, key: bytes, plan: RepairPlan, fold: ReadFold, policy: QuorumPolicy) -> Record:
-        """Repair owners after the reply. An empty fallback proves nothing: unless R owners replied that the file does
-        not exist, the read tries all live nodes before it fails."""
+        """Return the result of a sloppy-quorum read, and repair stale owners in the background.
+
+        An empty fallback does not prove that the object is absent. If no version was found and fewer than R owners
+        replied, the read is repeated at all live nodes.
+
+        Raises ReadQuorumLost if that is inconclusive too.
+        """
         place = file_hash(key)
-        owners, readers = self._cluster.owners(place), self._cluster.view.readers(place)
+        owners = self._cluster.owners(place)
+        readers = self._cluster.view.readers(place)
         answered = [node for node in fold.answered if node in readers]
         # During a ring change, a read of all live nodes includes owners that are not readers.
         needed = min(fold.r, len(readers))
@@ -162,17 +206,21 @@ class ReplicatedRecords:
                 return await self.read(key, policy.asking(r=live_count))
             raise ReadQuorumLost(needed, answered, fold.failed)
         stale = tuple(node for node in plan.stale if node in owners)
-        # A member that went out during the read may have sent the record.
+        # Do not spread a record that may come from a member that was marked out during the read.
         if stale and self._cluster.view.away.isdisjoint(fold.answered):
             self._repair_later(key, RepairPlan(plan.record, plan.up_to_date, stale))
         return plan.record
 
     async def read_context(self, key: bytes, policy: QuorumPolicy, wall_ms: int) -> dict[str, int]:
-        """Return the joined contexts of R owners, which a new version must exceed. Raises ReadQuorumLost.
+        """Return the merged causal contexts of R owners, which a new version must exceed.
 
-        wall_ms: the clock that will stamp the version; the owners that are read check it.
+        wall_ms: the clock that will stamp the version. Owners reject one that is too far ahead.
+
+        Raises ReadQuorumLost.
         """
-        started_s, fast, context = self._cluster.loop.time(), None, None
+        started_s = self._cluster.loop.time()
+        fast = None
+        context = None
         if has_one_owner_set(self._cluster, policy):
             fast = FastRead(self._cluster, key, policy.at(self._cluster.view.n).readers, self.latency.hedge_s)
             context = await fast.read_context(wall_ms)
@@ -184,19 +232,27 @@ class ReplicatedRecords:
     async def _read_context_by(
         self, key: bytes, policy: QuorumPolicy, wall_ms: int, fast: FastRead | None, view: RingView
     ) -> dict[str, int]:
+        """Merge the causal contexts of R nodes under one ring view, reusing the requests of a failed fast read."""
         reader = QuorumReader(self._cluster, ReadGoal(key, policy, wall_ms), view, self.latency.hedge_s, fast)
         await reader.run()
         context: dict[str, int] = {}
-        for one in reader.contexts:
-            context = join(context, one)
+        for replica_context in reader.contexts:
+            context = join(context, replica_context)
         return context
 
     async def _fetch_whole(self, fold: ReadFold, key: bytes, nodes: Sequence[str], *, may_skip: bool) -> None:
-        """Add the records of nodes that have sent digests. may_skip: a node that is late counts as failed."""
+        """Fetch the records of nodes that sent only digests into the tally. A node that fails now no longer counts.
+
+        may_skip: treat a slow node as failed instead of waiting for its timeout.
+        """
         calls = {node: self._cluster.call(node, ReadRecord(key, whole=True)) for node in nodes}
-        asked = await (self._cluster.patience.poll(calls, self.latency.hedge_s) if may_skip else poll(calls))
+        if may_skip:
+            asked = await self._cluster.patience.poll(calls, self.latency.hedge_s)
+        else:
+            asked = await poll(calls)
         for node in nodes:
-            if (answer := asked.replies.get(node)) is None:
+            answer = asked.replies.get(node)
+            if answer is None:
                 fold.retract(node, asked.codes.get(node, PeerTimeout.code))
                 continue
             try:
@@ -205,34 +261,48 @@ class ReplicatedRecords:
                 fold.retract(node, failure_code(error))
 
     async def _repair_now(
-        self, key: bytes, policy: QuorumPolicy, plan: RepairPlan, held: WriteFold, view: RingView
+        self, key: bytes, policy: QuorumPolicy, plan: RepairPlan, stored: WriteFold, view: RingView
     ) -> None:
-        """Store the record at further owners until W have it, before the read returns it. An owner with a newer version
-        does not count: the write that the read returns may be under way in one round, and would be taken for lost."""
+        """Write the merged record back until W owners have it, before the read returns it.
+
+        With majority quorums, an owner that has a newer version does not count. The version that is returned may belong
+        to a single-round write still in progress, whose coordinator would wrongly conclude that it never took effect.
+
+        stored: a write tally in which the up-to-date owners already count as acknowledgements.
+
+        Raises ReadQuorumLost.
+        """
         has_majorities = policy.at(view.n).has_majorities or policy.at(view.ring.n).has_majorities
         request = StoreRecord(key, ring_version=view.version, is_newest=has_majorities)
-        fold = await store_record_at(self._cluster, request, encode_record(plan.record), held)
+        fold = await store_record_at(self._cluster, request, encode_record(plan.record), stored)
         if fold.verdict is not Verdict.MET:
             metrics.quorum_lost.labels("read").inc()
             raise ReadQuorumLost(fold.w, fold.acked, fold.failed)
         if not plan.stale:
-            return  # with R below W, every read makes sure of owners that it has not asked
+            return  # no repair to report: with R below W, every read writes to owners that it has not asked
         repaired = [node for node in fold.acked if node not in plan.up_to_date]
         metrics.records_repaired.inc(len(repaired))
         log.info("record.repaired", key=file_key(key).decode(errors="replace"), nodes=repaired)
 
     async def _read_decided(self, key: bytes, policy: QuorumPolicy) -> Record:
-        """Return a record whose repair met the promise of a conditional write: the newest version gets a new stamp."""
+        """Read through a Paxos round, which stores the newest version again under a new stamp.
+
+        This is the last resort when owners reject a read repair, because of a promise to a conditional write or because
+        newer versions keep arriving.
+        """
         try:
-            return (await self._decider.decide(Goal(key, policy, keep))).record
+            decision = await self._decider.decide(Goal(key, policy, keep))
         except WriteQuorumLost as error:
             raise ReadQuorumLost(error.needed, error.answered, error.failures) from error
+        return decision.record
 
     def _repair_later(self, key: bytes, plan: RepairPlan) -> None:
+        """Start a background repair, unless the record is empty or too many repairs are running."""
         if plan.record != EMPTY and not self.repairs.is_full:
             self.repairs.begin(self._repair_stale(key, plan))
 
     async def _repair_stale(self, key: bytes, plan: RepairPlan) -> None:
+        """Send the merged record to the stale owners. Failures are only logged."""
         fold = WriteFold(len(plan.stale), plan.stale)
         await store_record_at(self._cluster, StoreRecord(key), encode_record(plan.record), fold)
         metrics.records_repaired.inc(len(fold.acked))

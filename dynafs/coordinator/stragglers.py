@@ -1,11 +1,11 @@
 """Stragglers: owners that are still receiving chunks whose writes have already met their quorum.
 
-Problem: such a chunk keeps its memory until the last owner has it. One owner behind a slow link would fill the send
-budget, and every upload would go at its pace.
+Problem: a PUT moves on after W acknowledgements, but the chunk stays in memory until the last owner has it. One owner
+behind a slow link would fill the send budget (the memory for outgoing chunks), and every PUT would go at its pace.
 
-Rule: these chunks get a share of the budget. Beyond it, the newest copies for an owner that is late are not sent. A
-node that has acknowledged the chunk stores a hint instead, and hands its copy over at the pace of the link. If none can
-store the hint, anti-entropy finds the gap.
+Rule: these chunks get a share of the budget. Beyond it, the newest transfers to a late owner are cancelled in favour of
+hinted handoff: a node that has acknowledged the chunk stores a hint, and sends its replica at the pace of the link. If
+no node can store the hint, anti-entropy finds the gap.
 
 Tested in the simulator, with one node behind a slow link.
 """
@@ -26,20 +26,27 @@ BUDGET_SHARE = 0.4
 
 
 class _Trailing(NamedTuple):
+    """A chunk write that met its quorum at loop time `since_s` and is still being sent."""
+
     request: StoreChunk
     size_bytes: int
     since_s: float
 
 
 class Stragglers:
-    """The writes of one node that have met their quorum and still hold their chunk."""
+    """Limits the memory of this node's chunk writes that have met their quorum but are still being sent.
+
+    budget_bytes: the whole send budget, of which these writes may use `BUDGET_SHARE`.
+    """
 
     def __init__(self, cluster: Cluster, budget_bytes: int) -> None:
-        self._cluster, self._size_bytes_max = cluster, BUDGET_SHARE * budget_bytes
+        self._cluster = cluster
+        self._size_bytes_max = BUDGET_SHARE * budget_bytes
         self._late_s = cluster.limits.straggling_s
         #: oldest first
         self._writes: dict[QuorumWriter, _Trailing] = {}
-        self._size_bytes, self._is_check_planned = 0, False
+        self._size_bytes = 0
+        self._is_check_planned = False
 
     def add(self, writer: QuorumWriter, request: StoreChunk, size_bytes: int) -> None:
         """Watch a write that has met its quorum."""
@@ -54,15 +61,29 @@ class Stragglers:
             self._size_bytes -= trailing.size_bytes
 
     def _is_over(self) -> bool:
+        """Return whether the writes exceed their share of the budget. A single write is always allowed."""
         return self._size_bytes > self._size_bytes_max and len(self._writes) > 1
 
     def _shed(self) -> None:
+        """Replace transfers to late nodes with hints, newest first, until the writes fit their share.
+
+        A node is late if it is still receiving any chunk whose quorum was met at least `straggling_s` ago. If too few
+        nodes are late yet, another check is scheduled.
+        """
         if not self._is_over():
             return
-        late_s = self._cluster.loop.time() - self._late_s
-        late = {node for writer, one in self._writes.items() if one.since_s <= late_s for node in writer.receivers}
+        cutoff_s = self._cluster.loop.time() - self._late_s
+        late = {
+            node
+            for writer, trailing in self._writes.items()
+            if trailing.since_s <= cutoff_s
+            for node in writer.receivers
+        }
         for writer, trailing in reversed(list(self._writes.items())):
-            if self._is_over() and (nodes := [node for node in writer.receivers if node in late]):
+            if not self._is_over():
+                continue
+            nodes = [node for node in writer.receivers if node in late]
+            if nodes:
                 self._remove(writer)
                 for owner in writer.recall(nodes):
                     self._hint(writer, trailing.request, owner)
@@ -75,16 +96,22 @@ class Stragglers:
         self._shed()
 
     def _hint(self, writer: QuorumWriter, request: StoreChunk, owner: str) -> None:
+        """Store a hint for `owner` on a node that has acknowledged the chunk, preferably this one."""
         metrics.copies_deferred.inc()
         hint = StoreHint(owner, request.key, request.chunk_id, request.upload_id)
         self._ask_next(iter(sorted(writer.fold.acked, key=self._cluster.me.__ne__)), hint)
 
     def _ask_next(
-        self, candidates: Iterator[str], hint: StoreHint, failed: "asyncio.Future[Any] | None" = None
+        self, candidates: Iterator[str], hint: StoreHint, previous: "asyncio.Future[Any] | None" = None
     ) -> None:
-        if failed is not None:
-            note_failure(failed)
-            if failed.cancelled() or failed.exception() is None:
+        """Ask one candidate after another to store a hint, until one succeeds.
+
+        previous: the finished request to the last candidate, when this method runs as its callback.
+        """
+        if previous is not None:
+            note_failure(previous)
+            if previous.cancelled() or previous.exception() is None:
                 return
-        if (node := next(candidates, None)) is not None:
+        node = next(candidates, None)
+        if node is not None:
             self._cluster.call(node, hint).add_done_callback(partial(self._ask_next, candidates, hint))
