@@ -11,7 +11,7 @@ from tools.reference.markdown import code, page, prose, table
 
 SOURCE = "dynafs/cli/"
 #: Options that most commands have; described once.
-SHARED = ("--url", "--token", "--json", "--help")
+SHARED = ("--url", "--token", "--ca", "--json", "--help")
 INTRODUCTION = """
 What each command takes. `dynafs --help` lists the everyday commands, and `dynafs --help-all` all of them.
 [Rules for all commands](command-line.md) has exit codes, streams, and what is escaped.

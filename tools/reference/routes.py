@@ -22,6 +22,8 @@ in error bodies.
 """
 #: Limits from here on only keep numbers within what programs can represent.
 LARGE = 10**12
+#: Parameters that mean the same in every path; described once.
+SHARED = ("bucket", "path", "key")
 Schema = Mapping[str, Any]
 
 
@@ -38,7 +40,9 @@ def routes_page() -> str:
     schemas = document["components"]["schemas"]
     bodies = [_body(name, schema) for name, schema in sorted(schemas.items()) if schema.get("properties")]
     bodies += [f"### {name}\n\nOne of {_kind(schema)}." for name, schema in sorted(schemas.items()) if "enum" in schema]
-    parts = [overview, *(_operation(*one) for one in operations), "## JSON bodies", *bodies]
+    shared = [one for _, operation in operations for one in operation.get("parameters", ()) if _is_shared(one)]
+    head = "## Parameters of many routes\n\n" + _parameters(shared)
+    parts = [overview, head, *(_operation(*one) for one in operations), "## JSON bodies", *bodies]
     return page("HTTP routes", SOURCE, INTRODUCTION, *parts)
 
 
@@ -46,9 +50,8 @@ def _operation(name: str, operation: Schema) -> str:
     parts = [f"## `{name}`", sentence(operation["summary"])]
     if text := operation.get("description"):
         parts.append(prose(text))
-    if parameters := operation.get("parameters"):
-        rows = [(code(one["name"]), one["in"], _kind(one["schema"]), prose(_meaning(one))) for one in parameters]
-        parts.append(table(["parameter", "in", "type", "meaning"], rows))
+    if parameters := [one for one in operation.get("parameters", ()) if not _is_shared(one)]:
+        parts.append(_parameters(parameters))
     if body := operation.get("requestBody"):
         parts.append(f"Body: {_content(body)}.")
     answers = [
@@ -56,7 +59,25 @@ def _operation(name: str, operation: Schema) -> str:
         for status, one in sorted(operation["responses"].items())
         if status != "default"
     ]
-    return "\n\n".join([*parts, table(["status", "meaning", "body"], answers)])
+    return "\n\n".join([*parts, _responses(answers)])
+
+
+def _is_shared(parameter: Schema) -> bool:
+    return parameter["in"] == "path" and parameter["name"] in SHARED
+
+
+def _parameters(parameters: Iterable[Schema]) -> str:
+    """Return a table with one row for each distinct parameter."""
+    rows = [(code(one["name"]), one["in"], _kind(one["schema"]), prose(_meaning(one))) for one in parameters]
+    return table(["parameter", "in", "type", "meaning"], dict.fromkeys(rows))
+
+
+def _responses(rows: list[tuple[str, str, str]]) -> str:
+    """Return a sentence for a single response, and a table for several."""
+    if len(rows) != 1:
+        return table(["status", "meaning", "body"], rows)
+    status, meaning, body = rows[0]
+    return f"Response: {status} {meaning}" + (f", {body}." if body else ".")
 
 
 def _meaning(one: Schema) -> str:
