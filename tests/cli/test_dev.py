@@ -101,7 +101,8 @@ async def test_cluster_with_a_token_has_its_s3_key_and_curl_examples(tmp_path: P
     process = await start_dev("--nodes", 1, "--port", dev_port(1), cwd=tmp_path)
     try:
         text = (await asyncio.wait_for(process.stdout.readuntil(b"AWS_ACCESS_KEY_ID=dev"), START_S)).decode()
-        assert "dynafs serve --config .dynafs/n1.toml" in text
+        assert "dynafs serve --config " in text
+        assert "/.dynafs/n1.toml" in text
         examples = [line for line in text.splitlines() if line.startswith("  curl ")]
         shell = await asyncio.create_subprocess_shell("\n".join(examples), stdout=asyncio.subprocess.PIPE)
         assert (await shell.communicate())[0].endswith(b"\nhello")

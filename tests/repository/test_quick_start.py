@@ -10,20 +10,44 @@ import pytest
 
 from tools.faults.setup.hosts import ISOLATED
 
+#: What the reader waits for before going on in a second terminal.
+WAIT_FOR_CLUSTER = "until grep -qs 'to restart a node' ~/log; do kill -0 $!; sleep 0.2; done\n"
+WAIT_FOR_NODE = "curl -fs --retry 60 --retry-delay 1 --retry-all-errors http://127.0.0.1:{port}/readyz\n"
+#: Kills n3, and runs the printed command in another directory and without dynafs on the PATH.
+RESTART = """
+cluster=$!
+kill -9 $(awk '$1 == "n3" && $3 == "pid" {print $4}' ~/log)
+until grep -q 'to restart it' ~/log; do sleep 0.2; done
+(cd / && PATH=/usr/bin:/bin && eval "exec $(sed -n 's/.*to restart it: //p' ~/log)") &
+"""
+
+
+def pasted(readme: str) -> str:
+    """Return the README's commands up to the containers as one script, without those that install or activate."""
+    section = readme.partition("## Quick start")[2].partition("\n## In containers")[0]
+    script = "ip link set lo up\n"
+    for line in re.findall(r"^    (.+)", section, re.MULTILINE):
+        if line == "tools/dev cluster":
+            script += "dynafs dev > ~/log 2>&1 &\n" + WAIT_FOR_CLUSTER
+        elif line.startswith("dynafs serve"):
+            script += RESTART + WAIT_FOR_NODE.format(port=8082) + "kill $cluster $! && wait $cluster $!\n"
+            script += f"{line} &\n" + WAIT_FOR_NODE.format(port=8080)
+        elif "bin/activate" not in line:
+            script += f"{line}\n"
+    return script + "kill $! && wait $!"
+
 
 def test_quick_start_stores_files_and_reads_them_back(pytestconfig, tmp_path):
     """In a network of its own, because the ports are fixed. dynafs and aws are installed already."""
     aws = shutil.which("aws")
     if not aws or not shutil.which("ip") or subprocess.run([*ISOLATED, "true"], check=False).returncode:
         pytest.skip("needs aws, ip and network namespaces")
-    section = (pytestconfig.rootpath / "README.md").read_text().partition("## Quick start")[2].partition("\n## ")[0]
-    installation, *lines = re.findall(r"^    .+\n", section, re.MULTILINE)
-    assert "pip install" in installation
-    script = "ip link set lo up\n" + "".join(lines).replace("/tmp/", "~/") + "kill $! && wait $!"
+    readme = shutil.copy(pytestconfig.rootpath / "README.md", tmp_path)
+    script = pasted(Path(readme).read_text())
     path = f"{Path(sys.executable).parent}:{Path(aws).parent}:/usr/sbin:/usr/bin:/sbin:/bin"
     done = subprocess.run(
         [*ISOLATED, "bash", "-ec", script],
-        cwd=pytestconfig.rootpath,
+        cwd=tmp_path,
         env={"HOME": str(tmp_path), "PATH": path},
         capture_output=True,
         text=True,
@@ -31,3 +55,4 @@ def test_quick_start_stores_files_and_reads_them_back(pytestconfig, tmp_path):
         check=False,
     )
     assert (done.returncode, re.findall("equal$", done.stdout, re.MULTILINE)) == (0, ["equal", "equal"]), done
+    assert len(re.findall("^owner +up", done.stdout, re.MULTILINE)) == 3

@@ -93,7 +93,11 @@ def _examples(url: str, authority: Path | None, *, has_token: bool) -> list[str]
 
 
 def _serve_command(data: Path, number: int) -> str:
-    return shlex.join(["dynafs", "serve", "--config", str(data / f"n{number}.toml"), *options_if_crowded(data)])
+    """Return a shell command that starts a node, from any directory and without `dynafs` on the PATH."""
+    command = own_command("serve", "--config", str(data.absolute() / f"n{number}.toml"), *options_if_crowded(data))
+    if python_path := own_environment().get("PYTHONPATH"):
+        command = ["env", f"PYTHONPATH={python_path}", *command]
+    return shlex.join(command)
 
 
 async def _start(config: Path, log: Path) -> asyncio.subprocess.Process:
