@@ -1,4 +1,10 @@
-"""Downloads: byte ranges of one version as a stream of verified pieces."""
+"""Downloads: byte ranges of one version as a stream of verified pieces.
+
+This is the last step of a GET on the entry node, after the quorum read has chosen a version. Its contents are inline in
+the record, or in the chunks that its manifest lists. A span is a byte range within one chunk. Each read needs a
+reservation, a share of the node's memory budget. A run is a series of chunks in this node's page cache, which a thread
+sends to the client. A pin tells garbage collection not to free the chunks early.
+"""
 
 import asyncio
 from collections import deque
@@ -51,7 +57,10 @@ class ChunkSource(Protocol):
         ...
 
     async def take(self, size_bytes: int, client: Client | None = None, *, has_begun: bool = False) -> Reservation:
-        """Reserve memory for a chunk."""
+        """Wait for memory for a chunk, and reserve it.
+
+        has_begun: the response is already being sent.
+        """
         ...
 
     def try_take(self, size_bytes: int, client: Client | None = None) -> Reservation | None:
@@ -60,7 +69,10 @@ class ChunkSource(Protocol):
 
 
 class Piece(NamedTuple):
-    """Verified bytes of a range. number: index of the range."""
+    """Verified bytes of one requested range.
+
+    number: the index of that range in the request.
+    """
 
     number: int
     data: memoryview
@@ -68,6 +80,8 @@ class Piece(NamedTuple):
 
 class _Fetch(NamedTuple):
     #: (range number, span) of all parts of one chunk to send
+    """A read of one chunk that has started, and the memory reserved for it."""
+
     spans: list[tuple[int, Span]]
     #: the bytes of the chunk that cover all spans, and where they begin in it
     body: "asyncio.Future[memoryview]"
@@ -75,10 +89,11 @@ class _Fetch(NamedTuple):
     reservation: Reservation
 
     def drop(self) -> None:
+        """Cancel the read or discard its outcome, and release its memory."""
         if not self.body.done():
             self.body.cancel()
         elif not self.body.cancelled():
-            self.body.exception()
+            self.body.exception()  # keeps asyncio from logging it as never retrieved
         self.reservation.release()
 
 
@@ -99,6 +114,12 @@ class Download:
         client: Client | None = None,
         prefetcher: Prefetcher | None = None,
     ) -> None:
+        """Plan the download without reading anything.
+
+        ranges: (start, stop) offsets in the object; stop is exclusive.
+        client: whom the memory is reserved for.
+        prefetcher: asks disks to load chunks before they are read.
+        """
         self._source = source
         self._name = name
         self._version = version
@@ -119,7 +140,7 @@ class Download:
                 if prefetcher is not None:
                     self._lookahead = Lookahead(prefetcher, layout.spans(*ranges[0]), is_whole=keeps_whole)
         self._next_spans = next(self._ahead, None)
-        #: where `_next_spans` begin in the file, if there is one range
+        #: where `_next_spans` begin in the object, if there is one range
         self._next_start = ranges[0][0] if ranges else 0
         self._fetches: deque[_Fetch] = deque()
         #: chunk ids of the current manifest page, and the number of its first chunk
@@ -131,19 +152,25 @@ class Download:
         self._pin: Pin | None = None
 
     async def begin(self, pin: Pin | None = None) -> None:
-        """Read the first chunk. pin: of the version, released at the end. Raises ChunkUnavailable, Overloaded."""
+        """Read the first chunk, so that a failure can still become an error response.
+
+        pin: the pin of the version, which `close` releases.
+        Raises ChunkUnavailable, Overloaded.
+        """
         self._pin = pin
         await self._read_first(has_begun=False)
 
     def detach_pin(self) -> Pin | None:
         """Leave the release of the pin to the caller, who needs it to `resume`."""
-        pin, self._pin = self._pin, None
+        pin = self._pin
+        self._pin = None
         return pin
 
     async def resume(self, ranges: Sequence[tuple[int, int]], *, is_paced: bool) -> "Download":
-        """Begin a download of further ranges for the same response. Raises like `begin`.
+        """Return a new download of further ranges for the same response, with its first chunk read.
 
         is_paced: the ranges are small parts of chunks, and reserve only their own size.
+        Raises ChunkUnavailable, Overloaded.
         """
         download = self._of_ranges(ranges)
         await download._follow(self._ids, self._ids_first, is_paced=is_paced)  # noqa: SLF001  of this class
@@ -153,6 +180,7 @@ class Download:
         return Download(self._source, self._name, self._version, ranges, self._client, self._prefetcher)
 
     async def _follow(self, ids: Sequence[bytes], ids_first: int, *, is_paced: bool) -> None:
+        """Begin with the page of chunk ids that the previous download has loaded."""
         self._ids = ids
         self._ids_first = ids_first
         self._is_paced = is_paced
@@ -164,10 +192,12 @@ class Download:
         return self._source.is_memory_scarce
 
     async def _read_first(self, *, has_begun: bool) -> None:
+        """Reserve memory for the first chunk and wait for its bytes. A failure closes the download."""
         if self._next_spans is not None:
             try:
                 size_bytes = self._size_bytes(self._next_spans)
-                await self._fetch_next(await self._source.take(size_bytes, self._client, has_begun=has_begun))
+                reservation = await self._source.take(size_bytes, self._client, has_begun=has_begun)
+                await self._fetch_next(reservation)
                 await self._note_wait()
                 await asyncio.shield(self._fetches[0].body)
             except BaseException:
@@ -175,9 +205,10 @@ class Download:
                 raise
 
     async def pieces(self, send_cached: SendCached | None = None) -> AsyncGenerator[Piece, None]:
-        """Yield the bytes in order. Raises ChunkUnavailable; the caller must then abort the response.
+        """Yield the bytes in order, and close the download at the end.
 
-        send_cached: gets runs of chunks that this node has in the page cache; the bytes that it sends are not yielded.
+        send_cached: sends runs straight from the page cache; the bytes that it sends are not yielded.
+        Raises ChunkUnavailable; the caller must then abort the response.
         """
         if send_cached is None:
             self._runs = None
@@ -204,21 +235,30 @@ class Download:
             self.close()
 
     def _next_run(self) -> Sequence[CachedRange]:
+        """Return the run that begins at the first byte not fetched yet, empty if there is none."""
         return () if self._runs is None else self._runs.at(self._next_start, self._ids, self._ids_first)
 
     async def _send_runs(self, send: SendCached, reservation: Reservation) -> None:
-        """Send runs for as long as there are any. reservation: covers the slice that a slow client leaves unread."""
+        """Send runs until there are no more, one cannot be sent, or another request should get the memory.
+
+        reservation: covers the slice that a slow client leaves unread. It is released here only on an error.
+        """
         try:
             while self._next_spans is not None and not reservation.should_yield and (run := self._next_run()):
                 self._has_waited |= isinstance(run[0], ColdRange)
                 self._look_ahead(self._next_spans[0][1].number)
-                is_ready = not isinstance(run[0], ColdRange) or await load_in_time(run[0])
+                is_ready = True
+                if isinstance(run[0], ColdRange):
+                    is_ready = await load_in_time(run[0])
                 reservation.restart()
-                if not is_ready or not (size_bytes := await send(run)):
+                sent_bytes = 0
+                if is_ready:
+                    sent_bytes = await send(run)
+                if not sent_bytes:
                     assert self._runs is not None
                     self._runs.give_up(self._next_start)
                     return
-                self._next_start += size_bytes
+                self._next_start += sent_bytes
                 self._ahead = self._spans_of([(self._next_start, self._ranges[0][1])])
                 self._next_spans = next(self._ahead, None)
         except BaseException:
@@ -226,16 +266,19 @@ class Download:
             raise
 
     async def _note_wait(self) -> None:
+        """Find out whether the oldest fetch waits for a disk or a peer. From then on, reading ahead pays off."""
         if not self._has_waited:
             await asyncio.sleep(0)  # a read from the page cache ends in its first step
             self._has_waited = not self._fetches[0].body.done()
         self._look_ahead(self._fetches[0].spans[0][1].number)
 
     def _look_ahead(self, number: int) -> None:
+        """Ask disks to load the chunks that follow chunk `number`, if any read has had to wait."""
         if self._has_waited and self._lookahead is not None:
             self._lookahead.advance(number, self._ids, self._ids_first)
 
     async def _fetch_ahead(self) -> None:
+        """Start up to `chunks_ahead` further fetches, as long as memory is free without waiting."""
         while self._next_spans is not None and len(self._fetches) <= self._source.chunks_ahead:
             reservation = self._source.try_take(self._size_bytes(self._next_spans), self._client)
             if reservation is None:
@@ -243,13 +286,16 @@ class Download:
             await self._fetch_next(reservation)
 
     def _size_bytes(self, spans: list[tuple[int, Span]]) -> int:
+        """Return how much memory to reserve for reading these spans of one chunk."""
         span = _cover(spans)
         return span.stop - span.start if spans[0][1].is_whole or self._is_paced else read_size_bytes(span.size_bytes)
 
     async def _keep_one(self, reservation: Reservation) -> None:
-        """Reuse the reservation of the last chunk for the next one, so that a started download continues. If the next
-        one is larger, or another client address with fewer bytes reserved is waiting, release it and wait for a new
-        one."""
+        """Keep at least one fetch open, so that a download that has started continues.
+
+        reservation: that of the chunk just sent, which the next fetch reuses. It is exchanged for a new one if it is
+            too small or a waiting request has priority, and released if no fetch has to start.
+        """
         if self._next_spans is None or self._fetches:
             reservation.release()
             return
@@ -261,6 +307,7 @@ class Download:
         await self._fetch_next(reservation)
 
     async def _fetch_next(self, reservation: Reservation) -> None:
+        """Start reading the next chunk in a task. The fetch takes over the reservation."""
         spans = self._next_spans
         assert spans is not None
         try:
@@ -275,6 +322,7 @@ class Download:
         self._fetches.append(_Fetch(spans, task, cover.start, reservation))
 
     async def _id_of(self, index: int) -> bytes:
+        """Return the id of a chunk by its number, loading its page of the manifest if necessary."""
         if not self._ids_first <= index < self._ids_first + len(self._ids):
             self._ids_first = index - index % PAGE_CHUNKS
             stop = self._ids_first + PAGE_CHUNKS
@@ -282,7 +330,7 @@ class Download:
         return self._ids[index - self._ids_first]
 
     def close(self) -> None:
-        """Cancel all fetches and release their reservations."""
+        """Cancel all fetches and prefetching, and release the memory and the pin."""
         for fetch in self._fetches:
             fetch.drop()
         self._fetches.clear()
@@ -297,4 +345,4 @@ def _cover(spans: list[tuple[int, Span]]) -> Span:
     first = spans[0][1]
     if len(spans) == 1:
         return first
-    return first._replace(start=min(one.start for _, one in spans), stop=max(one.stop for _, one in spans))
+    return first._replace(start=min(span.start for _, span in spans), stop=max(span.stop for _, span in spans))

@@ -1,4 +1,10 @@
-"""The commit sequence of every write to a file: idempotency, quota, commit, event, and cleanup of unused chunks."""
+"""The commit sequence of every write to an object: idempotency, quota, commit, event, and cleanup of unused chunks.
+
+It runs on the entry node, after the body is stored (`upload`), and leads to the quorum write of the record
+(`coordinator.commit`). A draft is a version that has no stamp yet. Its `upload_id` identifies the write, multipart or
+not. A lease is the time for which its chunks are safe from garbage collection although no record lists them. An event
+is an S3 notification, and a receipt is the result of a commit.
+"""
 
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -45,14 +51,21 @@ CommitWrapper = Callable[[Version, Commit], Awaitable[Receipt]]
 
 
 class WriteTarget(NamedTuple):
-    """The file that gets a new version.
+    """The object that gets a new version, and the options of that write.
 
-    keeps_both: whether its bucket keeps concurrent versions. condition: on the file that is replaced. request: the
-    idempotency key. replaces: context of the versions to replace in a keep-both bucket; with None, a new version
-    replaces nothing and a delete everything. is_renamed: another name of this bucket is deleted for it, which may free
-    quota. lock: of the new version. marks_missing: the bucket is versioned, and a delete adds a marker even if
-    there is no file. is_restored: see `Quotas.check`. event: the name of a stored file's event, empty if neither that
-    nor a delete has one. is_joined: it is made of the parts of an upload.
+    keeps_both: the bucket keeps concurrent versions as siblings.
+    condition: what the current version must satisfy, such as If-Match.
+    request: the idempotency key.
+    replaces: the causal context of the siblings to replace. With None, a new version replaces none and a delete all.
+    is_renamed: another object of this bucket is deleted for this one, which may free quota.
+    lock: the Object Lock of the new version.
+    marks_missing: the bucket is versioned, and a delete adds a delete marker even if there is no object.
+    is_restored: the new version is a copy of one of the object's own versions, which matters to the quota.
+    recheck: confirms before the commit that the request is still authorized.
+    event: the name of the event for a stored object. If it is empty, a delete has no event either.
+    actor: returns the caller that the event names.
+    is_joined: the version is made of the parts of a multipart upload, which the quota must not count twice.
+    commit_wrapper: runs around the commit of a draft, and may refuse it.
     """
 
     name: FileName
@@ -73,7 +86,11 @@ class WriteTarget(NamedTuple):
 
 
 class Held(NamedTuple):
-    """The chunks of a draft. release: has their owners check them; called once the draft is refused."""
+    """The chunks that are stored for a draft.
+
+    lease: limits how late the commit may end.
+    release: asks their owners to check whether they are garbage; called when the draft goes unused.
+    """
 
     lease: Lease
     release: Callable[[], None]
@@ -91,12 +108,18 @@ class Publisher:
         clock: Clock,
         events: Announcer,
     ) -> None:
-        self._committer, self._files, self._outcomes = committer, files, outcomes
-        self._quotas, self._clock, self.events = quotas, clock, events
+        self._committer = committer
+        self._files = files
+        self._outcomes = outcomes
+        self._quotas = quotas
+        self._clock = clock
+        self.events = events
 
     async def precheck(self, target: WriteTarget, size_bytes: int) -> None:
-        """Refuse a write that cannot succeed, before the client sends its body. Raises QuotaExceeded,
-        PreconditionFailed, NotSupported, QuorumError."""
+        """Refuse a write that cannot succeed, before the client sends its body.
+
+        Raises QuotaExceeded, PreconditionFailed, NotSupported, QuorumError.
+        """
         if target.request is not None:
             return  # a retry must not be refused because of what its first attempt wrote
         await self._check_quota(target, size_bytes)
@@ -107,33 +130,39 @@ class Publisher:
         self,
         target: WriteTarget,
         draft: Version,
-        held: Held | None = None,
+        chunks: Held | None = None,
         context: Awaitable[Context] | None = None,
     ) -> Receipt:
         """Commit a draft as the newest version of the target. A retry gets the receipt of its first attempt.
 
-        held: None without chunks. context: see `Committer.begin_context`. Raises QuotaExceeded, and what
-        `target.recheck`, `Lease.commit`, `Committer.commit`, `Committer.commit_if` and `Outcomes.write_once` raise.
+        chunks: those of the draft, if any. They are released if it is refused, or an earlier attempt took effect.
+        context: a read of the object's causal context that `Committer.begin_context` has started.
+        Raises QuotaExceeded, and what `target.recheck`, `Lease.commit`, `Committer.commit`, `Committer.commit_if` and
+        `Outcomes.write_once` raise.
         """
         if target.lock != NO_LOCK:
             draft = msgspec.structs.replace(draft, history=History(lock=target.lock))
-        is_begun, lease = False, None if held is None or draft.manifest is None else held.lease
+        is_commit_begun = False
+        lease = None if chunks is None or draft.manifest is None else chunks.lease
         try:
             if target.recheck is not None:
                 await target.recheck()
-            is_begun = True
+            is_commit_begun = True
             commit = partial(self._commit, target, draft, lease, context)
             receipt = await self.once(target, draft, commit)
         except DynafsError as error:
-            if held is not None and (not is_begun or _is_not_written(error) or _found_no_room(error)):
-                held.release()
+            if chunks is not None and (not is_commit_begun or _is_not_written(error) or _found_no_room(error)):
+                chunks.release()
             raise
-        if held is not None and target.request is not None and receipt.version.upload_id != draft.upload_id:
-            held.release()
+        if chunks is not None and target.request is not None and receipt.version.upload_id != draft.upload_id:
+            chunks.release()
         return receipt
 
     async def delete(self, target: WriteTarget) -> Receipt:
-        """Write a tombstone over a file, whatever the quota. Raises NotFound, and otherwise like `publish`."""
+        """Write a tombstone over an object, whatever the quota.
+
+        Raises NotFound, PreconditionFailed, QuorumError, and the other commit errors that `publish` lists.
+        """
         if target.recheck is not None:
             await target.recheck()
         upload_id = b"" if target.request is None else self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
@@ -141,7 +170,7 @@ class Publisher:
         return await self.once(target, tombstone, partial(self._delete, target, upload_id))
 
     def once(self, target: WriteTarget, draft: Version, commit: Commit) -> Awaitable[Receipt]:
-        """Commit a draft and store its event, unless the request was carried out before."""
+        """Run a commit and store its event, unless a request with this idempotency key has taken effect before."""
         cause = None
         if target.event and self.events.is_wanted(target.name.bucket):
             cause = Cause(target.event, target.actor())
@@ -151,30 +180,40 @@ class Publisher:
         return self._outcomes.write_once(target.request._replace(cause=cause), target.name, draft, commit)
 
     async def resend_event(self, target: WriteTarget, upload_id: bytes = b"") -> None:
-        """See `Announcement.repeat`."""
+        """Queue the event for a request that finds its work done: its first attempt may have crashed before that.
+
+        upload_id: the write id of the version, empty for the object's tombstone.
+        Raises ReadQuorumLost.
+        """
         if self.events.is_wanted(target.name.bucket):
             announcement = await self.events.prepare(target.name, Cause(target.event, target.actor()), target.policy)
             await announcement.repeat(upload_id)
 
     async def _announced(self, target: WriteTarget, cause: Cause, draft: Version, commit: Commit) -> Receipt:
+        """Run a commit, and queue its event for the bucket's matching notification rules."""
         announcement = await self.events.prepare(target.name, cause, target.policy)
         return await announcement.of_write(commit, draft.upload_id if draft.is_file else b"")
 
     async def _commit(
         self, target: WriteTarget, draft: Version, lease: Lease | None, context: Awaitable[Context] | None
     ) -> Receipt:
+        """Check the quota, then write the draft inside the target's commit wrapper and within the lease."""
         await self._check_quota(target, draft.size_bytes)
         offer = partial(self._offer, target, draft, context)
         if target.commit_wrapper is not None:
             offer = partial(target.commit_wrapper, draft, offer)
-        return await (offer() if lease is None else lease.commit(offer, target.policy))
+        if lease is None:
+            return await offer()
+        return await lease.commit(offer, target.policy)
 
     def _offer(self, target: WriteTarget, draft: Version, context: Awaitable[Context] | None) -> Awaitable[Receipt]:
+        """Hand the draft to the coordinator, as a conditional or an unconditional write."""
         if target.condition is not None:
             return self._committer.commit_if(target.name.key, draft, target.condition, target.policy)
         return self._committer.commit(target.name.key, draft, target.policy, context, seen=target.replaces)
 
     async def _delete(self, target: WriteTarget, upload_id: bytes = b"") -> Receipt:
+        """Commit a delete marker, a conditional delete or an unconditional one, as the target asks."""
         if target.marks_missing:
             marker = Add(Version(UNSTAMPED, VersionKind.TOMBSTONE, upload_id), target.condition, marks_missing=True)
             return await self._committer.change(target.name.key, marker, target.policy)
@@ -196,12 +235,15 @@ class Publisher:
 
 
 def _found_no_room(error: DynafsError) -> bool:
-    """Return whether full disks have refused a record, which its own chunks may have filled. A slower owner may still
-    store it; the checks of collection then find it there."""
+    """Return whether a record was refused only by full disks, which its own chunks may have filled.
+
+    A slower owner may still store it. Releasing the chunks is safe, because garbage collection then finds it there.
+    """
     return isinstance(error, WriteQuorumLost) and not error.answered and {*error.failures.values()} == {StoreFull.code}
 
 
 def _is_not_written(error: DynafsError) -> bool:
+    """Return whether an error proves that the draft has not taken effect and never will."""
     if isinstance(error, WriteQuorumLost):
         return error.evidence["outcome"] == "not_written"
     return isinstance(

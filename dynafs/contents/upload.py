@@ -1,4 +1,12 @@
-"""Uploads: store a body and commit it as a version."""
+"""Uploads: store the body of a PUT and commit it as a version.
+
+This runs on the entry node, between the HTTP handler and `publish`. A small body is stored inline, in the object's
+record. A larger one is cut into chunks, which go to their owners first. Either way the result is a draft, a version
+that has no stamp yet.
+
+A seat is an upload's share of the node's buffer memory. A window limits the inline bytes in concurrent commits, so that
+they meet their deadline on a slow link. A pin tells garbage collection not to free the chunks early.
+"""
 
 from collections import defaultdict
 from collections.abc import AsyncIterator
@@ -20,33 +28,45 @@ from dynafs.wire.segments import chunk_id_of
 
 
 class Uploader:
-    """Receives the bodies of uploads. One per node. inline_limit_bytes: bodies up to this size are stored in the
-    record."""
+    """Receives the bodies of uploads. One per node.
+
+    inline_limit_bytes: bodies up to this size are stored in the record.
+    """
 
     def __init__(
         self, committer: Committer, publisher: Publisher, services: ChunkerServices, inline_commit_s: float
     ) -> None:
-        """services: what each upload's chunker uses. inline_commit_s: the target of the windows for inline files."""
-        self._committer, self._publisher = committer, publisher
+        """Create the uploader.
+
+        services: what each upload's chunker uses.
+        inline_commit_s: the duration of an inline commit that the windows aim for.
+        """
+        self._committer = committer
+        self._publisher = publisher
         #: one for each quorum, so that writes which wait for every owner hold up no others
         self._windows = defaultdict[QuorumPolicy, InlineWindow](partial(InlineWindow, inline_commit_s))
-        self._seats, self._services = services.seats, services
+        self._seats = services.seats
+        self._services = services
         self.inline_limit_bytes = services.inline_limit_bytes
 
     async def upload(self, plan: UploadPlan, source: AsyncIterator[bytes]) -> Receipt:
-        """Store the body and commit it as the file's newest version.
+        """Store the body and commit it as the object's newest version.
 
-        Unless this returns, nothing becomes visible; only after WriteQuorumLost with the outcome "unknown" the version
-        may appear. Raises BodyIncomplete, DigestMismatch, Overloaded, and what `Publisher.publish` raises.
+        If this fails, nothing becomes visible, except that the version may appear after WriteQuorumLost with the
+        outcome "unknown".
+
+        Raises BodyIncomplete, DigestMismatch, Overloaded, and what `Publisher.publish` raises.
         """
-        target, plain_bytes = plan.target, plan.body.size_bytes
+        target = plan.target
+        plaintext_bytes = plan.body.size_bytes
         if plan.encryption is not None:
             encryptor = BodyEncryptor(plan, plan.encryption, self._services.clock)
-            plan, source = encryptor.stored_plan(plan), encryptor.blocks(source)
+            plan = encryptor.stored_plan(plan)
+            source = encryptor.blocks(source)
         size_bytes = plan.body.size_bytes
         if size_bytes is not None and size_bytes <= self._services.inline_limit_bytes:
             return await self._upload_small(plan, size_bytes, source)
-        await self._publisher.precheck(target, plain_bytes or 0)
+        await self._publisher.precheck(target, plaintext_bytes or 0)
         with self._seats.open(plan.buffer_bytes(), plan.body.client) as seat:
             context = None
             if target.condition is None:
@@ -58,15 +78,17 @@ class Uploader:
                 async with chunker, pieces:
                     async for piece in pieces:
                         await chunker.feed(piece)
-                        del piece  # its seat is gone, and the client may pause now
+                        del piece  # the seat no longer counts it, and the client may pause now
                     draft = await chunker.finish()
             except BaseException:
                 chunker.abandon()
                 raise
             else:
                 # A body of unknown size may have turned out to be small.
-                async with self._windows[target.policy].room_for(draft.size_bytes) if draft.inline else nullcontext():
-                    return await self._publisher.publish(target, draft, Held(chunker.lease, chunker.abandon), context)
+                room = self._windows[target.policy].room_for(draft.size_bytes) if draft.inline else nullcontext()
+                async with room:
+                    chunks = Held(chunker.lease, chunker.abandon)
+                    return await self._publisher.publish(target, draft, chunks, context)
             finally:
                 pin.release()
                 if context is not None:
@@ -74,8 +96,12 @@ class Uploader:
                     context.add_done_callback(note_failure)
 
     async def _upload_small(self, plan: UploadPlan, size_bytes: int, source: AsyncIterator[bytes]) -> Receipt:
-        """Store a small body inline in its record. It arrives almost at once, so only the commit reads the context."""
-        buffer, left_bytes = ChunkBuffer(), size_bytes
+        """Receive a small body of known size, and commit it inline.
+
+        It arrives almost at once, so reading the causal context meanwhile would save no time.
+        """
+        buffer = ChunkBuffer()
+        left_bytes = size_bytes
         upload_id = self._services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
         with self._seats.open(max(size_bytes, 1), plan.body.client) as seat:
             async for piece in source:
@@ -90,9 +116,13 @@ class Uploader:
             return await self._commit_small(plan, upload_id, buffer.take())
 
     async def store(self, plan: UploadPlan, body: bytes) -> Receipt:
-        """Store a whole body of at most `inline_limit_bytes`, and commit it like `upload`."""
+        """Commit a body that is in memory already, of at most `inline_limit_bytes`, as the newest version.
+
+        Raises DigestMismatch, Overloaded, and what `Publisher.publish` raises.
+        """
         if plan.encryption is not None:
-            return await self.upload(plan._replace(body=plan.body._replace(size_bytes=len(body))), _in_one_piece(body))
+            declared = plan.body._replace(size_bytes=len(body))
+            return await self.upload(plan._replace(body=declared), _in_one_piece(body))
         upload_id = self._services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
         with self._seats.open(max(len(body), 1), plan.body.client) as seat:
             if not seat.try_grow(len(body)):
@@ -100,6 +130,7 @@ class Uploader:
             return await self._commit_small(plan, upload_id, body)
 
     async def _commit_small(self, plan: UploadPlan, upload_id: bytes, body: bytes) -> Receipt:
+        """Verify the declared checksums of a body and commit it inline. Tiny bodies bypass the window."""
         digests = plan.digests()
         await digests.add(body)
         await digests.check()

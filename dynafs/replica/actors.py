@@ -1,47 +1,54 @@
-"""Actor names: the names under which a node stamps the versions that it writes."""
+"""Actor names: the names under which a node stamps the versions that it writes.
+
+A stamp is a hybrid time plus an actor. A record's causal context is a version vector, {actor: time}, and covers every
+stamp of an actor up to that time. A coordinator chooses the name here before it sends a new version to the replicas.
+"""
 
 from collections import OrderedDict
 
 from dynafs.causality import Context, Stamp
 from dynafs.errors import TooManyActors
 
-#: Files whose last stamp is cached. After an eviction, a fallback needs a new name for that file.
+#: Objects whose last stamp is cached. After an eviction, a fallback needs a new name for that object.
 REMEMBERED_MAX = 10_000
 #: Actors in a record's context above which no new name is created. Each takes about 50 bytes in every copy.
 ACTORS_MAX = 256
 
 
 class ActorNames:
-    """Chooses the actor name of a stamp, per file.
+    """Chooses the actor name of a stamp, per object.
 
-    An actor's entry in a record's context covers every version that this actor ever wrote of the file. An owner stores
-    all of its own versions, unless its disk failed while other owners took the write. A fallback removes its copy after
-    handing it over, so it lacks them when it stands in again. Therefore a node reuses a name only while the record
-    being replaced covers the last stamp issued under that name; otherwise it creates a new name.
+    An actor's entry in a context covers every version of the object that it ever wrote, so a write would silently
+    replace any of them that the node lacks. An owner stores all of its own versions, unless its disk failed while other
+    owners took the write. A fallback removes its replica after the hinted handoff, and lacks them next time. Therefore
+    a node reuses a name only while the record being replaced covers the last stamp issued under that name; otherwise it
+    creates a new name.
 
     Entries can never be removed from a context: a replica may return after any time with a version that only such an
-    entry covers. So the number of names is limited when they are created. Owners may always write under their own name.
+    entry covers. So the number of names is limited when they are created. An owner's own name is exempt.
     """
 
     def __init__(self) -> None:
         self._last: OrderedDict[bytes, Stamp] = OrderedDict()
 
-    def is_covered(self, key: bytes, held: Context) -> bool:
-        """Return whether a context covers the last stamp issued for a file; True when no stamp is cached."""
+    def is_covered(self, key: bytes, context: Context) -> bool:
+        """Return whether a context covers the last stamp issued for an object; True when no stamp is cached."""
         last = self._last.get(key)
-        return last is None or held.get(last.actor, -1) >= last.time
+        return last is None or context.get(last.actor, -1) >= last.time
 
-    def name(self, key: bytes, stamp: Stamp, held: Context, *, is_owner: bool) -> Stamp:
-        """Return the stamp with the actor name to use. held: the context of the record that the write extends.
+    def name(self, key: bytes, stamp: Stamp, context: Context, *, is_owner: bool) -> Stamp:
+        """Return the stamp with the actor name to use, and remember it as the object's last stamp.
 
+        context: that of the record that the write extends.
+        is_owner: this node is in the object's preference list, and not a fallback.
         Raises TooManyActors when a new name is needed but the record has ACTORS_MAX already.
         """
         last = self._last.get(key)
-        if last is not None and held.get(last.actor, -1) >= last.time:
+        if last is not None and context.get(last.actor, -1) >= last.time:
             named = Stamp(stamp.time, last.actor)
         elif last is None and is_owner:
             named = stamp
-        elif len(held) >= ACTORS_MAX:
+        elif len(context) >= ACTORS_MAX:
             raise TooManyActors(ACTORS_MAX)
         else:
             named = Stamp(stamp.time, f"{stamp.actor}~{stamp.time:x}")

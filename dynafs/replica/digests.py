@@ -1,18 +1,25 @@
-"""A cache of record digests, so that repeated reads of a record do not hash it again."""
+"""A cache of record digests, so that repeated reads of a record do not hash it again.
+
+In a quorum read, owners reply with a hash of their record, by which the coordinator sees whether they agree.
+"""
 
 from collections import OrderedDict
 
 from dynafs.wire.records import record_digest
 
-#: Size limit of the cache, which includes the records' bytes, and the overhead per entry.
-CACHE_SIZE_BYTES_MAX, ENTRY_SIZE_BYTES = 8 << 20, 300
+#: Size limit of the cache, which includes the records' bytes.
+CACHE_SIZE_BYTES_MAX = 8 << 20
+#: The overhead of one entry.
+ENTRY_SIZE_BYTES = 300
 #: Larger records are not cached.
 RECORD_SIZE_BYTES_MAX = 128 << 10
 
 
 class RecordDigests:
-    """Caches {key: (record bytes, digest)}, least recently used first. Each lookup compares the bytes, at a fiftieth of
-    the cost of hashing them, so it never returns the digest of an earlier record."""
+    """An LRU cache of {key: (encoded record, digest)}.
+
+    It needs no invalidation: each lookup compares the bytes, at a fiftieth of the cost of hashing them.
+    """
 
     def __init__(self) -> None:
         self._known: OrderedDict[bytes, tuple[bytes, bytes]] = OrderedDict()
@@ -20,7 +27,7 @@ class RecordDigests:
         self.size_bytes = 0
 
     def of(self, key: bytes, data: bytes) -> bytes:
-        """Return `record_digest` of the record that is stored under a key."""
+        """Return the digest of `data`, the encoded record that is stored under a key."""
         known = self._known.get(key)
         if known is not None and known[0] == data:
             self._known.move_to_end(key)
@@ -31,6 +38,7 @@ class RecordDigests:
         return digest
 
     def _cache(self, key: bytes, data: bytes, digest: bytes) -> None:
+        """Add or replace an entry, and evict the least recently used ones beyond the size limit."""
         replaced = self._known.pop(key, None)
         if replaced is not None:
             self.size_bytes -= _entry_size_bytes(key, replaced[0])

@@ -3,6 +3,9 @@
 During a ring change, new owners copy data from old ones and must not miss a write. Once an old owner has the new ring
 state, it rejects writes that were sent by an older one. Before it lists its data, it waits until all writes that it
 accepted earlier are durable.
+
+The handlers of a replica call the fence before they touch the store. It also rejects reads during a refill, in which a
+node with a new or restored disk copies its records from its peers: its "not found" must not count for a quorum.
 """
 
 import asyncio
@@ -22,19 +25,23 @@ TRACKED_MAX = 1024
 
 
 class Fence:
-    """Guards the records and chunks of one node."""
+    """Decides whether this node's ring state and disk allow it to serve a request for records or chunks."""
 
     def __init__(self, me: str, register: RingRegister, disk: DiskHistory) -> None:
-        self._me, self._register, self._disk = me, register, disk
+        self._me = me
+        self._register = register
+        self._disk = disk
         #: accepted writes, oldest first; some may be durable already
         self._storing: deque[asyncio.Future[None]] = deque()
         #: length of the queue at which the next sweep starts
         self._sweep_at = TRACKED_MAX
 
     def check(self, ring_version: int) -> None:
-        """Check the ring version that a request was sent by; 0 skips the check.
+        """Check the sender's ring version against this node's, and take note of a later one.
 
-        Raises RingOutdated when this node has a newer ring state, RingBehind when it may have lost one.
+        ring_version: 0 skips the comparison.
+        Raises RingOutdated if this node has a newer ring state. Raises RingBehind if it may have lost one, if a peer
+        refuses it as a member, or if the ring has split.
         """
         if not ring_version:
             self._register.check_admitted()
@@ -49,12 +56,18 @@ class Fence:
             self._register.check_admitted()
 
     def check_fragments_allowed(self) -> None:
-        """Raise RingBehind unless this node has stored a ring with holders, which raises the directory format."""
+        """Raise RingBehind unless this node has stored a ring that places erasure-coded fragments.
+
+        Storing such a ring upgrades the format of the data directory, which must precede the first fragment.
+        """
         if not self._register.stored.newest.holders:
             raise RingBehind("this node's ring has no place for fragments", version=self._register.view.version)
 
     def check_room_for_repair(self, store: Store, piece_id: bytes) -> None:
-        """Raise StoreFull if a repair would bring what a ring change has no room for."""
+        """Raise StoreFull if a repair brings data that a ring change moves here, and the disk is too full for the move.
+
+        piece_id: the id of a chunk or of a fragment.
+        """
         check_gain(self._register.view, self._me, store, piece_id)
 
     def is_member(self, node: str) -> bool:
@@ -62,19 +75,19 @@ class Fence:
         return node in self._register.view.nodes
 
     def check_held(self, key: bytes) -> None:
-        """Raise ReplicaIncomplete while a record of this key may be missing after a lost disk."""
+        """Raise ReplicaIncomplete until a refill has copied the records of all other owners of this key."""
         if self._disk.is_complete:
             return
-        here = (*self._disk.pulled, self._me)
-        missing = [node for node in self._register.view.owners(file_hash(key)) if node not in here]
+        copied_from = (*self._disk.pulled, self._me)
+        missing = [node for node in self._register.view.owners(file_hash(key)) if node not in copied_from]
         if missing:
             raise ReplicaIncomplete(missing)
 
     def check_all_held(self) -> None:
         """Raise ReplicaIncomplete while any record may be missing after a lost disk."""
         if not self._disk.is_complete:
-            here = (*self._disk.pulled, self._me)
-            raise ReplicaIncomplete([node for node in self._register.view.nodes if node not in here])
+            copied_from = (*self._disk.pulled, self._me)
+            raise ReplicaIncomplete([node for node in self._register.view.nodes if node not in copied_from])
 
     def track(self, stored: F) -> F:
         """Track an accepted write until it is durable; return its future."""
@@ -88,16 +101,19 @@ class Fence:
         return stored
 
     def _sweep(self) -> None:
-        """Remove all finished writes. The next sweep starts when the queue has doubled, so the cost per write is
-        constant."""
-        self._storing = deque(one for one in self._storing if not one.done())
+        """Remove all finished writes from the queue.
+
+        The next sweep starts when the queue has doubled, so the cost per write is constant.
+        """
+        self._storing = deque(write for write in self._storing if not write.done())
         self._sweep_at = 2 * len(self._storing) + TRACKED_MAX
 
     async def wait_for_writes(self, ring_version: int) -> None:
-        """Wait until all writes accepted under earlier ring states are durable; 0 skips the wait.
+        """Wait until all writes accepted under earlier ring states are durable or have failed.
 
-        Raises RingBehind while this node does not have the given ring state, and ReplicaIncomplete while it refills: it
-        would count as a source of writes that it has lost.
+        ring_version: the ring state that this node must have stored; 0 skips the wait.
+        Raises RingBehind while this node lacks that state, and ReplicaIncomplete while it refills: it would count as a
+        source of writes that it has lost.
         """
         if not ring_version:
             return
@@ -106,5 +122,5 @@ class Fence:
         if ring_version > current:
             raise RingBehind(f"request sent by ring version {ring_version}, this node has {current}", version=current)
         self.check_all_held()
-        if storing := {one for one in self._storing if not one.done()}:
+        if storing := {write for write in self._storing if not write.done()}:
             await asyncio.wait(storing)

@@ -1,14 +1,18 @@
-"""Heads that have forked: both stay versions of their file.
+"""Keeps both versions when the history of a versioned object has forked after a loss of disks.
 
-Problem: a current version exists only in its file's head. A majority on empty or restored disks changes heads that it
-has lost or that are outdated. When the other members return, one head replaces the other as the last write, and takes
-an acknowledged version with it, even a locked one. So does a later head, if the rows below it were lost.
+A replica consults this module when it merges records. A head is the record with an object's current version, and a
+version row is that of a noncurrent one. A node whose disk was restored from a snapshot first reviews its records with
+its peers and sweeps out deleted ones (`rejoin.zombies`), then refills: it pulls the records that it lacks.
 
-Rule: a node whose review finds that a quorum has lost its disks merges with care until it has all records again. The
-version of the head that loses becomes a row. Its stamp is as old as the version, so a removal or a later row wins.
-`scrub.histories` then spreads the rows and corrects the heads. A disk that is older than the grace of tombstones may
-hold versions whose removal is forgotten. It is set aside, and keeps one that the winner has followed only if it is
-locked, or if its row may have gone with the lost disks. A version that both sides have written keeps its lock
+Problem: a current version exists only in its head. A majority on empty or restored disks changes heads that it has lost
+or that are outdated. When the other members return, one head replaces the other as the last write, and takes an
+acknowledged version with it, even a locked one. So does a later head, if the rows below it were lost.
+
+Rule: if a node's review finds that a quorum has lost its disks, then until it has all records again, the version of a
+head that loses a merge becomes a row. Its stamp is as old as the version, so a removal or a later row wins.
+`scrub.histories` then spreads the rows and corrects the heads. A disk that is older than the grace period of tombstones
+may hold versions whose removal is forgotten. It is set aside, and keeps a predecessor of the winner only if that is
+locked, or if its row may have gone with the lost disks. A version that both sides have written keeps its Object Lock
 (`files.history.forked_locks`).
 
 Alternatives: doing so in every merge would turn failed writes into versions, long after readers have missed them.
@@ -33,7 +37,7 @@ from dynafs.membership.facts import put_fact_soon
 from dynafs.ports import Store
 from dynafs.wire.records import encode_record
 
-#: Not empty from that review until the heads are corrected.
+#: A durable flag of the node, set from the discovery of a fork until the heads are corrected.
 FORK_FACT = "forked_heads"
 _ACTOR = "kept"
 
@@ -51,11 +55,18 @@ def kept_row(key: bytes, head: Version) -> Row | None:
 
 
 class ForkedHeads:
-    """Guards the merges of heads on one node."""
+    """Tells one node's merges which versions and locks they must preserve."""
 
     def __init__(self, store: Store, disk: DiskHistory, wall_ms: Callable[[], int], grace_s: float) -> None:
-        """grace_s: of tombstones."""
-        self._store, self._disk, self._wall_ms, self._grace_ms = store, disk, wall_ms, int(1000 * grace_s)
+        """Load whether forks are expected, and watch for a loss of the disk.
+
+        grace_s: how long tombstones are kept.
+        """
+        self._store = store
+        self._disk = disk
+        self._wall_ms = wall_ms
+        self._grace_ms = int(1000 * grace_s)
+        #: whether forks are expected, so that merges keep the losing versions
         self.are_expected = bool(store.fact(FORK_FACT))
         #: false only while `row_to_keep` would do nothing, which saves every write a call
         self.is_wary = self.are_expected or disk.must_sweep
@@ -69,64 +80,82 @@ class ForkedHeads:
         self._is_ruled_out = False
 
     def rule_out(self) -> None:
-        """Merge as usual although the disk has gone back in time: too few others have, for a fork."""
+        """Merge as usual although this disk was restored: too few other disks were lost for a fork."""
         self._is_ruled_out = True
 
     @property
     def is_disk_old(self) -> bool:
-        """Whether tombstones that this disk has missed may be reaped by now."""
+        """Whether the disk was restored to a state so old that tombstones it has missed may be collected by now."""
         return self._disk.is_rolled_back and self._disk.used_until < hybrid_time(self._wall_ms() - self._grace_ms)
 
     async def expect(self, *, is_on: bool) -> None:
-        """Begin or end to keep the versions of forked heads, durably. Raises StoreError."""
-        self.are_expected, self.is_wary = is_on, True
+        """Start or stop keeping the losing versions of merges, and store that choice durably.
+
+        Raises StoreError.
+        """
+        self.are_expected = is_on
+        self.is_wary = True
         await self._store.put_fact(FORK_FACT, b"1" if is_on else b"")
 
     def _may_be_last(self, own: Version, successor: Version) -> bool:
-        """Return whether a head must stay a version although it was followed, and may have been removed since."""
+        """Return whether to keep a superseded local version, although a client may have removed it since.
+
+        It is kept if it is locked, or if its successor has noncurrent versions whose rows may have lost every replica.
+        """
         has_older = successor.history is not None and successor.history.older > 0
         return (self._disk.is_loss_total and has_older) or own.lock.stands(self._wall_ms())
 
-    def rows_of_unversioned(self, key: bytes, plain: Record, head: Version, *, is_pulled: bool) -> list[Row]:
-        """Return the rows that keep the objects of a plain record, which a head rejects_unversioned. Raises StoreError,
-        and ReplicaIncomplete until the sweep has shown that the head was not removed long ago."""
+    def rows_of_unversioned(self, key: bytes, unversioned: Record, head: Version, *, is_pulled: bool) -> list[Row]:
+        """Return version rows for the objects of an unversioned record that must not replace a versioned head.
+
+        If there are any, this node expects forks from now on, and has its heads corrected.
+
+        is_pulled: this node's own review or refill has fetched the incoming record.
+        Raises StoreError, and ReplicaIncomplete until the sweep has shown that the head was not removed long ago.
+        """
         if self._disk.may_hold_deleted and not is_pulled:
             raise ReplicaIncomplete(["its peers"])
-        rows = [row for one in as_versions(plain, head) if (row := kept_row(key, one)) is not None]
+        rows = [row for version in as_versions(unversioned, head) if (row := kept_row(key, version)) is not None]
         if rows:
             self.are_expected = self.is_wary = True
             put_fact_soon(self._store, FORK_FACT, b"1")
             self.on_kept()
         return rows
 
-    def relocked(self, held: Record, incoming: Record, *, is_pulled: bool) -> Record | None:
-        """Return a record above both if the last write of a version lacks a lock from the other side of a fork.
+    def relocked(self, local: Record, incoming: Record, *, is_pulled: bool) -> Record | None:
+        """Return a record that supersedes both and restores an Object Lock that a fork would lose, else None.
 
-        Raises ReplicaIncomplete like `row_to_keep`.
+        That happens if both sides have written the same version, and the later write lacks the lock of the earlier.
+
+        is_pulled: this node's own review or refill has fetched the incoming record.
+        Raises ReplicaIncomplete if the merge has to wait until the review tells whether there was a fork.
         """
-        own, other = held.newest, incoming.newest
+        own = local.newest
+        other = incoming.newest
         if own is None or other is None:
             return None
         loser, winner = (own, other) if own.stamp < other.stamp else (other, own)
         if (version := with_lock_of(winner, loser, self._wall_ms())) is None:
             return None
         # What another node has kept may arrive when this one has corrected its heads.
-        if not self.are_expected and not any(one.stamp.actor.endswith(_ACTOR) for one in (own, other)):
+        if not self.are_expected and not any(side.stamp.actor.endswith(_ACTOR) for side in (own, other)):
             if self._disk.must_sweep and not self._is_ruled_out and not is_pulled:
                 raise ReplicaIncomplete(["its peers"])
             return None
-        # The same at all nodes, and below any later write.
+        # All nodes derive this same stamp, which is below any later write.
         stamp = Stamp(winner.stamp.time, f"{winner.stamp.actor}~{loser.stamp.time:x}~{_ACTOR}")
         lineage = lineage_above(winner.stamp, winner.lineage)
-        return held.merge(incoming).write(replace(version, stamp=stamp, lineage=lineage))
+        return local.merge(incoming).write(replace(version, stamp=stamp, lineage=lineage))
 
-    def row_to_keep(self, key: bytes, held: Record, incoming: Record, *, is_pulled: bool) -> Row | None:
-        """Return the row to store before a merge, if any. is_pulled: by this node's review or refill.
+    def row_to_keep(self, key: bytes, local: Record, incoming: Record, *, is_pulled: bool) -> Row | None:
+        """Return the version row that preserves the loser of a merge of two heads, None if none is needed.
 
+        is_pulled: this node's own review or refill has fetched the incoming record.
         Raises ReplicaIncomplete if the merge has to wait until the review tells whether there was a fork.
         """
         self.is_wary = self.are_expected or (self._disk.must_sweep and not self._is_ruled_out)
-        own, other = held.newest, incoming.newest
+        own = local.newest
+        other = incoming.newest
         if not self.is_wary or own is None or other is None or own.internal_id == other.internal_id:
             return None
         if other.stamp < own.stamp:
@@ -141,5 +170,11 @@ class ForkedHeads:
 
 
 def _effect(loser: Version, below: Version) -> Effect:
-    """Contexts cannot tell: a restored node writes under its old name, and so covers the writes that it has lost."""
+    """Return what the winner's lineage, the list of its predecessors, shows about the loser.
+
+    TAKEN means that it is a predecessor, and CUT that the list is too short to tell. Causal contexts cannot tell: a
+    restored node writes under its old actor name, and so covers the writes that it has lost.
+
+    below: the winning version.
+    """
     return Effect.HIDDEN if below.lineage is None else below.lineage.effect([loser.stamp])

@@ -1,12 +1,15 @@
-"""Promises of one owner: what a conditional write may rely on between looking at a file and replacing it.
+"""The Paxos acceptor of one owner: the promises on which conditional writes rely.
 
-Problem: a conditional write judges the newest version and then stores its own. No other write may take effect between
+A replica consults this module for each prepare and each merge of a record. The ballot is a stamp, a hybrid time plus
+the writer's name. A version that Paxos has decided carries a lineage, the stamps of its predecessors.
+
+Problem: a conditional write checks the newest version and then stores its own. No other write may take effect between
 the two, and none may appear below the new version later.
 
-Rule: the coordinator prepares a stamp. An owner that holds or has promised nothing later promises, durably, to store
+Rule: the coordinator prepares a stamp. An owner that has stored or promised nothing later promises, durably, to store
 nothing below it for a coordinator, and to copy nothing below it from another owner. A version with a lineage refuses
 everything below it in the same way; it moves to new owners with the record, while promises stay. A node that lost its
-disk refuses every stamp that may be as old as what it promised or held, until clocks have passed that time. It still
+disk refuses every stamp that may be as old as what it promised or stored, until clocks have passed that time. It still
 copies such versions from other owners, and from a coordinator that has reached its quorum without it.
 
 Tested by the model in `tests/model`, by the simulator, and by `tests/replica`.
@@ -26,17 +29,21 @@ NONE = Stamp(0, "")
 
 
 class PromiseBook:
-    """The promises of one node."""
+    """Stores the Paxos promises of one node, and checks writes against them."""
 
     def __init__(self, store: Store, disk: DiskHistory) -> None:
-        self._store, self._disk = store, disk
+        self._store = store
+        self._disk = disk
         self._settled_version = 0
         #: an attribute, since every write reads it
         self.has_lost_disk = disk.is_lost
         disk.observe(lambda: setattr(self, "has_lost_disk", disk.is_lost))
 
     def of(self, key: bytes) -> Stamp:
-        """Return the highest promise about a file. Raises StoreCorrupt."""
+        """Return the highest stamp promised for a key, NONE if there is none.
+
+        Raises StoreCorrupt.
+        """
         data = self._store.promise(key)
         return decode_stored("promise", _decoder.decode, data) if data else NONE
 
@@ -58,20 +65,28 @@ class PromiseBook:
         if not self.is_settled(ring_version):
             raise RingBehind("this node still settles promises from before the ring change", version=ring_version)
 
-    async def make(self, key: bytes, stamp: Stamp, held: Record) -> None:
-        """Promise to store nothing below the stamp; return when that is durable. held: the latest local record. Raises
-        Promised."""
-        latest = max(self.of(key).time, self._disk.lost_before, held.time_max)
+    async def make(self, key: bytes, stamp: Stamp, local: Record) -> None:
+        """Promise to store nothing below the stamp, and return when that is durable.
+
+        local: the latest local record, durable or not.
+        Raises Promised unless the stamp is later than all that this node has promised, stored or may have lost.
+        """
+        latest = max(self.of(key).time, self._disk.lost_before, local.time_max)
         if stamp.time <= latest:
             raise Promised(latest)
         await self._store.put_promise(key, msgspec.msgpack.encode(stamp))
 
-    def check_store(self, key: bytes, incoming: Record, held: Record, *, is_accept: bool) -> None:
-        """Check a version that a coordinator wants to count as stored. is_accept: it must become the newest one. Raises
-        Promised."""
+    def check_store(self, key: bytes, incoming: Record, local: Record, *, is_accept: bool) -> None:
+        """Check a write whose acknowledgement a coordinator will count for its quorum.
+
+        is_accept: it is a Paxos accept, so its version must become the newest one.
+        Raises Promised if it is below a promise, one that a lost disk may have had, or a version with a lineage; for an
+        accept, also if it is below the newest local version.
+        """
         if not incoming.versions:
             return
-        stamp, newest = incoming.versions[0].stamp, held.newest
+        stamp = incoming.versions[0].stamp
+        newest = local.newest
         promised = self.of(key)
         if stamp < promised or stamp.time < self._disk.lost_before:
             raise Promised(max(promised.time, self._disk.lost_before), is_assumed=stamp >= promised)
@@ -79,15 +94,20 @@ class PromiseBook:
             raise Promised(newest.stamp.time)
 
     def check_nothing_lost(self) -> None:
-        """Raise Promised while this node cannot say that it had nothing newer than a version: its lost disk may have
-        held one from a wrong clock, which no time that passes exceeds."""
+        """Raise Promised until this node has copied its records back from its peers after losing a disk.
+
+        Until then it cannot confirm that a version is the newest. Waiting does not help: the lost disk may have had a
+        stamp from a clock that was far ahead.
+        """
         if self._disk.must_refill:
             raise Promised(self._disk.lost_before, is_assumed=True)
 
-    def check_copy(self, key: bytes, incoming: Record, held: Record) -> None:
-        """Check a version that is copied from another node. Raises Promised if it would become the newest one here
-        below a promise."""
-        if incoming.newest is None or (held.newest is not None and incoming.newest.stamp <= held.newest.stamp):
+    def check_copy(self, key: bytes, incoming: Record, local: Record) -> None:
+        """Check a record that is copied from another node outside a quorum write, as by anti-entropy.
+
+        Raises Promised if its version would become the newest one here although it is below a promise.
+        """
+        if incoming.newest is None or (local.newest is not None and incoming.newest.stamp <= local.newest.stamp):
             return
         promised = self.of(key)
         # A rolled-back disk refills like an empty one: only a quorum lifts a promise, and it may need this node.

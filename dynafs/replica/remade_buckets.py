@@ -1,5 +1,8 @@
 """Buckets that were made again by nodes that had lost them: the first bucket of a name keeps its settings.
 
+A bucket's settings are a replicated record, and a replica merges conflicting records here. Usually the version with the
+greatest stamp wins; a stamp is a hybrid time plus an actor, the name of the writing node.
+
 Problem: clients create a bucket when they do not find it. In a cluster that runs on empty disks, that record is newer
 than the real one. As the last write it would end the real bucket's Deny, versioning and locks when the two meet.
 
@@ -30,56 +33,71 @@ _NAME_MARK = "~b"
 
 
 def node_actor(actor: str) -> str:
-    """Return an actor's name without what `named_stamp` has added."""
+    """Return an actor's name without the suffix that it has in a bucket's record."""
     return actor.partition(_NAME_MARK)[0]
 
 
 def named_stamp(key: bytes, stamp: Stamp, actors: Iterable[str]) -> Stamp:
-    """Return the stamp of a decided write, which is not below the promised one. actors: of its record."""
+    """Return the stamp for a Paxos accept: for a bucket, under an actor name that is unique to its record.
+
+    stamp: the promised stamp. The result is never below it, and equals it for keys other than those of buckets.
+    actors: those in the record's causal context. If this node has a name among them, it is reused.
+    """
     if not key.startswith(_BUCKET_KEYS):
         return stamp
-    own = (actor for actor in actors if node_actor(actor) == stamp.actor)
-    return Stamp(stamp.time, next(own, f"{stamp.actor}{_NAME_MARK}{stamp.time:x}"))
+    own_names = (actor for actor in actors if node_actor(actor) == stamp.actor)
+    return Stamp(stamp.time, next(own_names, f"{stamp.actor}{_NAME_MARK}{stamp.time:x}"))
 
 
 def kept_bucket(key: bytes, records: Collection[Record]) -> Version | None:
-    """Return the version that a merge of a bucket's records puts above them all, None if the last write stays."""
+    """Return the new version that merging these replicas of a bucket's record creates, None if it creates none."""
     if not key.startswith(_BUCKET_KEYS):
         return None
     merged = reduce(partial(merge_records, key), records)
-    return merged.newest if merged.time_max > max(one.time_max for one in records) else None
+    return merged.newest if merged.time_max > max(record.time_max for record in records) else None
 
 
-def merge_records(key: bytes, held: Record, incoming: Record) -> Record:
-    """Return the merge of two records, with its conflicts resolved."""
-    merged = held.merge(incoming)
+def merge_records(key: bytes, local: Record, incoming: Record) -> Record:
+    """Return the merge of two records of any key, with its conflicts resolved.
+
+    For a bucket that was created twice, the result may be a new version that supersedes both.
+    """
+    merged = local.merge(incoming)
     if not key.startswith(_BUCKET_KEYS) or len(merged.versions) != 2:
         return merged.resolved()
     last, other = merged.versions
-    if _was_made_again(other, last, are_unrelated=held.context.keys().isdisjoint(incoming.context)):
+    if _was_made_again(other, last, are_unrelated=local.context.keys().isdisjoint(incoming.context)):
         kept = _with_history_of(other, last)
-    elif not last.is_file or _is_same_bucket(other, last) or (kept := _with_history_of(last, other)) is last:
+    elif not last.is_file or _is_same_bucket(other, last):
         return merged.resolved()
+    else:
+        kept = _with_history_of(last, other)
+        if kept is last:
+            return merged.resolved()
     stamp = Stamp(last.stamp.time + 1, f"kept-{other.stamp.time:016x}")
     metadata = {CREATED: str(created_ms(kept)), **kept.metadata}
     return merged.write(msgspec.structs.replace(kept, stamp=stamp, metadata=metadata, lineage=None))
 
 
-def _is_same_bucket(one: Version, other: Version) -> bool:
-    """A switch that has failed must not take effect by a merge."""
-    return created_ms(one) == created_ms(other)
+def _is_same_bucket(bucket: Version, other: Version) -> bool:
+    """Return whether two versions stem from the same creation of a bucket.
+
+    They must not inherit from each other: a failed change of versioning would then take effect by a merge.
+    """
+    return created_ms(bucket) == created_ms(other)
 
 
 def _protection(bucket: Version) -> tuple[bool, bool]:
+    """Return (has Object Lock, is versioned), which orders buckets by how well they protect versions."""
     versioning = versioning_of(bucket.metadata)
     return versioning.object_lock, versioning.is_versioned
 
 
 def _with_history_of(kept: Version, other: Version) -> Version:
-    """Return the bucket that stays, with the other's way to keep history if that protects more."""
+    """Return `kept`, with the versioning and Object Lock of `other` if those protect more."""
     if _protection(other) <= _protection(kept):
         return kept
-    # Only a strong bucket can keep history.
+    # Versioning needs strict quorums, so a bucket with sloppy ones also takes the other's policy.
     is_available = msgspec.json.decode(kept.inline or b"", type=StoredPolicy).is_available
     metadata = {**kept.metadata, VERSIONING: other.metadata[VERSIONING]}
     return msgspec.structs.replace(kept, metadata=metadata, inline=other.inline if is_available else kept.inline)
@@ -93,11 +111,13 @@ def _was_made_again(first: Version, last: Version, *, are_unrelated: bool) -> bo
     if not first.is_file or created_ms(first) >= created_ms(last):
         return False
     if GUESSED in last.metadata and GUESSED not in first.metadata:
+        # Only the last one was created while a founding member had never been reached.
         return True
     if MAY_DENY in last.metadata and MAY_DENY not in first.metadata and GUESSED not in last.metadata:
-        # The first one may be from a snapshot, and long deleted.
+        # Keep the policy that may have a Deny: the first bucket may be from a snapshot, and long deleted.
         return False
     if created_ms(first) < int(last.metadata.get(KNOWN_SINCE, 0)) <= created_ms(last):
+        # The node that created the last one is younger than the first bucket.
         return True
     # A creation that failed was never changed. Beside a delete, it can only bring an empty bucket back. A bucket
     # without any metadata is from an earlier release, and has no settings to lose.

@@ -1,14 +1,19 @@
-"""The source of stamps: a hybrid clock with a durable ceiling, raised before any stamp reaches it.
+"""The source of stamps: a hybrid logical clock that never repeats itself.
 
-Problem: a wall clock that was far ahead leaves its time in the hybrid clock, and in the stamps of the files that were
-written meanwhile. A stamp cannot be lowered: any copy of the old record would win over the new one.
+A stamp orders the versions of an object. It is a hybrid time (milliseconds and a counter) plus an actor, the name of
+the writing node. A coordinator takes one for each write, and a replica checks incoming ones against its clock. The
+ceiling is a durable bound that is raised before any stamp reaches it; after a restart, the clock continues from there.
+A fact is a small durable value in this node's store.
 
-Rule: only those files keep the wrong time. A hybrid clock that is far ahead of the wall clock starts again from there,
-as a new actor. A write above a stamp from the future gets its own from another hybrid clock, one for each span of
-time, so that files do not inherit each other's error. Neither happens if this node's clock is the wrong one, as far as
-it can tell (`membership.peer_clocks`). A node that hears no majority cannot tell, and does not start its clock again.
+Problem: a wall clock that was far ahead leaves its time in the hybrid clock, and in the stamps of the objects that were
+written meanwhile. A stamp cannot be lowered: any replica of the old record would win over the new one.
 
-Alternatives: to go on counting from the wrong time would give every new file a wrong date, and keep every tombstone.
+Rule: only those objects keep the wrong time. A hybrid clock that is far ahead of the wall clock is rewound to it, as a
+new actor. A write above a stamp from the future gets its own from another hybrid clock, one for each span of time, so
+that objects do not inherit each other's error. Neither happens if this node's clock is the wrong one, as far as it can
+tell (`membership.peer_clocks`). A node that hears no majority cannot tell, and does not rewind.
+
+Alternatives: counting on from the wrong time would give every new object a wrong date, and keep every tombstone.
 
 Tested in the simulator (`sim.scenarios.wrong_clocks`), with planted bugs.
 """
@@ -46,11 +51,16 @@ JUMP_MS = 1000.0
 SPAN_BITS = COUNTER_BITS + 20
 PROBE_FACT = "disk_probe"
 AHEAD_SUFFIX = "~ahead"
-REWINDS_FACT, SPAN_FACT = "clock_rewinds", "clock_ceiling:"
+REWINDS_FACT = "clock_rewinds"
+SPAN_FACT = "clock_ceiling:"
 
 
 class _Rewinds(msgspec.Struct, frozen=True):
-    """count: how often the hybrid clock has started again. time_max: above all stamps of the earlier ones."""
+    """The durable history of the clock's rewinds.
+
+    count: how often the hybrid clock was rewound.
+    time_max: a hybrid time above all stamps from before a rewind, and from the clocks of future spans.
+    """
 
     count: int = 0
     time_max: int = 0
@@ -60,11 +70,12 @@ class _DurableClock:
     """A hybrid clock, and the writes of its ceiling."""
 
     def __init__(self, floor: int, put_ceiling: Callable[[int], Awaitable[None]]) -> None:
-        self.hybrid, self._put_ceiling = HybridClock("", floor), put_ceiling
+        self.hybrid = HybridClock("", floor)
+        self._put_ceiling = put_ceiling
         self.raising: asyncio.Task[None] | None = None
 
     def raise_ceiling(self, now_ms: int, above: int) -> "asyncio.Task[None]":
-        """Start raising the ceiling, unless that is under way."""
+        """Return the task that raises the ceiling, starting one unless it is under way."""
         if self.raising is None or self.raising.done():
             self.raising = asyncio.create_task(self._make_durable(self.hybrid.next_ceiling(now_ms, above)))
             self.raising.add_done_callback(note_failure)
@@ -88,8 +99,13 @@ class StampSource:
         jumps: ClockJumps,
         max_clock_skew_ms: int,
     ) -> None:
-        self._cluster, self._disk, self._clock, self._store = cluster, disk, clock, store
-        self._peers, self._jumps, self._max_clock_skew_ms = peers, jumps, max_clock_skew_ms
+        self._cluster = cluster
+        self._disk = disk
+        self._clock = clock
+        self._store = store
+        self._peers = peers
+        self._jumps = jumps
+        self._max_clock_skew_ms = max_clock_skew_ms
         # Each restart may add a lead.
         self._ceiling_ahead_ms_max = max_clock_skew_ms + 2 * CEILING_LEAD_MS
         self._rewinds = decode_stored("rewinds of the clock", _decode_rewinds, store.fact(REWINDS_FACT) or b"{}")
@@ -115,7 +131,9 @@ class StampSource:
         return self._present.hybrid.actor
 
     def _name_actor(self) -> None:
-        name, count = f"{self._cluster.me}-{self._disk.generation}", self._rewinds.count
+        """Name the actor after the node, the generation of its data directory and the number of rewinds."""
+        name = f"{self._cluster.me}-{self._disk.generation}"
+        count = self._rewinds.count
         self._present.hybrid.actor = f"{name}~r{count}" if count else name
 
     def wall_ms(self) -> int:
@@ -123,18 +141,23 @@ class StampSource:
         return self._clock.wall_ms()
 
     async def steady_ms(self) -> int:
-        """Return the time by which things expire."""
+        """Return the time that decides expiry: the wall clock without any jump that is still in doubt."""
         return await self._peers.steady_ms()
 
     async def next(self, above: int) -> Stamp:
-        """Return a stamp greater than `above`. Raises ClockSkewed when `above` is too far ahead of this node's clock,
-        and that clock is slow or some member would reject the stamp."""
+        """Return a new stamp whose hybrid time is greater than `above`.
+
+        Raises ClockSkewed if `above` is too far ahead of this node's clock, and either that clock is slow or some
+        member would reject the stamp.
+        """
         now_ms = self._clock.wall_ms()
         if (above >> COUNTER_BITS) - now_ms > self._max_clock_skew_ms:
             return await self._next_ahead(above)
-        if not 0 < (self._present.hybrid.ceiling >> COUNTER_BITS) - now_ms <= self._ceiling_ahead_ms_max:  # saves calls
+        ceiling_ahead_ms = (self._present.hybrid.ceiling >> COUNTER_BITS) - now_ms
+        if not 0 < ceiling_ahead_ms <= self._ceiling_ahead_ms_max:  # saves most writes these calls
             await self.rewind()
-            above = max(above, await self._floor())
+            floor = await self._floor()
+            above = max(above, floor)
             now_ms = self._clock.wall_ms()
         while (stamp := self._present.hybrid.tick(now_ms, above)) is None:
             await asyncio.shield(self._rewinding or self._present.raise_ceiling(now_ms, above))
@@ -144,9 +167,11 @@ class StampSource:
         return stamp
 
     async def is_ready_within(self, timeout_s: float) -> bool:
-        """Raise the ceiling above the present if necessary, and return whether the disk has done so in time.
+        """Raise the ceiling above the present if necessary, and return whether the disk has stored it in time.
 
-        Like `next`, it follows the wall clock, which another node must have checked. Raises StoreError.
+        The hybrid clock then follows the wall clock, so a peer must have accepted that clock first.
+
+        Raises StoreError.
         """
         if self._present.hybrid.ceiling >> COUNTER_BITS > self._clock.wall_ms():
             return True
@@ -158,27 +183,41 @@ class StampSource:
         return True
 
     async def probe_disk(self) -> None:
-        """If the next stamps need a higher ceiling, return only when the disk has stored a write. Raises StoreError.
+        """Wait for a test write to the disk, if the next stamps will need a higher ceiling.
 
-        The ceiling itself stays, because it must not follow a wall clock that nobody has checked.
+        The ceiling itself stays, because it must not follow a wall clock that no peer has accepted.
+
+        Raises StoreError.
         """
         if self._present.hybrid.needs_ceiling(self._clock.wall_ms()):
             await self._store.put_fact(PROBE_FACT, b"1")
 
     async def _floor(self) -> int:
-        """Return the hybrid time that this node has reached, if its clock alone went back: no other node would
-        know that its dates are too early. The ceiling stands still while a node coordinates no writes."""
-        if self._peers.last_run.behind_ms() and await self._peers.is_behind():
+        """Return the hybrid time that this node had reached if its clock alone went back, else 0.
+
+        No other node would know that its dates are too early. The ceiling is no substitute, because it stands still
+        while a node coordinates no writes.
+        """
+        if not self._peers.last_run.behind_ms():
+            return 0
+        if await self._peers.is_behind():
             return hybrid_time(self._peers.last_run.reached_ms())
         return 0
 
     def note_stored(self, time: int) -> None:
-        """Take in the hybrid time of a record that this node stores, unless it is in `noted`."""
+        """Remember a stored record's hybrid time as evidence of the time reached, in case the clock goes back.
+
+        Callers skip this for times in `noted`.
+        """
         self.noted = range(time - hybrid_time(self._max_clock_skew_ms), time + hybrid_time(STORED_EVERY_MS))
         self._peers.last_run.note(time >> COUNTER_BITS)
 
     async def _next_ahead(self, above: int) -> Stamp:
-        if not self.can_exceed_future or await self._peers.is_behind():
+        """Return a stamp above a time in the future, from the clock of its span, so that the main clock stays right."""
+        must_check_skew = not self.can_exceed_future
+        if not must_check_skew:
+            must_check_skew = await self._peers.is_behind()
+        if must_check_skew:
             self.check(above)
         await self.rewind()
         while True:
@@ -192,6 +231,7 @@ class StampSource:
                 above = stamp.time
 
     def _span_clock(self, span: int) -> _DurableClock:
+        """Return the clock for a span of future time, loading its ceiling on first use."""
         if span not in self._spans:
             fact = f"{SPAN_FACT}{span:x}"
             floor = decode_stored("ceiling of the clock", int, self._store.fact(fact) or b"0")
@@ -199,12 +239,14 @@ class StampSource:
         return self._spans[span]
 
     async def _put_span_ceiling(self, fact: str, ceiling: int) -> None:
+        """Store the ceiling of a span's clock, after raising `wrong_time_max` to it."""
         if ceiling > self._rewinds.time_max:
             await self._keep(msgspec.structs.replace(self._rewinds, time_max=ceiling))
         await self._store.put_fact(fact, b"%d" % ceiling)
 
     async def _put_ceiling(self, rewind_count: int, ceiling: int) -> None:
-        self._jumps.doubted_ms()  # after a restart, the ceiling would hide a jump
+        """Store the ceiling of the main clock, which has a separate place once the clock was rewound."""
+        self._jumps.doubted_ms()  # detects a jump now; after a restart, the ceiling would hide it
         if rewind_count:
             await self._store.put_fact(REWOUND_CEILING_FACT, b"%d" % ceiling)
         else:
@@ -221,18 +263,29 @@ class StampSource:
         return self._present.hybrid.ceiling >> COUNTER_BITS > self._clock.wall_ms() + self._ceiling_ahead_ms_max
 
     async def rewind(self) -> None:
-        """Start the hybrid clock again from the wall clock, if it has followed a wrong one. Raises StoreError."""
-        if self.is_ahead and not await self._peers.may_be_behind() and self.is_ahead:
+        """Restart the hybrid clock from the wall clock, if it is far ahead and the wall clock is not behind.
+
+        Concurrent callers share one rewind.
+
+        Raises StoreError.
+        """
+        if not self.is_ahead:
+            return
+        if await self._peers.may_be_behind():
+            return
+        if self.is_ahead:  # another caller may have rewound it meanwhile
             if self._rewinding is None:
                 self._rewinding = asyncio.create_task(self._rewind())
                 self._rewinding.add_done_callback(note_failure)
             await asyncio.shield(self._rewinding)
 
     async def _rewind(self) -> None:
+        """Replace the main clock by one that starts at the present under a new actor name."""
         try:
             if self._present.raising is not None:
                 await asyncio.wait([self._present.raising])
-            ceiling, before = self._present.hybrid.ceiling, self._rewinds
+            ceiling = self._present.hybrid.ceiling
+            before = self._rewinds
             # The new name first: under the old one, a lower ceiling would let times be issued again.
             await self._keep(_Rewinds(before.count + 1, max(before.time_max, ceiling)))
             self._present = _DurableClock(0, partial(self._put_ceiling, self._rewinds.count))
@@ -250,16 +303,21 @@ class StampSource:
 
     @property
     def wrong_time_max(self) -> int:
-        """A hybrid time above the stamps that this node has issued under a wrong clock, or above those of one."""
+        """A hybrid time above all stamps that this node has issued before a rewind, or to exceed a future stamp."""
         return self._rewinds.time_max
 
     def peek(self) -> int:
-        """Return a hybrid time above all other stamps issued so far. Unlike `next`, this does not make the hybrid clock
-        follow a wall clock that nobody has checked."""
+        """Return a hybrid time above all stamps of the main clock, without issuing one.
+
+        The hybrid clock does not advance, so this is safe with a wall clock that no peer has accepted.
+        """
         return self._present.hybrid.peek(self._clock.wall_ms())
 
     def dated(self, key: bytes, draft: Version, stamp: Stamp) -> Version:
-        """Return the draft of a client's file with the present as its date, if its stamp lies in the future."""
+        """Return a new version with the present as its modification date, if its stamp lies in the future.
+
+        Tombstones, versioned objects and internal records are returned unchanged.
+        """
         if AHEAD_SUFFIX not in stamp.actor or not draft.is_file or draft.history is not None:
             return draft
         if FileName.from_key(key).bucket in ("", *SYSTEM_BUCKETS):
@@ -277,11 +335,14 @@ class StampSource:
 
     @property
     def is_clock_accepted(self) -> bool:
-        """Whether another node has checked this node's wall clock, which has not jumped ahead since."""
+        """Whether a peer has found this node's wall clock not too far ahead, and it has not jumped ahead since."""
         return self.offset_ms < self._accepted_offset_ms + JUMP_MS
 
     def note_clock_accepted(self, offset_ms: float) -> None:
-        """Record that another node has accepted the wall clock. offset_ms: at that time."""
+        """Record that a peer has accepted the wall clock.
+
+        offset_ms: the value of the property `offset_ms` at that time.
+        """
         self._accepted_offset_ms = offset_ms
 
     def note_refused(self) -> None:
@@ -293,9 +354,14 @@ class StampSource:
         return hybrid_time(self._clock.wall_ms() + self._max_clock_skew_ms + 1)
 
     def check_not_forgotten(self) -> None:
-        """Raise Promised while this node waits out the promises of a lost disk. Their times do not bound those above a
-        stamp from the future, so it counts for none of these."""
-        if hybrid_time(self._clock.wall_ms()) < (lost_before := self._disk.lost_before) <= self.highest_time():
+        """Raise Promised while this node waits for the clock to pass the Paxos promises of a lost disk.
+
+        Call it for stamps from the future. They exceed the assumed bound of the lost promises, but so may a promise for
+        the same object, so this node must not count for their quorum.
+        """
+        now = hybrid_time(self._clock.wall_ms())
+        lost_before = self._disk.lost_before
+        if now < lost_before <= self.highest_time():
             raise Promised(lost_before, is_assumed=True)
 
     def above_stored(self) -> int:

@@ -41,7 +41,8 @@ from dynafs.replica.batches import BatchService
 from dynafs.replica.forked_heads import ForkedHeads
 from dynafs.replica.fragments import FragmentService
 from dynafs.replica.manifests import ManifestService
-from dynafs.replica.records import Origin, RecordService
+from dynafs.replica.record_merge import Origin
+from dynafs.replica.records import RecordService
 from dynafs.replica.references import ReferenceService
 from dynafs.replica.rows import RowService
 from dynafs.replica.trees import TreeService

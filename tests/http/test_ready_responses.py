@@ -126,7 +126,7 @@ async def test_stored_control_characters_reach_no_client(
 ) -> None:
     """A version whose fields could end a line, stored before nodes checked that: the connection ends without a
     response."""
-    monkeypatch.setattr("dynafs.replica.records.check_record", lambda key, record: None)
+    monkeypatch.setattr("dynafs.replica.record_merge.check_record", lambda key, record: None)
     services = cluster.nodes["n1"].services
     write = Write(FileName(own_bucket, "x"), creates_bucket=True)
     await services.gateway.put(write, BodyInfo(8, metadata={"a": value}), b"contents")

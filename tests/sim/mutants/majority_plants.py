@@ -12,7 +12,7 @@ from dynafs.coordinator.goal import Goal, keep
 from dynafs.files import FileName
 from dynafs.membership import RingConsensus, RingRegister, forks
 from dynafs.membership.kept_keys import KeptKeys
-from dynafs.replica import forked_heads, records
+from dynafs.replica import forked_heads, record_merge
 from dynafs.ring import merge
 from dynafs.ring.descent import Relation
 
@@ -114,7 +114,7 @@ MAJORITY_PLANTS = {
     "unmet-member-rebuilt-around": [(Rebuilds, "_due", _vacate_all)],
     "review-trusts-lost-disks": [(ReturnReview, "_withdraw", _withdraw_anyway)],
     "sweep-trusts-lost-disks": [(ZombieSweep, "_has_kept_its_disk", _any_disk)],
-    "bucket-created-anew-wins": [(one, "merge_records", _last_bucket_wins) for one in (records, return_review)],
+    "bucket-created-anew-wins": [(one, "merge_records", _last_bucket_wins) for one in (record_merge, return_review)],
     "forked-head-loses-its-version": [(one, "kept_row", _no_row) for one in (forked_heads, return_review)],
     "collected-head-becomes-a-version": [(ReturnReview, "_withdraw_collected_head", _keep_any_head)],
     "outdated-record-renewed-by-a-rebuild": [(PromiseSettlement, "_decide", _renew_always)],

@@ -1,0 +1,253 @@
+"""How a replica merges an incoming record into its local one.
+
+Quorum writes (`records`), repairs and anti-entropy all end here. A record holds an object's versions and causal
+context; it absorbs another if their merge would not change it. Versions are ordered by their stamps, a hybrid time plus
+the writer's name. A versioned object has a head record for its current version, and a version row for each other one.
+
+The store's `latest_record` includes pending writes, while `read_record` returns only what is durable. A merge builds on
+the former and never awaits, so concurrent writes of a key cannot lose each other's versions.
+"""
+
+import asyncio
+from collections.abc import Callable, Container, Iterable, Sequence
+from enum import Enum
+
+from dynafs.causality.version_set import covers
+from dynafs.errors import DynafsError, NewerStored, Promised, Replaced
+from dynafs.files.history.unversioned_writes import unversioned_write_refused
+from dynafs.files.history.upkeep import needs_room, survives
+from dynafs.files.validity import check_record
+from dynafs.files.version import Record, Version
+from dynafs.jobs.tasks import note_failure
+from dynafs.ports import Hint, Store
+from dynafs.replica.forked_heads import ForkedHeads
+from dynafs.replica.promises import PromiseBook
+from dynafs.replica.remade_buckets import merge_records
+from dynafs.replica.settings_room import SettingsRoom
+from dynafs.replica.stamps import StampSource
+from dynafs.storage.index.stored import stored_record
+from dynafs.wire.records import decode_record, encode_record
+
+#: Called with a key and the versions that a write has replaced.
+OnReplaced = Callable[[bytes, Iterable[Version]], None]
+#: Called with the key of a record that could not be copied to this node because of a promise.
+OnBlocked = Callable[[bytes], None]
+
+
+class Origin(Enum):
+    """Why a record is stored, which decides the checks that it must pass.
+
+    WRITE: a coordinator counts the acknowledgement for its quorum.
+    NEWEST: a counted write that is refused if this owner has a newer version.
+    ACCEPT: a Paxos accept, for which the coordinator has the promises of a quorum.
+    COPY: a repair, or a write that this node stores as a fallback.
+    REFILL: a copy that this node pulls after losing its disk. It may pass the disk's hard watermark, because no node
+    collects garbage until the refill ends.
+    """
+
+    WRITE = "write"
+    NEWEST = "newest"
+    ACCEPT = "accept"
+    COPY = "copy"
+    REFILL = "refill"
+
+
+class RecordMerger:
+    """Checks records against the clock, Paxos promises and free space, and merges them into one node's store."""
+
+    def __init__(
+        self,
+        store: Store,
+        stamps: StampSource,
+        promises: PromiseBook,
+        on_replaced: OnReplaced,
+        on_blocked: OnBlocked,
+        forked_heads: ForkedHeads,
+    ) -> None:
+        self._store = store
+        self._stamps = stamps
+        self._promises = promises
+        self._on_replaced = on_replaced
+        self._on_blocked = on_blocked
+        self._forked = forked_heads
+        self._room = SettingsRoom(store)
+
+    def merge_record(
+        self,
+        key: bytes,
+        data: bytes,
+        origin: Origin = Origin.COPY,
+        *,
+        skips_clock_check: bool = False,
+        is_forced: bool = False,
+        hint: Hint | None = None,
+    ) -> "asyncio.Future[None]":
+        """Merge an encoded record into the local one; the future resolves when the result is durable.
+
+        skips_clock_check: accept future stamps, because another owner stores them or the sender's clock is right.
+        is_forced: a delete depends on this record, so even a full disk takes it.
+        hint: stored with the record, for hinted handoff.
+        Raises RemoteProtocolError for a damaged record, RequestInvalid for one that no object can have, ClockSkewed,
+        Promised, NewerStored, BucketStateInvalid, ReplicaIncomplete, StoreError.
+        """
+        incoming = decode_record(data)
+        check_record(key, incoming)
+        local_data = self._store.latest_record(key)
+        local = stored_record(local_data)
+        time_max = incoming.time_max
+        if time_max > local.time_max and not skips_clock_check:
+            # A stamp from the far future is rejected, unless the local record has one at least as late already.
+            self._stamps.check(time_max)
+        if time_max > self._stamps.stored_max:  # noqa: PLR1730  saves every write a call
+            self._stamps.stored_max = time_max
+        if time_max not in self._stamps.noted:
+            self._stamps.note_stored(time_max)
+        if local_data and (local.rejects_unversioned(incoming) or incoming.rejects_unversioned(local)):
+            return self._keep_history(key, local, incoming, origin, hint)
+        self._check_promises(key, incoming, local, origin)
+        refusal = _refusal(incoming, local) if local_data and origin is Origin.NEWEST else None
+        if refusal is not None:
+            return self._refuse(key, local_data, refusal)
+        if self._forked.is_wary:
+            self._keep_forked(key, local, incoming, origin)
+        is_copy = local_data and origin in (Origin.COPY, Origin.REFILL)
+        relocked = self._forked.relocked(local, incoming, is_pulled=origin is Origin.REFILL) if is_copy else None
+        if relocked:
+            return self._store.put_record(key, encode_record(relocked), hint)
+        if local.absorbs(incoming):
+            # Nothing to merge: the local record is durable, or is written again together with the pending one.
+            if self._store.read_record(key) == local_data:
+                return _done() if hint is None else self._store.put_hint(hint)
+            return self._store.put_record(key, local_data, hint)
+        if needs_room(incoming.newest, local.newest) and origin is not Origin.REFILL and not is_forced:
+            self._room.check(key, data, local_data, is_for_others=hint is not None)
+        if not local_data or incoming.absorbs(local):
+            stored = self._store.put_record(key, data, hint, is_forced=is_forced)
+            return self._releasing(stored, key, local.versions, incoming) if local_data else stored
+        merged = merge_records(key, local, incoming)
+        stored = self._store.put_record(key, encode_record(merged), hint, is_forced=is_forced)
+        return self._releasing(stored, key, (*local.versions, *incoming.versions), merged)
+
+    def adopt(
+        self, items: Sequence[tuple[bytes, bytes]], existing_keys: Container[bytes]
+    ) -> tuple["asyncio.Future[None] | None", list[tuple[bytes, bytes]]]:
+        """Store in one batch those of another owner's records that are new here and need no merge.
+
+        Return the future of that write, if any, and the items that still have to go through `merge_record`.
+
+        items: pairs of a key and an encoded record.
+        existing_keys: the keys that may have a local record, from `Store.watch_keys`.
+        """
+        if self._store.reached_mark():
+            return None, list(items)
+        new: dict[bytes, bytes] = {}
+        rest = []
+        time_max = self._stamps.stored_max
+        for key, data in items:
+            is_new = key not in existing_keys and key not in new and not self._store.promise(key)
+            record = _valid(key, data) if is_new else None
+            if record is not None and record.context:
+                new[key] = data
+                time_max = max(time_max, *record.context.values())
+            else:
+                rest.append((key, data))
+        self._stamps.stored_max = time_max
+        stored = self._store.put_new_records(new) if new else None
+        return stored, rest
+
+    def _keep_history(
+        self, key: bytes, local: Record, incoming: Record, origin: Origin, hint: Hint | None
+    ) -> "asyncio.Future[None]":
+        """Merge a versioned head record with a later unversioned write, whichever of them is the local one.
+
+        The head stays. The unversioned write is refused if it is arriving as a quorum write. Otherwise it may have been
+        acknowledged, so its object becomes a version row.
+        """
+        head, unversioned = (local, incoming) if local.rejects_unversioned(incoming) else (incoming, local)
+        if origin not in (Origin.COPY, Origin.REFILL):
+            if unversioned is incoming:
+                raise unversioned_write_refused(key)
+            self._check_promises(key, incoming, local, origin)
+        for row in self._forked.rows_of_unversioned(
+            key, unversioned, head.versions[0], is_pulled=origin is Origin.REFILL
+        ):
+            self.merge_record(*row, Origin.REFILL, skips_clock_check=True).add_done_callback(note_failure)
+        return self._store.put_record(key, encode_record(head), hint)
+
+    def _keep_forked(self, key: bytes, local: Record, incoming: Record, origin: Origin) -> None:
+        """Store the losing version as a version row, if lost disks have forked the object's history."""
+        if (row := self._forked.row_to_keep(key, local, incoming, is_pulled=origin is Origin.REFILL)) is not None:
+            # Writes become durable in order, so the head is not replaced without it.
+            self.merge_record(*row, Origin.REFILL, skips_clock_check=True).add_done_callback(note_failure)
+
+    def _refuse(self, key: bytes, local_data: bytes, refusal: NewerStored) -> "asyncio.Future[None]":
+        """Refuse a version because of the local record, but only once that record is durable.
+
+        Otherwise a power cut could revive the version after its coordinator has given it up.
+        """
+        if self._store.read_record(key) == local_data:
+            raise refusal
+        return asyncio.ensure_future(_fail_after(self._store.put_record(key, local_data), refusal))
+
+    def _check_promises(self, key: bytes, incoming: Record, local: Record, origin: Origin) -> None:
+        """Raise Promised if a Paxos promise forbids the record, and report a blocked copy to `on_blocked`."""
+        if origin not in (Origin.COPY, Origin.REFILL):
+            self._promises.check_store(key, incoming, local, is_accept=origin is Origin.ACCEPT)
+            if origin is Origin.NEWEST and self._promises.has_lost_disk:
+                self._promises.check_nothing_lost()
+            return
+        try:
+            self._promises.check_copy(key, incoming, local)
+        except Promised:
+            self._on_blocked(key)
+            raise
+
+    def _releasing(
+        self, stored: "asyncio.Future[None]", key: bytes, before: tuple[Version, ...], after: Record
+    ) -> "asyncio.Future[None]":
+        """Return `stored`, and hand the chunks of replaced versions to garbage collection when that write ends.
+
+        Any earlier, a collector could still find the version at every owner, and renew its references.
+
+        before: the versions that went into the merge.
+        after: the record being written.
+        """
+        replaced = [
+            version
+            for version in before
+            if version.manifest is not None and version not in after.versions and not survives(version, after.newest)
+        ]
+        if replaced:
+            stored.add_done_callback(lambda _: self._on_replaced(key, replaced))
+        return stored
+
+
+def _valid(key: bytes, data: bytes) -> Record | None:
+    """Return the decoded record, None if it is damaged or invalid for this key."""
+    try:
+        record = decode_record(data)
+        check_record(key, record)
+    except DynafsError:
+        return None
+    return record
+
+
+def _refusal(incoming: Record, local: Record) -> NewerStored | None:
+    """Return the error for a version that has to be the newest one and is not, None if it is."""
+    sent = incoming.newest
+    newest = local.newest
+    if sent is None or newest is None or sent.stamp >= newest.stamp:
+        return None
+    # The context covers every version that was ever the newest here, and some that were not.
+    return Replaced() if covers(local.context, sent.stamp) else NewerStored()
+
+
+async def _fail_after(stored: "asyncio.Future[None]", error: DynafsError) -> None:
+    await stored
+    raise error
+
+
+def _done() -> "asyncio.Future[None]":
+    future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+    future.set_result(None)
+    return future
