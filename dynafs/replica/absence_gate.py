@@ -1,7 +1,11 @@
-"""Keeps the records of a member that is out or returning from everyone else.
+"""Keeps the records of an absent member from reaching other nodes.
 
-Settings and garbage collection have gone on without it, so it may hold a version whose chunks are gone, whose bucket
-was deleted, or that would overwrite a file's history. It may not know that it is out, so its peers check too.
+A member is absent (`RingView.away`) while it is marked out, and then while it is returning: back online, but still
+reviewing its records against those of its peers. `disk_gate` applies these rules to requests in both directions.
+
+Bucket settings and garbage collection have gone on without such a member, so it may store a version whose chunks are
+gone, whose bucket was deleted, or that would overwrite an object's history. It may not know that it is marked out, so
+its peers check too.
 """
 
 from typing import Any
@@ -17,32 +21,37 @@ from dynafs.wire.messages.records import PrepareRecord, PullRecords, ReplaceReco
 from dynafs.wire.messages.ring import RingRequest
 from dynafs.wire.messages.trees import CompareTrees, ReadLeaves
 
-#: Requests whose replies show records.
-_SHOWING = READS | CountFiles | ReadLeaves | CompareTrees
+#: Requests whose replies reveal the receiver's records.
+_REVEALING = READS | CountFiles | ReadLeaves | CompareTrees
 _STORING = StoreRecord | StoreWrites | ReplaceRecord
 
 
 def state_of(view: RingView, node: str) -> str:
-    """Return why a member that is away refuses requests, or is not sent them."""
+    """Describe the state of an absent member, for use in an error message."""
     return "it is out" if node in view.out else "it is returning, and has yet to review its records"
 
 
 def may_get(view: RingView, node: str, request: Question[Any]) -> bool:
-    """Return whether a member that is away may be sent a request."""
+    """Return whether a request may be sent to the absent member `node`."""
     if node in view.out:
         return isinstance(request, UNAFFECTED | RingRequest)
     return not _relies_on_records(request)
 
 
 def check_incoming(view: RingView, me: str, peer: str, request: Request) -> None:
-    """Raise DynafsError for a request that would spread the records of this node or the sender while it is away."""
+    """Reject an incoming request that would spread the records of an absent member.
+
+    me: the name of this node.
+    peer: the sender.
+    Raises RingBehind (for a commit) or ReplicaIncomplete if this node is absent, and RingOutdated if the sender is.
+    """
     if me in view.away and _relies_on_records(request):
-        # With RingBehind, gateways try the next owner.
+        # With RingBehind, entry nodes try the next owner.
         raise RingBehind(state_of(view, me)) if isinstance(request, COMMITS) else ReplicaIncomplete(["its peers"])
     if peer not in view.away:
         return
     if isinstance(request, _STORING):
-        # A returning member may repair what it has read from a quorum.
+        # A returning member may repair what it has read from a quorum; such writes carry a ring version.
         is_refused = peer in view.out or not request.ring_version
     else:
         is_refused = peer in view.out and isinstance(request, COMMITS | PrepareRecord | PrepareRecords)
@@ -51,13 +60,17 @@ def check_incoming(view: RingView, me: str, peer: str, request: Request) -> None
 
 
 def check_in(view: RingView, node: str) -> None:
-    """Raise PeerUnreachable if a member that has just sent records is away: it went out while they were in flight."""
+    """Check that a member whose records have just arrived did not become absent while they were in flight.
+
+    Raises PeerUnreachable if it is absent.
+    """
     if node in view.away:
         raise PeerUnreachable(node, state_of(view, node))
 
 
 def _relies_on_records(request: Question[Any]) -> bool:
+    """Return whether the reply to a request depends on the receiver's records being valid."""
     if isinstance(request, PullRecords):
         return request.limit > 0
     # An acknowledgement could be for a write that lost against a version which the review then withdraws.
-    return isinstance(request, _SHOWING | _STORING | COMMITS)
+    return isinstance(request, _REVEALING | _STORING | COMMITS)

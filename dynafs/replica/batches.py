@@ -1,4 +1,8 @@
-"""Promises and accepts of many files in one request. Each row is handled like a request of its own."""
+"""The replica's side of batched Paxos rounds: prepares and accepts for many objects in one request.
+
+`coordinator.bulk.shared_rounds` sends the batches. Each item goes to `RecordService` as if it were a request of its
+own. Its stamp (a hybrid time plus a node's name) is the Paxos ballot.
+"""
 
 import asyncio
 
@@ -12,7 +16,7 @@ from dynafs.wire.messages.records import PrepareRecord, RecordReply, StoreRecord
 
 
 class BatchService:
-    """Serves `coordinator.bulk.shared_rounds`."""
+    """Handles batches of Paxos prepares and accepts."""
 
     def __init__(self, records: RecordService) -> None:
         self._records = records
@@ -23,22 +27,29 @@ class BatchService:
         dispatcher.register(AcceptWrites, self.accept)
 
     async def prepare(self, peer: str, request: PrepareRecords, body: bytes) -> Answer[PreparedRecords]:
-        """Raises RequestInvalid, and like `RecordService.prepare`, except for Promised."""
-        rows = checked_rows(body, "key and digest")
-        if len(rows) != len(request.stamps):
+        """Run a Paxos prepare for each item, and return the indexes of those that failed.
+
+        An item fails if its ballot is rejected or the local record has another digest. The reply also carries this
+        node's clock readings, taken from the first item that succeeded.
+
+        body: a list of (key, digest of the record that the coordinator expects).
+        Raises RequestInvalid. An error of `RecordService.prepare` other than Promised fails the whole batch.
+        """
+        items = checked_rows(body, "key and digest")
+        if len(items) != len(request.stamps):
             raise RequestInvalid("stamps", "give one for each row")
         replies = await asyncio.gather(
             *(
                 self._promise(peer, PrepareRecord(key, stamp, request.ring_version), digest)
-                for (key, digest), stamp in zip(rows, request.stamps, strict=True)
+                for (key, digest), stamp in zip(items, request.stamps, strict=True)
             )
         )
-        clock = next(filter(None, replies), RecordReply(b""))
-        left = [number for number, reply in enumerate(replies) if reply is None]
-        return Answer(PreparedRecords(left, clock.wall_ms, clock.reached_ms))
+        first_reply = next(filter(None, replies), RecordReply(b""))
+        failed = [number for number, reply in enumerate(replies) if reply is None]
+        return Answer(PreparedRecords(failed, first_reply.wall_ms, first_reply.reached_ms))
 
     async def _promise(self, peer: str, request: PrepareRecord, digest: bytes) -> RecordReply | None:
-        """Return None unless the stamp is promised, and the record has this digest."""
+        """Prepare one item; return the reply, or None if its ballot is rejected or the record's digest differs."""
         try:
             reply = (await self._records.prepare(peer, request)).message
         except Promised:
@@ -46,14 +57,18 @@ class BatchService:
         return reply if reply.digest == digest else None
 
     def accept(self, peer: str, request: AcceptWrites, body: bytes | bytearray) -> Storing:
-        """Store each record in the body. The future fails if any of them is refused."""
+        """Run a Paxos accept for each (key, record) in the body.
+
+        The returned future resolves when all records are durable, and fails if any of them is rejected.
+        """
         stored = []
         for key, data in checked_rows(bytes(body), "key and record"):
-            one = StoreRecord(key, request.hint_for, request.is_counted, request.ring_version, is_accept=True)
-            stored.append(self._store(peer, one, data))
+            item_request = StoreRecord(key, request.hint_for, request.is_counted, request.ring_version, is_accept=True)
+            stored.append(self._store(peer, item_request, data))
         return Storing(asyncio.ensure_future(self._all_stored(stored)))
 
     def _store(self, peer: str, request: StoreRecord, data: bytes) -> "asyncio.Future[None]":
+        """Store one record. A rejection fails the future instead of raising, so that later items are still tried."""
         try:
             return self._records.store(peer, request, data).future
         except DynafsError as error:

@@ -1,4 +1,9 @@
-"""Chunks on one node: handlers for reads and writes, used by peers and by the node's own coordinator."""
+"""The replica's side of chunk reads and writes, called by peers and by this node's own coordinator.
+
+A chunk is a part of an object's contents, addressed by its hash. Erasure-coded fragments use the same handlers, and
+"piece" means either. A piece is stored with a reference, which names the write (`upload_id`) that uses it and protects
+it from garbage collection. Writes first pass the fence, which rejects an outdated ring version.
+"""
 
 import asyncio
 from collections.abc import Awaitable
@@ -34,7 +39,9 @@ class ChunkService:
     """Serves the chunks of one node's store."""
 
     def __init__(self, store: Store, fence: Fence, hints: HintBook) -> None:
-        self._store, self._fence, self._hints = store, fence, hints
+        self._store = store
+        self._fence = fence
+        self._hints = hints
         #: {piece id: the read that verifies it}
         self._verifying: dict[bytes, asyncio.Task[bytearray]] = {}
 
@@ -47,8 +54,10 @@ class ChunkService:
         dispatcher.register(LocateChunks, lambda _, request, _body: self._locate(request))
 
     async def _locate(self, request: LocateChunks) -> Answer[ChunkPlaces]:
+        """Return where each chunk is on the disk, so that the peer can read them in that order."""
         found = await self._store.locate_chunks(checked_ids(request.chunk_ids))
-        return Answer(ChunkPlaces([(one.segment, one.offset, one.size_bytes) if one else NOWHERE for one in found]))
+        places = [(place.segment, place.offset, place.size_bytes) if place else NOWHERE for place in found]
+        return Answer(ChunkPlaces(places))
 
     def read(
         self,
@@ -56,35 +65,41 @@ class ChunkService:
         request: ReadChunk,
         body: bytes | bytearray,  # noqa: ARG002  a handler's signature
     ) -> Answer[ChunkReply] | Awaitable[Answer[ChunkReply]]:
-        """Return a verified chunk, or a range of it. Raises ChunkMissing, ChunkCorrupt, StoreFailed."""
+        """Return a verified chunk, or a range of it: at once if it is cached, otherwise as an awaitable.
+
+        Raises ChunkMissing, ChunkCorrupt, StoreFailed.
+        """
         if request.start < request.stop:
             part = self._store.read_range_now(request.chunk_id, request.start, request.stop)
-            # A reply that waits to be sent must keep no more memory than it counts for.
-            return self._read_slowly(request) if part is None else _range_answer(request, own_buffer(part))
+            # A reply that waits to be sent must not keep a larger buffer alive than it is accounted for.
+            return self._read_from_disk(request) if part is None else _range_answer(request, own_buffer(part))
         found = self._store.read_chunk_now(request.chunk_id)
-        return self._read_slowly(request) if found is None else Answer(ChunkReply(), found)
+        return self._read_from_disk(request) if found is None else Answer(ChunkReply(), found)
 
-    async def _read_slowly(self, request: ReadChunk) -> Answer[ChunkReply]:
-        """Return the range that a request asks for, the whole chunk if it has no such range."""
+    async def _read_from_disk(self, request: ReadChunk) -> Answer[ChunkReply]:
+        """Read the requested range, or the whole chunk if the range is empty or extends past its end."""
         if request.start < request.stop:
             part = await self._store.read_range(request.chunk_id, request.start, request.stop)
             if len(part) == request.stop - request.start:
                 return _range_answer(request, part)
-        return Answer(ChunkReply(), await self._store.read_chunk(request.chunk_id))
+        chunk = await self._store.read_chunk(request.chunk_id)
+        return Answer(ChunkReply(), chunk)
 
     async def _prefetch(self, request: PrefetchChunks) -> Answer[Stored]:
+        """Load ranges that are about to be read into the page cache."""
         await self._store.prefetch(request.ranges)
         return Answer(Stored())
 
     def store(self, _: str, request: StoreChunk, body: bytes | bytearray) -> Storing:
-        """Store a chunk for a peer. Raises like `put`."""
+        """Handle a peer's write by calling `put`. The reply is sent when the chunk is durable."""
         return Storing(self.put(request, body))
 
     def put(self, request: StoreChunk, body: bytes | bytearray) -> "asyncio.Future[None]":
-        """Store a chunk with its reference and the hint of the request; the future resolves when they are durable.
+        """Store a chunk with its reference and any hint, and return a future that resolves when they are durable.
 
-        Raises RingOutdated, RingBehind, HintsFull, StoreFull, RequestInvalid; the future fails with ChunkMismatch or
-        StoreError.
+        request: `hint_for` names the owner that this node is a fallback for; `keeps_release` marks a repair.
+        Raises RingOutdated, RingBehind, HintsFull, StoreFull, RequestInvalid.
+        The future fails with ChunkMismatch or StoreError.
         """
         self._fence.check(request.ring_version)
         if is_fragment(request.chunk_id):
@@ -94,7 +109,10 @@ class ChunkService:
         return self._fence.track(self._put(request, body))
 
     def _put(self, request: StoreChunk, body: bytes | bytearray) -> "asyncio.Future[None]":
-        chunk_id, upload_id, key = request.chunk_id, request.upload_id, request.key
+        """Queue a write that has passed the fence, with a hint if this node is a fallback."""
+        chunk_id = request.chunk_id
+        upload_id = request.upload_id
+        key = request.key
         check_key(key)
         if not request.hint_for:
             return self._store.put_chunk(
@@ -114,12 +132,16 @@ class ChunkService:
         return self._hints.track(hint, stored)
 
     def _stat(self, request: StatChunks) -> Answer[ChunkStates] | Awaitable[Answer[ChunkStates]]:
+        """Report each chunk as present, missing or quarantined. Chunks are read only if `request.verify` is set."""
         if request.verify:
             return self._verify_chunks(request)
-        return self._stat_reply(request, [self._store.chunk_state(one) for one in checked_ids(request.chunk_ids)])
+        states = [self._store.chunk_state(chunk_id) for chunk_id in checked_ids(request.chunk_ids)]
+        return self._stat_reply(request, states)
 
     async def _verify_chunks(self, request: StatChunks) -> Answer[ChunkStates]:
-        states, hashes = [], []
+        """Read and verify the chunks that are present. The state of one that fails is its error code."""
+        states = []
+        hashes = []
         for chunk_id in checked_ids(request.chunk_ids):
             state = self._store.chunk_state(chunk_id)
             if state == "present":
@@ -128,15 +150,22 @@ class ChunkService:
                 except StoreError as error:
                     state = error.code
                 else:
-                    hashes.append(await compute(len(body), chunk_id_of, body) if request.wants_hashes else b"")
+                    body_hash = b""
+                    if request.wants_hashes:
+                        body_hash = await compute(len(body), chunk_id_of, body)
+                    hashes.append(body_hash)
             states.append(state)
         return self._stat_reply(request, states, b"".join(hashes))
 
     def _read_shared(self, piece_id: bytes) -> "asyncio.Future[bytearray]":
-        """Join the running read of a piece, or start one. It outlives its request: on a disk that takes longer than a
-        request may, each repetition would otherwise begin at the end of the queue again."""
+        """Join the running verification read of a piece, or start one.
+
+        The read outlives its request. Otherwise, on a disk that is slower than the request timeout, every retry would
+        start at the end of the disk's queue again.
+        """
         if piece_id not in self._verifying:
-            read = self._verifying[piece_id] = asyncio.create_task(self._store.read_chunk(piece_id))
+            read = asyncio.create_task(self._store.read_chunk(piece_id))
+            self._verifying[piece_id] = read
             read.add_done_callback(partial(self._on_read, piece_id))
         return asyncio.shield(self._verifying[piece_id])
 
@@ -145,12 +174,15 @@ class ChunkService:
         note_failure(read)
 
     def _stat_reply(self, request: StatChunks, states: list[str], hashes: bytes = b"") -> Answer[ChunkStates]:
+        """Build the reply. If the request has a write id, count the present chunks that lack its reference."""
         if not request.upload_id:
             return Answer(ChunkStates(states, hashes=hashes))
-        present = [one for one, state in zip(checked_ids(request.chunk_ids), states, strict=True) if state == "present"]
-        unreferenced = sum(self._store.reference(one, request.upload_id) is None for one in present)
+        chunk_ids = checked_ids(request.chunk_ids)
+        present = [chunk_id for chunk_id, state in zip(chunk_ids, states, strict=True) if state == "present"]
+        unreferenced = sum(self._store.reference(chunk_id, request.upload_id) is None for chunk_id in present)
         return Answer(ChunkStates(states, unreferenced, hashes=hashes))
 
 
 def _range_answer(request: ReadChunk, part: bytearray) -> Answer[ChunkReply]:
+    """Build the reply for a range. It needs a checksum, since the chunk's id cannot verify a part of it."""
     return Answer(ChunkReply(request.checksum_of(part)), part)

@@ -1,10 +1,15 @@
-"""Keeps a disk that cannot be trusted from misleading other nodes.
+"""Holds or rejects requests between nodes while this node's disk cannot be trusted.
 
-After a start, requests to and from a peer wait for one round trip, in which the disk is checked against that peer's
-memory (`membership.rollback_watch`). While the disk may hold deleted files, no copies of records leave it. A node whose
-data directory is gone confirms nothing, but still serves reads: its open files may be the last copy.
+The gate stands between the network and the replica's handlers, and outgoing requests pass through it too.
 
-A request whose rows are not cached waits for them here, before all checks, so that handlers can read synchronously.
+A disk may have been rolled back, for example to a snapshot. So after a start, requests to and from a peer wait for one
+round trip, which checks the disk against what that peer remembers of it (`membership.rollback_watch`). While the disk
+may contain objects that were deleted since, its records are not copied to other nodes. A node whose data directory is
+gone confirms nothing as durable, but still serves reads: its open files may be the last replica. The gate also applies
+the rules of `absence_gate` for members that are marked out or are returning.
+
+Before all checks, a request waits here until the index rows that it needs are cached, so that handlers can read them
+synchronously.
 """
 
 import asyncio
@@ -42,7 +47,7 @@ from dynafs.wire.messages.trees import CompareRecords
 
 
 class DiskGate:
-    """All requests of one node pass through here, in both directions."""
+    """Filters the incoming (`handle`) and outgoing (`call`) requests of one node."""
 
     def __init__(
         self,
@@ -56,45 +61,61 @@ class DiskGate:
         limits: TimeLimits,
         register: RingRegister,
     ) -> None:
-        """wait_checked: see `RollbackWatch`."""
+        """Create the gate of the node named `me`.
+
+        disk: knows whether the disk was lost or rolled back, and which peers have checked it.
+        peers: sends the outgoing requests that pass.
+        handler: answers the incoming requests that pass.
+        wait_checked: returns once the disk has been checked with the given peer.
+        register: has the current ring state.
+        """
         self._register = register
         self._me = me
         self._disk = disk
         self._peers = peers
         self._membership = membership
         self._handler = handler
-        self._store, self._wait_checked, self._limits = store, wait_checked, limits
+        self._store = store
+        self._wait_checked = wait_checked
+        self._limits = limits
         self._loop = asyncio.get_running_loop()
         #: when a rollback was found; operations in flight may still hold a reply that the disk gave before
         self._tainted_at_s = -math.inf
+        #: when this node's own reads stop waiting for a peer to check the disk
         self._own_reads_from_s = -math.inf
         disk.observe(self._on_loss)
 
     def hold_own_reads(self) -> None:
-        """Delay this node's own reads until a peer has checked the disk, for one request timeout at most. In a bucket
-        with R = 1 they would involve no peer."""
+        """Delay this node's own reads until a peer has checked the disk, for one request timeout at most.
+
+        In a bucket with R = 1 they involve no peer, so nothing else would make them wait for the check.
+        """
         self._own_reads_from_s = self._loop.time() + self._limits.request_s
 
     def _on_loss(self) -> None:
+        """Record when a rollback was found, unless the directory was known to be a copy from the start."""
         if self._disk.is_rolled_back and self._disk.progress.doubt is None:
             self._tainted_at_s = self._loop.time()
 
     def handle(
         self, peer: str, request: Request, body: bytes | bytearray
     ) -> Answer[Any] | Storing | Awaitable[Answer[Any]]:
-        """Answer a request of a peer or of this node. Raises DynafsError."""
+        """Answer a request from a peer or from this node, synchronously if it has nothing to wait for.
+
+        Raises DynafsError if the gate or the handler rejects it.
+        """
         loading = self._load(peer, request, body)
         if loading is None:
             return self._handle_now(peer, request, body)
         return self._handle_loaded(loading, peer, request, body)
 
     def _load(self, peer: str, request: Request, body: bytes | bytearray) -> "asyncio.Future[None] | None":
-        """Start loading the rows that a request will read, if they are not cached."""
+        """Start loading the index rows that a request will read. Return None if there is nothing to wait for."""
         match request:
             case ReadRecord() | PrepareRecord():
                 return self._store.load_record(request.key)
             case StoreRecord():
-                # The coordinator has loaded the record, and relies on its own node taking the write at once.
+                # The coordinator has loaded the record, and relies on its own node applying the write at once.
                 return None if peer == self._me else self._store.load_record(request.key)
             case ReadSummary() | ProbeCommit():
                 return self._store.load_record(request.key)
@@ -117,6 +138,7 @@ class DiskGate:
     def _handle_now(
         self, peer: str, request: Request, body: bytes | bytearray
     ) -> Answer[Any] | Storing | Awaitable[Answer[Any]]:
+        """Check and answer a request whose rows are cached, or postpone it if the disk is still unchecked."""
         if peer not in self._disk.checked_by and peer != self._me and not isinstance(request, UNAFFECTED):
             return self._handle_later(peer, request, body)
         if not self._disk.checked_by and isinstance(request, READS) and self._loop.time() < self._own_reads_from_s:
@@ -128,20 +150,33 @@ class DiskGate:
         return self._handler(peer, request, body)
 
     async def _handle_later(self, peer: str, request: Request, body: bytes | bytearray) -> Answer[Any]:
+        """Wait for the disk to be checked, then check and answer the request.
+
+        If the wait times out, this node's own request goes ahead, while a peer's fails with RingBehind.
+        """
         if peer == self._me:
             await self._is_checked_within(peer, self._own_reads_from_s - self._loop.time())
-        elif not await self._is_checked_within(peer, self._limits.handler_s):
-            raise RingBehind(f"this node has not checked its disk with {peer} yet")
+        else:
+            is_disk_checked = await self._is_checked_within(peer, self._limits.handler_s)
+            if not is_disk_checked:
+                raise RingBehind(f"this node has not checked its disk with {peer} yet")
         if self._disk.is_suspect:
             self._check_incoming(request)
         absence_gate.check_incoming(self._register.view, self._me, peer, request)
         return await _awaited(self._handler(peer, request, body))
 
     def _check_incoming(self, request: Request) -> None:
+        """Reject what a suspect disk must not answer: one that has failed, or may contain deleted objects.
+
+        Raises RingBehind for a request to coordinate a write.
+        Raises StoreFailed if the disk has failed, and the reply would confirm durability or could be outdated.
+        Raises ReplicaIncomplete if a peer would pull records that may be of deleted objects.
+        """
         progress = self._disk.progress
         if isinstance(request, COMMITS):
-            # With this error, gateways of all versions try the next owner.
+            # With this error, entry nodes of all releases try the next owner.
             raise RingBehind("this node cannot rely on its disk")
+        # `doubt` is set if the data directory is a copy, such as a restored backup.
         is_outdated = progress.doubt is not None and not isinstance(request, UNAFFECTED)
         if progress.failure and (is_outdated or vouches_for_durability(request)):
             raise StoreFailed(progress.failure)
@@ -151,7 +186,10 @@ class DiskGate:
     def call(
         self, node: str, message: Question[R], body: Body = b"", *, timeout_s: float, is_bulk: bool = False
     ) -> "asyncio.Future[Answer[R]]":
-        """Send a request, as the Peers port does."""
+        """Send a request to a peer, and return a future of the reply. This implements `Peers.call`.
+
+        The future fails with PeerUnreachable if the gate does not let the request out.
+        """
         if node in self._register.view.away and not absence_gate.may_get(self._register.view, node, message):
             return self._refused(node, absence_gate.state_of(self._register.view, node))
         if node not in self._disk.checked_by and not isinstance(message, UNAFFECTED):
@@ -165,18 +203,22 @@ class DiskGate:
     async def _call_later(
         self, node: str, message: Question[R], body: bytes, timeout_s: float, *, is_bulk: bool
     ) -> Answer[R]:
+        """Wait up to half of the timeout for the disk to be checked with a peer, then send the request."""
         deadline_s = self._loop.time() + timeout_s
-        if not await self._is_checked_within(node, timeout_s / 2) or self._is_tainted(message):
+        is_disk_checked = await self._is_checked_within(node, timeout_s / 2)
+        if not is_disk_checked or self._is_tainted(message):
             raise PeerUnreachable(node, "the disk of this node may have gone back in time")
         return await self._peers.call(node, message, body, timeout_s=deadline_s - self._loop.time(), is_bulk=is_bulk)
 
     def _is_tainted(self, message: Question[Any]) -> bool:
         """Return whether a request could spread what a rolled-back disk holds or has answered."""
+        # A write without a ring version copies a stored record, outside any quorum.
         if isinstance(message, StoreRecord) and not message.ring_version:
             return self._disk.may_hold_deleted
         return isinstance(message, QUORUM) and self._loop.time() < self._tainted_at_s + self._limits.after_loss_s
 
     async def _is_checked_within(self, peer: str, timeout_s: float) -> bool:
+        """Wait for the disk to be checked with a peer, and return whether that happened in time."""
         try:
             async with asyncio.timeout(timeout_s):
                 await self._wait_checked(peer)
@@ -185,13 +227,17 @@ class DiskGate:
         return True
 
     def _refused(self, node: str, reason: str) -> "asyncio.Future[Answer[Any]]":
+        """Return a future that has already failed with PeerUnreachable."""
         future: asyncio.Future[Answer[Any]] = self._loop.create_future()
         future.set_exception(PeerUnreachable(node, reason))
         return future
 
 
 async def _awaited(answer: Answer[Any] | Storing | Awaitable[Answer[Any]]) -> Answer[Any]:
+    """Turn any of a handler's three kinds of result into its reply, waiting for it if necessary."""
     if isinstance(answer, Storing):
         await answer.future
         return Answer(Stored())
-    return answer if isinstance(answer, Answer) else await answer
+    if isinstance(answer, Answer):
+        return answer
+    return await answer

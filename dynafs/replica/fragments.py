@@ -1,5 +1,8 @@
-"""Fragments on one node: the handler for peers that list them. Hash trees leave them out, since no two holders have the
-same ones."""
+"""Lists this node's erasure-coded fragments for the background jobs of its peers.
+
+A stripe is the set of fragments of one chunk. Their ids share a prefix, so they sort together. The Merkle trees of
+anti-entropy leave fragments out, since no two nodes store the same ones; these lists take their place.
+"""
 
 from collections.abc import Callable
 
@@ -12,7 +15,7 @@ from dynafs.wire.messages.fragments import ListedFragments, ListFragments
 
 #: Rows of the index that one request reads, whole chunks included.
 PAGE_ROWS = 1024
-#: Sorts after every id, and after every id of a stripe if it is appended to that.
+#: Sorts after every id. Appended to the prefix of a stripe, it sorts after every id of that stripe.
 END = b"\xff" * 33
 
 
@@ -22,21 +25,33 @@ class FragmentService:
     def __init__(
         self, store: Store, fence: Fence, disk: DiskHistory, is_refilling: Callable[[bytes, bytes], bool]
     ) -> None:
-        """is_refilling: returns whether fragments between two positions may be lost."""
-        self._store, self._fence, self._disk, self._is_refilling = store, fence, disk, is_refilling
+        """Create the service.
+
+        fence: waits for the writes that were accepted under earlier ring versions.
+        disk: knows whether this node is still recovering from a lost disk.
+        is_refilling: returns whether fragments between two ids may be lost and are not rebuilt yet.
+        """
+        self._store = store
+        self._fence = fence
+        self._disk = disk
+        self._is_refilling = is_refilling
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handler."""
         dispatcher.register(ListFragments, lambda _, request, _body: self.serve(request))
 
     async def serve(self, request: ListFragments) -> Answer[ListedFragments]:
-        """Return a page of ids. Raises RingBehind, StoreError."""
+        """Return a page of fragment ids in ascending order. A page never ends within a stripe.
+
+        Raises RingBehind, StoreError.
+        """
         is_refilling = not self._disk.is_complete or self._is_refilling(request.after, request.before)
-        # An incomplete disk accepts no write by a ring until it has the current one, so there is none to wait for.
+        # After losing its disk, a node accepts no write with a ring version until it has the current ring, so there
+        # are no earlier writes to wait for.
         if self._disk.is_complete:
             await self._fence.wait_for_writes(request.ring_version)
-        # The further rows complete the stripe in which the page ends.
+        # The SLOTS extra rows complete the stripe in which the page ends.
         rows = await self._store.scan_chunks(request.after, PAGE_ROWS + SLOTS, request.before)
         end = request.before if len(rows) <= PAGE_ROWS else stripe_of(rows[PAGE_ROWS - 1].chunk_id) + END
-        ids = (one.chunk_id for one in rows if one.chunk_id < end and is_fragment(one.chunk_id))
+        ids = (row.chunk_id for row in rows if row.chunk_id < end and is_fragment(row.chunk_id))
         return Answer(ListedFragments(end, is_refilling), b"".join(ids))

@@ -1,7 +1,9 @@
-"""How full a ring change may make a disk.
+"""Limits how far a ring change may fill the disk of a node that gains data by it.
 
-Rule: stored data reaches a node that gains its partition or slot only below the soft mark, by a pull or by a repair.
-The room above stays with clients. A forced change and a recovery go on to the hard mark.
+A node gains a partition when it becomes an owner, or a slot when it becomes the holder of one of the partition's
+erasure-coded fragments. It accepts the existing data, by a pull or by a repair, only while its disk is below the soft
+watermark. The space above is left for clients' writes. A forced change and a recovery may go on to the hard watermark,
+at which clients' writes stop too.
 """
 
 from dynafs.ports import Store
@@ -11,18 +13,22 @@ from dynafs.ring.view import RingView
 
 
 def stops_at_soft_mark(state: RingState) -> bool:
-    """Return whether a change is moving data, and was not forced."""
+    """Return whether a ring change is moving data, and is neither forced nor a recovery."""
     return state.step is Step.MOVING and not (state.is_forced or state.is_recovery)
 
 
 def check_gain(view: RingView, me: str, store: Store, place: bytes) -> None:
-    """Raise StoreFull if this node may not take a piece of stored data that it gains.
+    """Check that there is room for existing data, if a ring change is what brings it to this node.
 
-    place: the id of a chunk or a fragment, or the hash of a record's key.
+    me: the name of this node.
+    place: the data's position on the ring: the id of a chunk or a fragment, or the hash of a record's key.
+    Raises StoreFull if the change stops at the soft watermark and the disk has reached it.
     """
     if not stops_at_soft_mark(view.state):
         return
-    ring, partition = view.state.ring, view.partition_of(place)
+    ring = view.state.ring
+    partition = view.partition_of(place)
     is_slot = ring.holders and is_fragment(place)
-    if me not in ((ring.holders[partition][slot_of(place)],) if is_slot else ring.owners[partition]):
+    nodes_before_change = (ring.holders[partition][slot_of(place)],) if is_slot else ring.owners[partition]
+    if me not in nodes_before_change:
         store.check_room(is_for_others=True)

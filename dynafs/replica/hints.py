@@ -1,4 +1,9 @@
-"""The hints of one node: notes about data that it stores on behalf of owners that were unavailable."""
+"""The bookkeeping of hinted handoff on one node.
+
+A hint says that a record or chunk stored here must still reach its target, an owner that missed the write. The handlers
+of writes call `admit` before they store a hint, and `track` while it becomes durable. The handoff job reads the hints
+from here and delivers their data.
+"""
 
 import asyncio
 from collections import Counter
@@ -24,17 +29,24 @@ class HintBook:
     """Accepts, finds and counts the hints of one node."""
 
     def __init__(self, cluster: Cluster, store: Store, clock: Clock, size_bytes_max: int, status: JobStatus) -> None:
-        """size_bytes_max: limit for all data stored for other nodes. status: of the handoff job; `queued` counts the
-        hints."""
-        self._cluster, self._store, self._clock = cluster, store, clock
-        self._size_bytes_max, self._status = size_bytes_max, status
+        """Create the book.
+
+        size_bytes_max: the limit for all data stored for other nodes.
+        status: the status of the handoff job, whose `queued` counts the hints.
+        """
+        self._cluster = cluster
+        self._store = store
+        self._clock = clock
+        self._size_bytes_max = size_bytes_max
+        self._status = status
         #: bytes stored for other nodes: the last count plus later hints
         self._stored_bytes = 0
-        #: {record or chunk: its hints that are not durable yet}
+        #: {(key, chunk id, write id), which is `hint[1:4]`: how many of its hints are not durable yet}
         self._pending: Counter[tuple[object, ...]] = Counter()
-        #: differs after each start and each handoff of a record; see `garbage_collection.manifest_scan`
+        #: changes with each start and each handoff of a record, which tells `garbage_collection.manifest_scan` that a
+        #: record may have moved during its scan
         self.handoff_token = clock.random_bytes(TOKEN_SIZE_BYTES)
-        #: called when the write of a hint has ended
+        #: called when the write of a hint has succeeded or failed
         self.on_written: Callable[[Hint], None] = lambda _: None
 
     def note_handoff(self) -> None:
@@ -42,11 +54,15 @@ class HintBook:
         self.handoff_token = self._clock.random_bytes(TOKEN_SIZE_BYTES)
 
     def register(self, dispatcher: Dispatcher) -> None:
-        """Register the handler for hint counts, and that for hints beside this node's own copies."""
+        """Register the handlers that count hints and that add one for a chunk already stored here."""
         dispatcher.register(CountHints, lambda _, request, _body: self.count(request.key))
         dispatcher.register(StoreHint, lambda _, request, _body: Storing(self._add_beside_copy(request)))
 
     def _add_beside_copy(self, request: StoreHint) -> "asyncio.Future[None]":
+        """Store a hint for a chunk that is already here, so that it reaches an owner which the writer skipped.
+
+        Raises ChunkMissing, HintsFull, RequestInvalid.
+        """
         check_key(request.key)
         if self._store.chunk_state(request.chunk_id) != "present":
             raise ChunkMissing(request.chunk_id.hex())
@@ -55,8 +71,11 @@ class HintBook:
         return self.track(hint, self._store.put_hint(hint))
 
     def admit(self, hint: Hint, *, is_stored: bool = False) -> Hint:
-        """Return a hint with its time and size filled in, ready to store. is_stored: its record or chunk is here
-        already, so the hint takes no space. Raises HintsFull, StoreFull, RequestInvalid."""
+        """Count a hint against the size limit, and return it with its time and size filled in, ready to store.
+
+        is_stored: its record or chunk is already here, so the disk's free space is not checked.
+        Raises HintsFull, StoreFull, RequestInvalid.
+        """
         target = hint.target
         if target not in self._cluster.others:
             raise RequestInvalid("hint_for", f"{target[:100]!r} is not another node of this cluster")
@@ -70,7 +89,7 @@ class HintBook:
         return hint._replace(since_ms=self._clock.wall_ms(), size_bytes=size_bytes)
 
     def track(self, hint: Hint, stored: "asyncio.Future[None]") -> "asyncio.Future[None]":
-        """Track a hint until the write it belongs to is durable; return that write's future."""
+        """Treat a hint as pending until `stored`, the future of its write, is done. Return that future."""
         item = hint[1:4]
         self._pending[item] += 1
         stored.add_done_callback(lambda _: self._untrack(item))
@@ -83,41 +102,51 @@ class HintBook:
             del self._pending[item]
 
     def note_removed(self) -> None:
-        """Count one hint less."""
+        """Decrement the number of queued hints. Their total size is corrected by the next `recount`."""
         self._status.queued = max(self._status.queued - 1, 0)
 
     def recount(self, count: int, size_bytes: int) -> None:
-        """Set the totals found by a scan of all hints. size_bytes: of the data stored for them."""
-        self._stored_bytes, self._status.queued = size_bytes, count
+        """Replace the running totals with those from a scan of all hints.
+
+        size_bytes: the size of the data stored for the hints.
+        """
+        self._stored_bytes = size_bytes
+        self._status.queued = count
 
     def has_hint(self, hint: Hint, owners: Iterable[str]) -> bool:
         """Return whether a hint about the same record or chunk is stored for one of the owners, or is being written."""
         return hint[1:4] in self._pending or any(self._store.stored_hint(hint._replace(target=node)) for node in owners)
 
     def is_current(self, hint: Hint) -> bool:
-        """Return whether no write has replaced a hint since it was read, or is about to."""
+        """Return whether a hint that was read earlier is still stored unchanged, with no pending write of it."""
         return hint[1:4] not in self._pending and self._store.stored_hint(hint) == hint
 
     async def has_hints_for(self, is_target: Callable[[str], bool]) -> bool:
         """Return whether there is a hint for any node that satisfies the predicate."""
-        for target in await self._store.hint_targets():
+        hint_targets = await self._store.hint_targets()
+        for target in hint_targets:
             if is_target(target):
                 async for _ in self.hints_for(target):
                     return True
         return False
 
     async def count(self, key: bytes = b"") -> Answer[HintCounts]:
-        """Return (hints, bytes, oldest time in ms) for each target node. key: count only hints of this file."""
-        targets = {}
-        for target in await self._store.hint_targets():
+        """Return (number of hints, bytes, time of the oldest in ms) for each target node.
+
+        key: if given, only the hints of this object are counted.
+        """
+        totals = {}
+        hint_targets = await self._store.hint_targets()
+        for target in hint_targets:
             count = size_bytes = oldest_ms = 0
-            async for one in self.hints_for(target):
-                if not key or one.key == key:
-                    oldest_ms = min(oldest_ms, one.since_ms) if count else one.since_ms
-                    count, size_bytes = count + 1, size_bytes + one.size_bytes
+            async for hint in self.hints_for(target):
+                if not key or hint.key == key:
+                    oldest_ms = min(oldest_ms, hint.since_ms) if count else hint.since_ms
+                    count += 1
+                    size_bytes += hint.size_bytes
             if count:
-                targets[target] = (count, size_bytes, oldest_ms)
-        return Answer(HintCounts(targets))
+                totals[target] = (count, size_bytes, oldest_ms)
+        return Answer(HintCounts(totals))
 
     async def hints_for(self, target: str) -> AsyncIterator[Hint]:
         """Yield all hints for a node, in key order."""
@@ -126,7 +155,7 @@ class HintBook:
                 yield hint
 
     async def pages_for(self, target: str) -> AsyncIterator[list[Hint]]:
-        """Yield the same, a page at a time."""
+        """Yield all hints for a node in key order, a page at a time."""
         after: Hint | None = None
         while page := await self._store.scan_hints(target, after, PAGE_HINTS):
             yield page

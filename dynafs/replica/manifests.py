@@ -1,4 +1,7 @@
-"""Manifests on one node: the handler for peers that must know which chunks are in use before they remove any."""
+"""Lists this node's manifests for garbage collection, which must know the chunks in use before it removes any.
+
+A manifest is the part of an object's version that names the chunks of its contents.
+"""
 
 import msgspec
 
@@ -14,27 +17,35 @@ from dynafs.wire.messages.references import ManifestRow, ScanManifests, ScannedM
 
 
 def manifests_in(key: bytes, data: bytes) -> list[ManifestRow]:
-    """Return the manifests in a stored record."""
+    """Return the manifests of the versions in an encoded record, or none if the record is damaged."""
     try:
         versions = stored_record(data).versions
     except StoreCorrupt:
         # No reader can reach a chunk through a damaged record, and the other owners list their copies of it.
         return []
-    return [ManifestRow(file_key(key), one.upload_id, one.manifest) for one in versions if one.manifest]
+    return [ManifestRow(file_key(key), version.upload_id, version.manifest) for version in versions if version.manifest]
 
 
 class ManifestService:
     """Lists the manifests in one node's records, whether it owns them or not."""
 
     def __init__(self, store: Store, fence: Fence, hints: HintBook) -> None:
-        self._store, self._fence, self._hints = store, fence, hints
+        self._store = store
+        self._fence = fence
+        self._hints = hints
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handler."""
         dispatcher.register(ScanManifests, lambda _, request, _body: self.scan(request))
 
     async def scan(self, request: ScanManifests) -> Answer[ScannedManifests]:
-        """Return the manifests in a page of records. Raises ReplicaIncomplete, RingOutdated, RingBehind."""
+        """Return the manifests in a page of records.
+
+        The reply carries the handoff token, by which the peer notices that hinted handoff moved a record during its
+        scan.
+
+        Raises ReplicaIncomplete while records may be missing after a lost disk, and RingOutdated or RingBehind.
+        """
         self._fence.check_all_held()
         self._fence.check(request.ring_version)
         page = await self._store.scan_records(request.after, min(request.limit, ROWS_MAX))

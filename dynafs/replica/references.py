@@ -1,4 +1,10 @@
-"""References on one node: handlers for peers that confirm, release or look up references to chunks."""
+"""The replica's side of chunk references, on which garbage collection relies.
+
+A reference says that one write of an object uses a chunk. Messages call any write an "upload", and its id `upload_id`.
+Confirming a reference creates it or renews its time; a PUT may do so before it commits, and so do repairs. Releasing it
+says that the write probably no longer needs the chunk. For a released or old reference, garbage collection asks the
+object's owners whether the write still has a version (`find_uploads`).
+"""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -28,36 +34,50 @@ from dynafs.wire.messages.references import (
     Standing,
 )
 
-#: Chunks per FindReferences request, and references returned for each.
-PAGE_CHUNKS, REFERENCES_MAX = 64, 16
-#: Uploads looked up before other requests get their turn.
+#: Chunks per FindReferences request.
+PAGE_CHUNKS = 64
+#: References returned for each of those chunks.
+REFERENCES_MAX = 16
+#: Write ids looked up before other requests get their turn.
 TURN_UPLOADS = 64
-#: Part of a disk, just below its hard mark, that a conversion leaves to clients.
+#: Part of a disk, just below its hard watermark, that conversion to erasure coding leaves for clients' writes.
 CLIENTS_SHARE = 0.01
-#: It leaves more of a small disk, because pieces are still on their way when it stops.
-CLIENTS_BYTES_MIN, CLIENTS_SHARE_MAX = 32 << 20, 0.05
+#: A small disk keeps this many bytes, up to the share below: data is still in flight when the conversion stops.
+CLIENTS_BYTES_MIN = 32 << 20
+CLIENTS_SHARE_MAX = 0.05
 
 
 def is_within(reference: Reference, now_ms: int, age_ms: float) -> bool:
-    """Return whether a reference was confirmed in the last `age_ms`. False for a time in the future: a clock was
-    wrong."""
+    """Return whether a reference was confirmed in the last `age_ms`.
+
+    A time in the future does not count, since it means that a clock was wrong.
+    """
     return 0 <= now_ms - reference.since_ms <= age_ms
 
 
 def clients_bytes(total_bytes: int) -> int:
-    """Return how much of a disk of this size a conversion leaves to clients."""
+    """Return how many bytes of a disk of this size erasure coding and ring changes leave for clients' writes."""
     return int(min(max(CLIENTS_SHARE * total_bytes, CLIENTS_BYTES_MIN), CLIENTS_SHARE_MAX * total_bytes))
 
 
 class ReferenceService:
-    """Serves requests about references, and about the versions of uploads."""
+    """Confirms, releases and lists references, and tells which writes still have a version."""
 
     def __init__(
         self, store: Store, clock: Clock, fence: Fence, reference_age_s: float, on_released: Callable[[], None]
     ) -> None:
-        """on_released: called when references were released, to schedule their collection."""
-        self._store, self._clock, self._fence = store, clock, fence
-        self._fresh_ms, self._on_released = 1000 * reference_age_s / 4, on_released
+        """Create the service.
+
+        fence: rejects requests with an outdated ring version, and tracks writes until they are durable.
+        reference_age_s: the age at which garbage collection checks a reference. For the first quarter of it, a
+            reference counts as recently confirmed.
+        on_released: called after references were released, to schedule garbage collection.
+        """
+        self._store = store
+        self._clock = clock
+        self._fence = fence
+        self._recent_ms = 1000 * reference_age_s / 4
+        self._on_released = on_released
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handlers for reference requests."""
@@ -69,103 +89,138 @@ class ReferenceService:
         dispatcher.register(FindUploads, lambda _, request, body: self.find_uploads(request, bytes(body)))
 
     async def confirm(self, request: ConfirmReferences) -> Answer[ChunkStates]:
-        """Renew the references to the chunks that this node stores; return the state of every chunk. Raises
-        RingOutdated, RingBehind."""
+        """Confirm one write's references to those chunks that are stored here, and return each chunk's state.
+
+        Raises RingOutdated, RingBehind, RequestInvalid.
+        """
         self._fence.check(request.ring_version)
         check_key(request.key)
-        rows = [(chunk_id, request.upload_id, request.key) for chunk_id in checked_ids(request.chunk_ids)]
-        return await self._confirm(rows, is_upload=request.is_upload)
+        items = [(chunk_id, request.upload_id, request.key) for chunk_id in checked_ids(request.chunk_ids)]
+        return await self._confirm(items, is_upload=request.is_upload)
 
     async def confirm_uploads(self, body: bytes) -> Answer[ChunkStates]:
-        """Renew the references of many committed uploads, as `confirm` does for one."""
-        rows: list[tuple[bytes, bytes, bytes]] = []
+        """Confirm the references of many committed writes, and return each chunk's state.
+
+        body: a list of (chunk id followed by write id, key).
+        Raises RequestInvalid.
+        """
+        items: list[tuple[bytes, bytes, bytes]] = []
         for ids, key in checked_rows(body, "reference and key"):
             if len(ids) != CHUNK_ID_SIZE_BYTES + UPLOAD_ID_SIZE_BYTES:
                 raise RequestInvalid("body", f"a chunk id and an upload id do not have {len(ids)} bytes")
             check_key(key)
-            rows.append((ids[:CHUNK_ID_SIZE_BYTES], ids[CHUNK_ID_SIZE_BYTES:], key))
-        if (loading := self._store.load_references([row[:2] for row in rows])) is not None:
+            items.append((ids[:CHUNK_ID_SIZE_BYTES], ids[CHUNK_ID_SIZE_BYTES:], key))
+        loading = self._store.load_references([item[:2] for item in items])
+        if loading is not None:
             await loading
-        return await self._confirm(rows, is_upload=False)
+        return await self._confirm(items, is_upload=False)
 
-    async def _confirm(self, rows: Sequence[tuple[bytes, bytes, bytes]], *, is_upload: bool) -> Answer[ChunkStates]:
-        """rows: (chunk id, upload id, key)."""
-        states = [self._store.chunk_state(chunk_id) for chunk_id, _, _ in rows]
+    async def _confirm(self, items: Sequence[tuple[bytes, bytes, bytes]], *, is_upload: bool) -> Answer[ChunkStates]:
+        """Durably confirm the references to the chunks that are present, and return each chunk's state.
+
+        If a chunk is not present, the reply also says whether the disk is too full for a background job to send it.
+
+        items: (chunk id, write id, key) of each reference.
+        is_upload: the write is about to commit, so every reference is renewed. Otherwise this is a repair, which skips
+            references that are released or recently confirmed.
+        """
+        states = [self._store.chunk_state(chunk_id) for chunk_id, _, _ in items]
         # A repair must not undo a release that overtook it: the space would stay taken until the reference is old.
         confirm = partial(self._store.confirm_reference, keeps_release=not is_upload)
-        stale = {
+        renewals = {
             number: self._fence.track(confirm(chunk_id, upload_id, key))
-            for number, (chunk_id, upload_id, key) in enumerate(rows)
+            for number, (chunk_id, upload_id, key) in enumerate(items)
             if states[number] == "present" and (is_upload or self._needs_renewal(chunk_id, upload_id))
         }
-        outcomes = await asyncio.gather(*stale.values(), return_exceptions=True)
-        for number, outcome in zip(stale, outcomes, strict=True):
+        outcomes = await asyncio.gather(*renewals.values(), return_exceptions=True)
+        for number, outcome in zip(renewals, outcomes, strict=True):
             if isinstance(outcome, ChunkMissing):
                 states[number] = "missing"
             elif isinstance(outcome, BaseException):
                 raise outcome
-        return Answer(ChunkStates(states, is_nearly_full=set(states) != {"present"} and self._is_nearly_full()))
+        is_nearly_full = set(states) != {"present"} and self._is_nearly_full()
+        return Answer(ChunkStates(states, is_nearly_full=is_nearly_full))
 
     def _is_nearly_full(self) -> bool:
+        """Return whether only the space that is kept for clients' writes is left."""
         space = self._store.space() if self._store.reached_mark() else None
         return space is not None and space.writable_bytes < clients_bytes(space.total_bytes)
 
     def _needs_renewal(self, chunk_id: bytes, upload_id: bytes) -> bool:
-        held = self._store.reference(chunk_id, upload_id)
-        # The store would keep a released reference as it is, but only after a sync.
-        return held is None or not (held.is_released or is_within(held, self._clock.wall_ms(), self._fresh_ms))
+        """Return whether a repair must write a reference: it is missing, or neither released nor recent."""
+        reference = self._store.reference(chunk_id, upload_id)
+        if reference is None:
+            return True
+        # The store would leave a released reference unchanged too, but that would cost a sync.
+        return not (reference.is_released or is_within(reference, self._clock.wall_ms(), self._recent_ms))
 
     async def release(self, request: ReleaseReferences) -> Answer[Stored]:
-        """Mark references as released, so that collection checks them soon."""
-        return await self._release([(one, request.upload_id) for one in checked_ids(request.chunk_ids)])
+        """Mark one write's references as released, so that garbage collection checks them soon."""
+        return await self._release([(chunk_id, request.upload_id) for chunk_id in checked_ids(request.chunk_ids)])
 
     async def release_uploads(self, body: bytes) -> Answer[Stored]:
-        """Release the references of many uploads."""
+        """Mark the references of many writes as released. The body lists (chunk id, write id)."""
         return await self._release(checked_rows(body, "chunk id and upload id"))
 
-    async def _release(self, rows: Sequence[tuple[bytes, bytes]]) -> Answer[Stored]:
+    async def _release(self, items: Sequence[tuple[bytes, bytes]]) -> Answer[Stored]:
+        """Release each (chunk id, write id), then schedule garbage collection even if some failed."""
         try:
-            await asyncio.gather(*(self._store.release_reference(*row) for row in rows))
+            await asyncio.gather(*(self._store.release_reference(*item) for item in items))
         finally:
-            # Only now, or a slow disk would let the collection that this starts miss them.
+            # Not earlier: on a slow disk, garbage collection would run before the releases are written.
             self._on_released()
         return Answer(Stored())
 
     async def find_uploads(self, request: FindUploads, body: bytes) -> Answer[Standing]:
-        """Return which uploads still have a version on this node, durable or not yet. Raises
-        ReplicaIncomplete."""
+        """Return the indexes of the writes that still have a version on this node, durable or not yet.
+
+        request: with `in_rows`, search the version rows (the records of noncurrent versions) instead of the objects'
+            current records.
+        body: a list of (key, write id).
+        Raises ReplicaIncomplete while records may be missing after a lost disk.
+        """
         self._fence.check_all_held()
-        rows = checked_rows(body, "key and upload id")
-        has = self._has_row if request.in_rows else self._has_version
-        standing: list[int] = []
-        for start in range(0, len(rows), TURN_UPLOADS):
+        items = checked_rows(body, "key and upload id")
+        has_version = self._has_row if request.in_rows else self._has_version
+        in_use: list[int] = []
+        for start in range(0, len(items), TURN_UPLOADS):
             # The records of a mass delete are scattered and no longer cached.
-            some = rows[start : start + TURN_UPLOADS]
-            keys = await self._row_keys([one for _, one in some]) if request.in_rows else [key for key, _ in some]
+            batch = items[start : start + TURN_UPLOADS]
+            if request.in_rows:
+                keys = await self._row_keys([upload_id for _, upload_id in batch])
+            else:
+                keys = [key for key, _ in batch]
             loads = [self._store.load_record(key) for key in keys]
-            await asyncio.gather(asyncio.sleep(0), *(one for one in loads if one is not None))
-            standing += [number for number, row in enumerate(some, start) if has(*row)]
+            # The sleep gives other requests their turn even if nothing has to be loaded.
+            await asyncio.gather(asyncio.sleep(0), *(load for load in loads if load is not None))
+            in_use += [number for number, item in enumerate(batch, start) if has_version(*item)]
         self._fence.check_all_held()
-        return Answer(Standing(standing))
+        return Answer(Standing(in_use))
 
     async def _row_keys(self, upload_ids: Sequence[bytes]) -> list[bytes]:
-        if (loading := self._store.load_uploads(upload_ids)) is not None:
+        """Return the keys of the version rows of those writes that have one here."""
+        loading = self._store.load_uploads(upload_ids)
+        if loading is not None:
             await loading
         return [key for key in map(self._store.row_of_upload, upload_ids) if key is not None]
 
     def _has_row(self, key: bytes, upload_id: bytes) -> bool:
+        """Return whether a write is stored here as a noncurrent version of the object under `key`."""
         row_key = self._store.row_of_upload(upload_id)
         return row_key is not None and file_key(row_key) == key and self._has_version(row_key, upload_id)
 
     def _has_version(self, key: bytes, upload_id: bytes) -> bool:
-        held = {self._store.read_record(key), self._store.latest_record(key)}
-        return any(version.upload_id == upload_id for data in held for version in stored_record(data).versions)
+        """Return whether the durable record under a key, or the latest one being written, has a write's version."""
+        records = {self._store.read_record(key), self._store.latest_record(key)}
+        return any(version.upload_id == upload_id for data in records for version in stored_record(data).versions)
 
     async def find_references(self, request: FindReferences) -> Answer[FoundReferences]:
         """Return a page of the local references to chunks, for a new owner that pulls them."""
         ids = checked_ids(request.chunk_ids)[:PAGE_CHUNKS]
-        here = await self._store.references_to(ids, REFERENCES_MAX, request.after)
-        rows = [(one.chunk_id + one.upload_id, one.key) for one in here]
-        released = tuple(number for number, one in enumerate(here) if one.has_ended)
-        sizes = tuple(one.size_bytes if one else 0 for one in await self._store.locate_chunks(ids))
-        return Answer(FoundReferences(released, len(here) >= REFERENCES_MAX, sizes), msgspec.msgpack.encode(rows))
+        references = await self._store.references_to(ids, REFERENCES_MAX, request.after)
+        items = [(reference.chunk_id + reference.upload_id, reference.key) for reference in references]
+        released = tuple(number for number, reference in enumerate(references) if reference.has_ended)
+        places = await self._store.locate_chunks(ids)
+        sizes = tuple(place.size_bytes if place else 0 for place in places)
+        has_more = len(references) >= REFERENCES_MAX
+        return Answer(FoundReferences(released, has_more, sizes), msgspec.msgpack.encode(items))

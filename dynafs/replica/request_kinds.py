@@ -1,4 +1,7 @@
-"""The kinds of requests that the gates of a node tell apart."""
+"""Groups of requests between nodes, as unions for `isinstance`.
+
+`disk_gate` and `absence_gate` use them to decide what to hold or reject while a node's records cannot be trusted.
+"""
 
 from dynafs.wire.messages.batches import PrepareRecords
 from dynafs.wire.messages.chunks import PrefetchChunks, ReadChunk, StatChunks, StoreChunk
@@ -21,7 +24,7 @@ from dynafs.wire.messages.records import (
 from dynafs.wire.messages.ring import AskAbsences, AskIntroduction, AskStatus, LearnRing, ReadRing, ReportFailedDisk
 from dynafs.wire.messages.trees import CompareRecords, CompareTrees, ReadLeaves
 
-#: Requests that a rollback cannot make wrong: chunks are verified, and ring states have versions.
+#: Requests that a rolled-back disk cannot make wrong: chunks are verified, and ring states have versions.
 UNAFFECTED = (
     ReportPosition
     | ReportRequest
@@ -37,13 +40,16 @@ UNAFFECTED = (
     | ReportFailedDisk
     | PrefetchChunks
 )
+#: Requests whose replies the sender takes as proof of a durable replica.
 _VOUCHING = StoreRecord | StoreChunk | StatChunks | ScanRecords | CompareRecords | StoreWrites
+#: Requests that ask the receiver to coordinate a write.
 COMMITS = CommitVersion | CommitIf | CommitChange
+#: Requests that read records for a quorum, including Paxos prepares and listings.
 READS = ReadRecord | ReadSummary | PrepareRecord | PrepareRecords | ListRecords | ListRanges | ReadRows | ConfirmRecords
-#: Requests that are combined with an earlier reply of this node into a quorum.
+#: Requests whose replies the sender may combine into a quorum with an earlier reply from its own disk.
 QUORUM = READS | StoreRecord | StoreWrites
 
 
 def vouches_for_durability(request: object) -> bool:
-    """Return whether the reply to a request says that this node holds a durable copy."""
+    """Return whether the reply to a request says that this node stores a durable replica."""
     return request.is_durable if isinstance(request, CompareTrees | ReadLeaves) else isinstance(request, _VOUCHING)

@@ -1,4 +1,11 @@
-"""Listing rows and their counts: handlers for the node that merges a listing or adds up the counts."""
+"""The replica's side of listings and usage counts. The coordinator merges or adds up the replies.
+
+A listing row is an object's record without its contents. Usage is counted by slices, equal parts of the hash space, so
+that the coordinator can choose which node counts which objects.
+
+Every handler raises ReplicaIncomplete while records may be missing after a lost disk. Those whose request has a ring
+version raise RingOutdated if it is outdated, and RingBehind if this node cannot rely on its own.
+"""
 
 from typing import TypeVar
 
@@ -39,7 +46,9 @@ class RowService:
     """Reads listing rows from one node's store."""
 
     def __init__(self, store: Store, fence: Fence, rows_max: int) -> None:
-        self._store, self._fence, self._rows_max = store, fence, rows_max
+        self._store = store
+        self._fence = fence
+        self._rows_max = rows_max
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handlers for listing requests."""
@@ -50,12 +59,16 @@ class RowService:
         dispatcher.register(SumCounters, lambda _, request, body: self.sums(request, bytes(body)))
 
     async def page(self, request: ListRecords) -> Answer[ListReply]:
-        """Return a page of rows in path order. Raises ReplicaIncomplete, RingOutdated, RingBehind, StoreCorrupt."""
+        """Return a page of a bucket's listing rows in path order.
+
+        Raises ReplicaIncomplete, RingOutdated, RingBehind, StoreCorrupt.
+        """
         self._fence.check_all_held()
         self._fence.check(request.ring_version)
         limit = min(request.limit, self._rows_max + LOOK_AHEAD_ROWS)
         paths = PathRange(request.prefix, request.delimiter, request.after, limit)
-        bucket, size_bytes = request.bucket, request.size_bytes_max
+        bucket = request.bucket
+        size_bytes = request.size_bytes_max
         if request.with_markers:
             (page,) = await self._store.list_ranges(bucket, [paths], with_markers=True, size_bytes_max=size_bytes)
         else:
@@ -63,27 +76,36 @@ class RowService:
         return Answer(ListReply(page.is_end, is_live=True), msgspec.msgpack.encode(page.records))
 
     async def pages(self, request: ListRanges, body: bytes) -> Answer[RangePages]:
-        """Return a page of rows for each range in the body. Raises RequestInvalid, and what `page` raises."""
+        """Return a page of listing rows for each `PathRange` in the body.
+
+        Raises RequestInvalid, ReplicaIncomplete, RingOutdated, RingBehind, StoreCorrupt.
+        """
         self._fence.check_all_held()
         self._fence.check(request.ring_version)
-        ranges = [one._replace(limit=min(one.limit, self._rows_max)) for one in _items("ranges", _ranges_decoder, body)]
+        requested = _items("ranges", _ranges_decoder, body)
+        ranges = [paths._replace(limit=min(paths.limit, self._rows_max)) for paths in requested]
         pages = await self._store.list_ranges(
             request.bucket, ranges, with_markers=request.with_markers, size_bytes_max=request.size_bytes_max
         )
         return Answer(RangePages(), msgspec.msgpack.encode(pages))
 
     def rows(self, request: ReadRows, body: bytes) -> Answer[RowsReply]:
-        """Return the rows of the files whose paths are in the body. Raises RequestInvalid, ReplicaIncomplete,
-        RingOutdated, RingBehind, StoreCorrupt."""
+        """Return the local record, without contents, of each object whose path is in the body.
+
+        Raises RequestInvalid, ReplicaIncomplete, RingOutdated, RingBehind, StoreCorrupt.
+        """
         self._fence.check_all_held()
         self._fence.check(request.ring_version)
-        held = map(self._store.read_record, keys_of(request, body))
-        rows = [encode_record(_without_contents(stored_record(data))) for data in held]
+        local_records = map(self._store.read_record, keys_of(request, body))
+        rows = [encode_record(_without_contents(stored_record(data))) for data in local_records]
         return Answer(RowsReply(), msgspec.msgpack.encode(rows))
 
     async def count(self, request: CountFiles, slices: bytes) -> Answer[FileCounts]:
-        """Return the number and size of the stored files of some buckets. Raises RequestInvalid, ReplicaIncomplete,
-        RingOutdated, RingBehind, StoreCorrupt."""
+        """Return the number and total size of this node's objects in each requested bucket.
+
+        slices: a byte for each slice of the hash space, 0 for those to leave out.
+        Raises RequestInvalid, ReplicaIncomplete, RingOutdated, RingBehind, StoreCorrupt.
+        """
         self._fence.check_all_held()
         self._fence.check(request.ring_version)
         if len(request.buckets) > COUNTED_BUCKETS_MAX:
@@ -94,19 +116,30 @@ class RowService:
         return Answer(FileCounts([(files, size_bytes) for files, size_bytes in usages]))
 
     async def sums(self, request: SumCounters, slices: bytes) -> Answer[Report]:
-        """Return the bytes of some counters. Raises ReplicaIncomplete, StoreCorrupt."""
+        """Return {name: bytes} of the usage counters whose names begin with the requested prefix.
+
+        slices: a byte for each slice of the hash space, 0 for those to leave out.
+        Raises ReplicaIncomplete, StoreCorrupt.
+        """
         self._fence.check_all_held()
-        return Answer(
-            Report(), msgspec.msgpack.encode(await self._store.read_index(sum_counters, request.prefix, slices))
-        )
+        totals = await self._store.read_index(sum_counters, request.prefix, slices)
+        return Answer(Report(), msgspec.msgpack.encode(totals))
 
 
 def keys_of(request: ReadRows, body: bytes) -> list[bytes]:
-    """Return the keys of the files that a request names. Raises RequestInvalid."""
+    """Return the record keys of the objects whose paths are in the body.
+
+    Raises RequestInvalid.
+    """
     return [FileName(request.bucket, path).key for path in _items("paths", _paths_decoder, body)]
 
 
 def _items(what: str, decoder: msgspec.msgpack.Decoder[list[T]], body: bytes) -> list[T]:
+    """Decode the list in a request's body.
+
+    what: names the items in error messages.
+    Raises RequestInvalid if the list is malformed or too long.
+    """
     try:
         items = decoder.decode(body)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
@@ -117,14 +150,14 @@ def _items(what: str, decoder: msgspec.msgpack.Decoder[list[T]], body: bytes) ->
 
 
 def _without_contents(record: Record) -> Record:
-    """Return a record without inline bytes, chunk lists and wrapped keys."""
-    slim = [
+    """Return a record without inline bytes, chunk lists and wrapped encryption keys."""
+    versions = [
         msgspec.structs.replace(
-            one,
+            version,
             inline=None,
             manifest=None,
-            envelope=one.envelope and Envelope(one.envelope.format, one.envelope.key_id),
+            envelope=version.envelope and Envelope(version.envelope.format, version.envelope.key_id),
         )
-        for one in record.versions
+        for version in record.versions
     ]
-    return Record(record.context, tuple(slim))
+    return Record(record.context, tuple(versions))

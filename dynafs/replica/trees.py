@@ -1,4 +1,9 @@
-"""Checksum trees on one node: handlers for peers that compare their data with this node's."""
+"""The replica's side of anti-entropy: handlers for peers that compare their Merkle trees with this node's.
+
+A node has two kinds of tree, for records and for chunks. Each leaf covers a part of the hash space. A peer compares the
+checksums of ranges of leaves, then reads the entries of the leaves that differ. Ring changes use the same requests,
+with a ring version, to copy data without missing a write.
+"""
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
@@ -15,15 +20,25 @@ from dynafs.ring import LEAF_COUNT, file_hash, leaf_of
 from dynafs.wire.messages.bulk import ROWS_MAX, checked_rows
 from dynafs.wire.messages.trees import LEAVES_MAX, TREE_KINDS, CompareTrees, Differing, LeafRows, ReadLeaves
 
-_FIRST_SIZE_BYTES = 2
+#: Size of a leaf's number in a request.
+_LEAF_SIZE_BYTES = 2
 
 
 class TreeService:
-    """Serves comparisons of checksum trees."""
+    """Serves comparisons of Merkle trees."""
 
     def __init__(self, store: Store, fence: Fence, promises: PromiseBook, is_refilling: Callable[[str], bool]) -> None:
-        """is_refilling: returns whether this node fetches what a kind of tree lacks by itself."""
-        self._store, self._fence, self._promises, self._is_refilling = store, fence, promises, is_refilling
+        """Create the service.
+
+        fence: waits for the writes that were accepted under earlier ring versions.
+        promises: this node's Paxos promises.
+        is_refilling: returns whether this node is itself fetching what it lacks of a kind of tree, so that peers need
+            not send it.
+        """
+        self._store = store
+        self._fence = fence
+        self._promises = promises
+        self._is_refilling = is_refilling
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handlers for tree requests."""
@@ -31,31 +46,40 @@ class TreeService:
         dispatcher.register(ReadLeaves, lambda _, request, _body: self.read(request))
 
     async def compare(self, request: CompareTrees, body: bytes) -> Answer[Differing]:
-        """Return the ranges of leaves whose checksums differ on this node."""
+        """Return the indexes of the ranges of leaves whose checksums differ on this node.
+
+        request: with `is_durable`, a range also differs while a record in it is not durable yet.
+        body: (first leaf, the peer's checksum) for each range of `request.span` leaves, in ascending order.
+        Raises RequestInvalid, RingBehind, ReplicaIncomplete.
+        """
         _check_kind(request.kind)
         await self._wait_for_changes(request.ring_version)
-        rows = checked_rows(body, "first leaf and sum")
-        firsts = [int.from_bytes(first, "big") for first, _ in rows]
-        if not 1 <= request.span <= LEAF_COUNT or any(len(first) != _FIRST_SIZE_BYTES for first, _ in rows):
+        ranges = checked_rows(body, "first leaf and sum")
+        first_leaves = [int.from_bytes(first, "big") for first, _ in ranges]
+        if not 1 <= request.span <= LEAF_COUNT or any(len(first) != _LEAF_SIZE_BYTES for first, _ in ranges):
             raise RequestInvalid("span", f"must be 1 to {LEAF_COUNT} leaves, each range given by two bytes")
-        if any(later <= earlier for earlier, later in pairwise(firsts)):
+        if any(later <= earlier for earlier, later in pairwise(first_leaves)):
             raise RequestInvalid("body", "ranges must be in ascending order")
-        sums = await self._store.tree_sums(request.kind, firsts, request.span)
-        differing = [i for i, (own, (_, theirs)) in enumerate(zip(sums, rows, strict=True)) if own != theirs]
+        sums = await self._store.tree_sums(request.kind, first_leaves, request.span)
+        differing = [index for index, (own, (_, theirs)) in enumerate(zip(sums, ranges, strict=True)) if own != theirs]
         if request.is_durable:
-            differing = sorted({*differing, *self._unwritten_ranges(firsts, request.span)})
+            differing = sorted({*differing, *self._unwritten_ranges(first_leaves, request.span)})
         return Answer(Differing(differing, self._is_refilling(request.kind)))
 
-    def _unwritten_ranges(self, firsts: Sequence[int], span: int) -> Iterator[int]:
-        """Yield the indexes of the ranges in which a power cut could still undo what the sums have shown."""
+    def _unwritten_ranges(self, first_leaves: Sequence[int], span: int) -> Iterator[int]:
+        """Yield the indexes of the ranges with a write that is not durable yet, which a power cut could undo."""
         for key in self._store.unwritten_keys():
             leaf = leaf_of(file_hash(key))
-            row = bisect_right(firsts, leaf) - 1
-            if row >= 0 and leaf < firsts[row] + span:
-                yield row
+            index = bisect_right(first_leaves, leaf) - 1
+            if index >= 0 and leaf < first_leaves[index] + span:
+                yield index
 
     async def read(self, request: ReadLeaves) -> Answer[LeafRows]:
-        """Return the entries of these leaves."""
+        """Return a page of the (key, digest) entries in the requested leaves.
+
+        request: with `is_durable`, a record that is not durable yet gets an empty digest.
+        Raises RequestInvalid, RingBehind, ReplicaIncomplete.
+        """
         _check_kind(request.kind)
         await self._wait_for_changes(request.ring_version)
         leaves = request.leaves
@@ -70,8 +94,11 @@ class TreeService:
         return Answer(LeafRows(is_end=len(rows) < ROWS_MAX), msgspec.msgpack.encode(rows))
 
     async def _wait_for_changes(self, ring_version: int) -> None:
-        """Return when nothing from before this ring state can change the contents any more; 0 skips the wait. Raises
-        RingBehind."""
+        """Wait until no write from before a ring version can change the trees any more; 0 skips the wait.
+
+        Raises RingBehind if this node lacks that version, or an earlier Paxos promise may still lead to a write.
+        Raises ReplicaIncomplete while records may be missing after a lost disk.
+        """
         await self._fence.wait_for_writes(ring_version)
         self._promises.check_settled(ring_version)
 

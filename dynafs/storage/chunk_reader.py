@@ -1,4 +1,12 @@
-"""Verified reads of the chunks of one node, and the quarantine of copies that fail them."""
+"""Reads and verifies the chunks on this node's disk, the last step of a GET.
+
+Chunks lie in large segment files, and the index has the place (segment, offset, size) of each. A read is verified by
+the chunk's id, which is its hash, or more cheaply by checksums of its blocks ("sums", see `chunk_checksums`). A replica
+that fails is quarantined: it no longer counts as present, but is kept in case it can be read later.
+
+Methods that end in `_now` run in the event loop and use what is cached. If they return None, the caller falls back to
+`read_chunk` or `read_range`, which can wait for the disk.
+"""
 
 import asyncio
 from collections.abc import Callable
@@ -28,9 +36,11 @@ from dynafs.wire.fragments import checked_id
 
 log = get_logger()
 
-#: A bad sector can block a thread for many seconds. After a slow read, a quarantined copy is left alone for a while.
-REREAD_SLOW_S, REREAD_PAUSE_S = 1.0, 10.0
-#: A read that misses the page cache still allocates the pages and starts the disk. From this size on, ask first.
+#: A bad sector can block a thread for many seconds. After a slow read, a quarantined replica is left alone for a while.
+REREAD_SLOW_S = 1.0
+REREAD_PAUSE_S = 10.0
+#: A read that misses the page cache still allocates the pages and starts the disk. From this size on, check
+#: first whether the range is cached.
 PROBED_SIZE_BYTES_MIN = 256 << 10
 
 
@@ -45,52 +55,73 @@ class ChunkReader:
         marks: Watermarks,
         submit: Callable[[ChunkWrite], asyncio.Future[None]],
     ) -> None:
-        """submit: queues a write in the lane."""
+        """Create the reader.
+
+        loader: prefetches chunks into the page cache.
+        marks: the watermarks, which tell whether the disk has room to restore a chunk.
+        submit: queues a write for the next group commit, and returns its future.
+        """
         self._disk = disk
         self._index = disk.index
         self._segments = segments
         self._marks = marks
         self._submit = submit
         self._loop = asyncio.get_running_loop()
-        self._loader, self._checksums = loader, ChunkChecksums()
-        #: called once a copy is in quarantine
+        self._loader = loader
+        self._checksums = ChunkChecksums()
+        #: called once a replica is in quarantine
         self.on_damage: Callable[[], None] = lambda: None
-        #: quarantined chunks that are not to be read now
+        #: quarantined chunks that are left alone for now, because their last read was slow or did not finish
         self._slow: set[bytes] = set()
         #: {chunk id: a lock that is held while it is read whole for a range}
         self._hashing = WeakValueDictionary[bytes, asyncio.Lock]()
 
     def read_chunk_now(self, chunk_id: bytes) -> bytearray | None:
-        """Return the verified chunk if it is plain and in the page cache, otherwise None. Raises ChunkMissing,
-        ChunkCorrupt."""
+        """Return the verified chunk if it is uncompressed and in the page cache, otherwise None.
+
+        Raises ChunkMissing, ChunkCorrupt.
+        """
         try:
             place = self._index.chunk(chunk_id, cached_only=True)
         except NotCached:
             return None
         if place is None:
+            # This raises ChunkMissing unless there is a quarantined replica for `read_chunk` to try.
             self._quarantined_place(chunk_id)
             return None
         body = self._read_cached(place)
-        if body is None or ((sums := self._sums_now(chunk_id, place)) and sums.matches(body)):
+        if body is None:
+            return None
+        sums = self._sums_now(chunk_id, place)
+        if sums and sums.matches(body):
             return body
         self._checksums.add(chunk_id, self._verified(chunk_id, place, body))
         return body
 
     def read_range_now(self, chunk_id: bytes, start: int, stop: int) -> memoryview | None:
-        """Return verified bytes of a chunk without reading all of it; None if that is not possible."""
-        # Even a read that does not wait sends the disk there, and for this range alone.
+        """Return a range of a chunk if it is cached and block checksums verify it, otherwise None."""
+        # Leave a pending prefetch alone: even a non-blocking read would make the disk seek, for this range only.
         place = None if self._loader.is_pending(chunk_id) else self._uncompressed_place_now(chunk_id)
-        if place is None or (sums := self._sums_now(chunk_id, place)) is None:
+        if place is None:
+            return None
+        sums = self._sums_now(chunk_id, place)
+        if sums is None:
             return None
         if stop - start >= PROBED_SIZE_BYTES_MIN and not self._segments.is_cached(_part_of(place, start, stop)):
             return None
         return self._read_cached_blocks(place, sums, start, stop)
 
     def cached_range(self, chunk_id: bytes, start: int, stop: int) -> CachedRange | None:
-        """See the port."""
-        if (place := self._uncompressed_place_now(chunk_id)) is None:
+        """Return a handle with which another thread can read and verify a range of a chunk.
+
+        The handle is a ColdRange if the bytes must first be loaded into the page cache. The result is None if the chunk
+        is missing or compressed, its place is not cached, or it is large and has no cached checksums.
+        """
+        place = self._uncompressed_place_now(chunk_id)
+        if place is None:
             return None
-        if (sums := self._sums_now(chunk_id, place)) is not None:
+        sums = self._sums_now(chunk_id, place)
+        if sums is not None:
             read = partial(self._read_cached_blocks, place, sums)
         elif is_large(place):
             return None
@@ -104,7 +135,7 @@ class ChunkReader:
         return cold
 
     def _uncompressed_place_now(self, chunk_id: bytes) -> ChunkPlace | None:
-        """Return the place of a chunk that is not compressed, if it is at hand."""
+        """Return a chunk's place, or None if it is missing or compressed, or its index row is not cached."""
         try:
             place = self._index.chunk(chunk_id, cached_only=True)
         except NotCached:
@@ -112,7 +143,10 @@ class ChunkReader:
         return None if place is None or place.is_compressed else place
 
     def _hash_cached(self, chunk_id: bytes, place: ChunkPlace, start: int, stop: int) -> memoryview | None:
-        """Return a range of a small chunk that has no checksums yet, and leave some. Any thread may call it."""
+        """Verify a small chunk by its hash and return a range of it, or None if it is uncached or damaged.
+
+        Block checksums are kept for later reads. Any thread may call this.
+        """
         body = self._read_cached(place)
         if body is None or checked_id(chunk_id, body) != chunk_id:
             return None
@@ -120,34 +154,46 @@ class ChunkReader:
         return memoryview(body)[start:stop]
 
     def _read_cached_blocks(self, place: ChunkPlace, sums: BlockSums, start: int, stop: int) -> memoryview | None:
+        """Return a range from the page cache, or None if it is not there or fails its checksums."""
+
         def read(begin: int, end: int) -> bytearray | None:
             return self._segments.read(_part_of(place, begin, end), cached_only=True)
 
         return sums.read_range(start, stop, read)
 
     def _sums_now(self, chunk_id: bytes, place: ChunkPlace) -> BlockSums | None:
+        """Return a chunk's block checksums if they are available without reading the disk."""
         known = self._checksums.find(chunk_id)
         return stored_sums(self._index, chunk_id, cached_only=True) if known is None and is_large(place) else known
 
     async def read_range(self, chunk_id: bytes, start: int, stop: int) -> bytearray:
-        """Return a chunk's verified bytes from start to stop (exclusive). Raises like `read_chunk`."""
+        """Return a chunk's verified bytes from start to stop (exclusive).
+
+        Raises ChunkMissing, ChunkCorrupt, StoreFailed.
+        """
         await self._loader.load_now(chunk_id)
-        place, known = self._index.chunk(chunk_id), self._checksums.find(chunk_id)
-        if place is not None and (part := await self._read_blocks(chunk_id, place, start, stop)):
-            return part
+        place = self._index.chunk(chunk_id)
+        sums_before = self._checksums.find(chunk_id)
+        if place is not None:
+            part = await self._read_blocks(chunk_id, place, start, stop)
+            if part:
+                return part
         if place is None or place.is_compressed:
-            return (await self.read_chunk(chunk_id))[start:stop]
+            body = await self.read_chunk(chunk_id)
+            return body[start:stop]
         # A download asks for several slices at once. One of them hashes the chunk, and leaves checksums for the others.
         async with self._hashing.setdefault(chunk_id, asyncio.Lock()):
-            has_news = self._checksums.find(chunk_id) is not known
-            if has_news and (part := await self._read_blocks(chunk_id, place, start, stop)):
-                return part
+            has_new_sums = self._checksums.find(chunk_id) is not sums_before
+            if has_new_sums:
+                part = await self._read_blocks(chunk_id, place, start, stop)
+                if part:
+                    return part
             body = await self.read_chunk(chunk_id)
             self._checksums.add(chunk_id, body)
             return body[start:stop]
 
     async def _read_blocks(self, chunk_id: bytes, place: ChunkPlace, start: int, stop: int) -> bytearray | None:
-        """Return a range if checksums can verify it."""
+        """Read a range in a disk thread. Return None if there are no block checksums, or they do not match."""
         known = self._checksums.find(chunk_id)
 
         def read() -> bytearray | None:
@@ -155,10 +201,15 @@ class ChunkReader:
             part = sums.read_range(start, stop, partial(self._segments.read_part, place)) if sums else None
             return None if part is None else own_buffer(part)
 
-        return await self._disk.read(read) if known or is_large(place) else None
+        if known or is_large(place):
+            return await self._disk.read(read)
+        return None
 
     async def read_chunk(self, chunk_id: bytes) -> bytearray:
-        """Return the verified chunk. Raises ChunkMissing, ChunkCorrupt, StoreFailed."""
+        """Return a whole chunk, verified by its hash. A damaged replica is quarantined.
+
+        Raises ChunkMissing, ChunkCorrupt, StoreFailed.
+        """
         while (place := self._index.chunk(chunk_id)) is not None:
             # Hashing a large chunk takes too long for the event loop.
             body = None if is_large(place) else self._read_cached(place)
@@ -177,12 +228,20 @@ class ChunkReader:
         return body, checked_id(chunk_id, body)
 
     def _read_cached(self, place: ChunkPlace) -> bytearray | None:
+        """Return a chunk's unverified bytes if it is uncompressed and in the page cache, otherwise None."""
         # Decompression takes too long for the event loop.
         return None if place.is_compressed else self._segments.read(place, cached_only=True)
 
     async def _read_quarantined(self, chunk_id: bytes) -> bytearray:
-        """Try a quarantined copy again: the error may have been transient, and this may be the only copy."""
-        place, began_s, body = self._quarantined_place(chunk_id), self._loop.time(), None
+        """Read a quarantined replica again, and restore it if it is intact.
+
+        The error may have been transient, and this may be the only replica.
+
+        Raises ChunkMissing if there is none to try, or it is still damaged.
+        """
+        place = self._quarantined_place(chunk_id)
+        began_s = self._loop.time()
+        body = None
         try:
             body = await self._disk.read(self._read_anew, place)
         finally:
@@ -205,6 +264,10 @@ class ChunkReader:
         return self._segments.read_uncompressed(place)
 
     def _quarantined_place(self, chunk_id: bytes) -> ChunkPlace:
+        """Return the place of a quarantined replica that may be read again.
+
+        Raises ChunkMissing if there is none, or reads of it are paused.
+        """
         # Another reader may just have restored the chunk.
         place = self._index.quarantined(chunk_id) or self._index.chunk(chunk_id)
         if place is None or chunk_id in self._slow:
@@ -212,15 +275,16 @@ class ChunkReader:
         return place
 
     def _verified(self, chunk_id: bytes, place: ChunkPlace, body: bytearray) -> bytearray:
+        """Return the body if it matches the chunk's id; otherwise quarantine the replica and raise ChunkCorrupt."""
         if len(body) == place.chunk_size_bytes and checked_id(chunk_id, body) == chunk_id:
             return body
         raise self.quarantine(chunk_id, place)
 
     def quarantine(self, chunk_id: bytes, place: ChunkPlace) -> ChunkCorrupt:
-        """Stop serving a damaged copy, and return the error to raise."""
+        """Stop serving a damaged replica, and return the error to raise."""
         metrics.chunks_quarantined.inc()
         log.warning("chunk.quarantined", chunk=chunk_id.hex(), segment=place.segment, offset_bytes=place.offset)
-        # If the disk rejects this write, the next read of the copy detects the damage again.
+        # If the disk rejects this write, the next read of the replica detects the damage again.
         quarantined = self._submit(Quarantine(chunk_id, self._loop.create_future(), place))
         quarantined.add_done_callback(lambda done: done.cancelled() or done.exception())
         quarantined.add_done_callback(lambda _: self.on_damage())

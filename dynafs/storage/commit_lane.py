@@ -1,5 +1,8 @@
 """Group commit: a thread drains a queue of writes, makes each batch durable at once, then wakes all waiters.
 
+Such a queue with its thread is a "lane". Records and chunks have separate lanes, which are the last step of a PUT on
+each replica.
+
 The next batch collects while the current one is synced, so the number of fsyncs depends on the disk, not on the number
 of writes (described by DeWitt et al., 1984; used by IMS Fast Path before).
 """
@@ -24,8 +27,10 @@ log = get_logger()
 #: Maximum size of a batch. Larger ones would delay the first writes for the bytes of the others.
 BATCH_SIZE_BYTES_MAX = 16 << 20
 BATCH_LENGTH_MAX = 1024
-#: A write that is in no hurry waits for company for the time of this many commits, up to a limit.
-DEFERRED_COMMITS, DEFERRED_S_MAX = 16, 0.25
+#: A deferred write waits for another write for as long as this many commits take, but DEFERRED_S_MAX at most.
+DEFERRED_COMMITS = 16
+DEFERRED_S_MAX = 0.25
+#: How often `linger` looks at the queue.
 LINGER_STEP_S = 0.002
 
 
@@ -38,7 +43,7 @@ class Pending(Protocol):
 
     @property
     def size_bytes(self) -> int:
-        """Its share of the batch size."""
+        """The number of bytes that this write adds to a batch."""
         ...
 
 
@@ -46,8 +51,7 @@ P = TypeVar("P", bound=Pending)
 
 
 class CommitLane(Generic[P]):
-    """A queue and its thread. `commit` receives a batch and returns after making it durable; an exception fails the
-    batch."""
+    """A queue of writes, filled by the event loop, and the thread that commits them in batches."""
 
     def __init__(
         self,
@@ -58,19 +62,31 @@ class CommitLane(Generic[P]):
         on_settled: Callable[[P, Exception | None], None] | None = None,
         take_over: Callable[[P], bool] | None = None,
     ) -> None:
-        """interval_s: minimum time between two batches. If the lane has been idle, a write is committed immediately.
+        """Create the lane and start its thread.
 
+        name: identifies the lane in logs and metrics.
+        worker: the thread, with its lock and clock.
+        commit: called in the thread to make a batch durable. An exception fails the whole batch.
+        interval_s: the minimum time between two batches. If the lane has been idle, a write is committed immediately.
         on_settled: called in the event loop with the outcome of each write, before its waiter resumes. It is also
-        called if the waiter was cancelled, which does not stop the write.
-        take_over: called in the event loop with each committed write. If it returns True, it resolves the future.
+            called if the waiter was cancelled, which does not stop the write.
+        take_over: called in the event loop with each committed write. By returning True, it takes on the duty to
+            resolve the write's future.
         """
-        self._name, self._worker, self._commit, self._interval_s = name, worker, commit, interval_s
-        self._on_settled, self._take_over = on_settled, take_over
+        self._name = name
+        self._worker = worker
+        self._commit = commit
+        self._interval_s = interval_s
+        self._on_settled = on_settled
+        self._take_over = take_over
+        #: when the last commit ended
         self._ended_s = float("-inf")
         self._queue: deque[P] = deque()
         self._deferred: list[P] = []
-        #: the time that the last commit took, and when the last write in a hurry came
-        self._commit_s, self._submitted_s = 0.0, float("-inf")
+        #: how long the last commit took
+        self._commit_s = 0.0
+        #: when the last write arrived that was not deferred
+        self._submitted_s = float("-inf")
         #: the writes that are being committed, and their size
         self._batch: list[P] = []
         self._batch_bytes = 0
@@ -80,7 +96,7 @@ class CommitLane(Generic[P]):
         self._writes = metrics.commit_writes.labels(name)
         #: writes that have become durable
         self._durable_count = 0
-        #: the latest error, which all writes of a batch share, and which counts once
+        #: the last error that was counted as a failure; the writes of a batch share it, and it must count only once
         self._counted: Exception | None = None
         self._failure_rule = REPLICA._replace(successes=lambda: self._durable_count, unproven=UNPROVEN)
         worker.start(self._run)
@@ -98,16 +114,20 @@ class CommitLane(Generic[P]):
             self._worker.wake()
 
     def defer(self, write: P) -> None:
-        """Like `submit`, but while other writes keep coming, share the sync of the next one."""
+        """Queue a write that is not urgent. On a busy lane, it waits briefly to share the next write's sync."""
         self._deferred.append(write)
         due_s = self._submitted_s + min(DEFERRED_COMMITS * self._commit_s, DEFERRED_S_MAX)
-        if (wait_s := due_s - self._worker.monotonic_s()) > 0:
+        wait_s = due_s - self._worker.monotonic_s()
+        if wait_s > 0:
             write.future.get_loop().call_later(wait_s, self._submit_deferred)
         else:
             self._submit_deferred()
 
     def _submit_deferred(self) -> None:
-        writes, self._deferred, submitted_s = self._deferred, [], self._submitted_s
+        """Queue the deferred writes, without letting them count as a sign that the lane is busy."""
+        writes = self._deferred
+        self._deferred = []
+        submitted_s = self._submitted_s
         for write in writes:
             self.submit(write)
         self._submitted_s = submitted_s
@@ -121,6 +141,7 @@ class CommitLane(Generic[P]):
         await self._worker.join()
 
     def _run(self) -> None:
+        """Commit batches in the lane's thread, until the lane or the event loop closes."""
         batch: list[P] = []
         try:
             while self._take(batch):
@@ -152,15 +173,20 @@ class CommitLane(Generic[P]):
         with self._worker.lock:
             while not self._queue and self._refusal is None:
                 self._worker.wait()
-            if (rest_s := self._ended_s + self._interval_s - self._worker.monotonic_s()) > 0:
+            rest_s = self._ended_s + self._interval_s - self._worker.monotonic_s()
+            if rest_s > 0:
                 # Wait after a recent sync, so that more writers can share the next one.
                 self._worker.pause(rest_s)
-            self._batch, self._batch_bytes = batch, 0
+            self._batch = batch
+            self._batch_bytes = 0
             self._fill(object)
         return bool(batch)
 
     def linger(self, can_wait: Callable[[P], bool], patience_s: float) -> None:
-        """Wait for a further write, if the batch has room and all of its writes can wait. Only `commit` calls it."""
+        """Wait up to `patience_s` for another write, if the batch has room and all of its writes can wait.
+
+        Only the `commit` callback may call this.
+        """
         if self._batch_bytes < BATCH_SIZE_BYTES_MAX and all(map(can_wait, self._batch)):
             due_s = self._worker.monotonic_s() + patience_s
             with self._worker.lock:
@@ -168,15 +194,21 @@ class CommitLane(Generic[P]):
                     self._worker.pause(LINGER_STEP_S)
 
     def join_batch(self, kind: type[P]) -> list[P]:
-        """Add the writes that were queued since the batch began, up to the first of another kind, and return them.
-        Only `commit` calls it, and then commits these too."""
+        """Move newly queued writes into the running batch, as far as it has room, and return them.
+
+        Only the `commit` callback may call this, and it must then commit these writes too.
+
+        kind: the first write that is not of this class stays queued, with all behind it.
+        """
         length = len(self._batch)
         with self._worker.lock:
             self._fill(kind)
         return self._batch[length:]
 
     def _fill(self, kind: type) -> None:
-        queue, batch = self._queue, self._batch
+        """Move writes from the queue to the batch until it is full or one is not a `kind`. Requires the lock."""
+        queue = self._queue
+        batch = self._batch
         while queue and len(batch) < BATCH_LENGTH_MAX and self._batch_bytes < BATCH_SIZE_BYTES_MAX:
             if kind is not object and not isinstance(queue[0], kind):
                 return
@@ -184,6 +216,7 @@ class CommitLane(Generic[P]):
             self._batch_bytes += batch[-1].size_bytes
 
     def _attempt(self, batch: list[P]) -> DynafsError | None:
+        """Commit a batch, and return the error that failed it, or None."""
         self._commits.inc()
         try:
             self._commit(batch)
@@ -203,24 +236,26 @@ class CommitLane(Generic[P]):
             self._settle(write, write.error or failure)
 
     def _settle(self, write: P, error: Exception | None) -> None:
+        """Report the outcome of a write to the callbacks, the failure counters and its waiter, in the event loop."""
         if self._on_settled is not None:
             self._on_settled(write, error)
         if error is None:
             self._durable_count += 1
         elif blame_of(error) == "node":
-            if write.size_bytes:  # else it is housekeeping
+            if write.size_bytes:  # A write without bytes is only housekeeping.
                 note_missed_write()
             if error is not self._counted:
                 self._counted = error
                 count_failure(f"write {self._name} to its disk", public_text(error), self._failure_rule)
-        if error is not None or self._take_over is None or not self._take_over(write):
+        is_taken_over = error is None and self._take_over is not None and self._take_over(write)
+        if not is_taken_over:
             resolve(write.future, error)
 
 
 def resolve(future: "asyncio.Future[None]", error: BaseException | None) -> None:
     """Give the outcome of a write to its waiter, unless that was cancelled."""
     if isinstance(error, DynafsError):
-        # Its frames hold the whole batch, and so this future.
+        # The traceback refers to the whole batch, including this future, which would make a reference cycle.
         drop_tracebacks(error)
     if future.done():
         return

@@ -1,4 +1,10 @@
-"""The records of one node and the promises about them: what readers see while writes become durable."""
+"""Stores one node's records and Paxos promises, and decides what readers see while writes become durable.
+
+A record has the versions and causal context of one key. The replica's handlers reach this table through the store.
+Writes go through the lane, a group commit queue, to the index, the node's key-value database. A write is "applied" once
+the index shows it, durable after the following sync, and "settled" once the event loop knows its outcome. Quorum reads
+see only durable records (`read_record`), while a merge starts from the latest write (`latest_record`).
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
@@ -33,13 +39,16 @@ RESYNC_S = 1.0
 
 
 class RecordTable:
-    """Stores records and promises. Its `facts` and `hints` share their commit lane."""
+    """Stores records and promises. Its `facts` (the node's own state) and `hints` use the same lane."""
 
     def __init__(
         self, disk: Disk, marks: Watermarks, progress: DiskProgress, loader: RowLoader, *, is_synced: bool
     ) -> None:
-        self._disk, self._index, self._marks = disk, disk.index, marks
-        self._progress, self._loader = progress, loader
+        self._disk = disk
+        self._index = disk.index
+        self._marks = marks
+        self._progress = progress
+        self._loader = loader
         self._loop = asyncio.get_running_loop()
         #: {key: write}: records that are not durable yet, only the latest for each key
         self._unwritten: dict[bytes, RowWrite] = {}
@@ -50,15 +59,18 @@ class RecordTable:
         self._unsynced: dict[bytes, RowWrite] = {}
         #: {key: bytes}: promises that are not durable yet, only the latest for each key
         self._unwritten_promises: dict[bytes, bytes] = {}
-        #: buckets with a promise about any record; writes of all others do without a look-up
+        #: buckets with a promise about any record; writes to other buckets skip the look-up
         self._promised = promised_buckets(disk.index)
-        #: records that no write under way changes, and durable promises
-        self._found, self._found_promises = RecentRows(disk.index), RecentRows(disk.index)
-        #: the sets of `watch_keys`
+        #: a cache of records that have no write in flight
+        self._found = RecentRows(disk.index)
+        #: a cache of durable promises
+        self._found_promises = RecentRows(disk.index)
+        #: the sets that `watch_keys` has yielded; every write adds its key to them
         self._watches: list[set[bytes]] = []
         self._resync: asyncio.TimerHandle | None = None
         self._lane = RecordLane(disk, progress, self._on_settled, is_synced=is_synced)
-        self.facts, self.hints = FactTable(disk, self._lane), HintTable(disk, self._lane)
+        self.facts = FactTable(disk, self._lane)
+        self.hints = HintTable(disk, self._lane)
         self.queries = RecordQueries(disk, self._wait_durable)
         self.dead = DeadRecords(disk, marks, self.facts.put_fact)
 
@@ -68,15 +80,16 @@ class RecordTable:
         return len(self._unwritten)
 
     def load_record(self, key: bytes) -> asyncio.Future[None] | None:
-        """Return a future after which a record and its promise can be read without the disk, None if they can now."""
+        """Start loading a record and its promise into the cache. Return a future, or None if both are cached."""
         rows = self._rows_to_load(key)
         return self._loader.load(rows) if rows else None
 
     def load_records(self, keys: Iterable[bytes]) -> asyncio.Future[None] | None:
-        """Like `load_record`, with one future for all."""
+        """Start loading many records and their promises. Return one future, or None if all are cached."""
         return self._loader.load(row for key in keys for row in self._rows_to_load(key))
 
     def _rows_to_load(self, key: bytes) -> list[Row]:
+        """Return the index rows of a key's record and promise that may have to be read from the disk."""
         rows: list[Row] = []
         if key not in self._durable and self._found.get(key) is None:
             try:
@@ -103,6 +116,7 @@ class RecordTable:
         return self._unwritten.keys()
 
     def _find(self, key: bytes) -> bytes:
+        """Return a record from the cache or else from the index, empty if there is none."""
         data = self._found.get(key)
         if data is None:
             data = self._index.record(key)
@@ -112,16 +126,21 @@ class RecordTable:
     def put_record(
         self, key: bytes, data: bytes, hint: Hint | None = None, *, is_forced: bool = False
     ) -> asyncio.Future[None]:
-        """Replace the record; empty data removes it. hint: stored in the same batch. is_forced: even above the reserve
-        mark. Raises StoreFull."""
+        """Replace a record, and return a future that resolves when it is durable.
+
+        data: the encoded record; empty data removes it.
+        hint: a hint for hinted handoff, stored in the same batch.
+        is_forced: a delete depends on this record, so it may pass the reserve mark, the disk's last watermark.
+        Raises StoreFull if the disk has reached that mark and the record needs more space.
+        """
         if data:
             try:
                 self._marks.check_reserve()
             except StoreFull:
-                # A smaller record frees space, and so does a tombstone of any size: chunks wait for it.
-                held = self.latest_record(key)
+                # A smaller record frees space, and so does a tombstone of any size: it lets chunks be collected.
+                local_record = self.latest_record(key)
                 may_pass = is_setting(key) or (is_forced and self._marks.may_force(len(data)))
-                if not may_pass and len(data) >= len(held) and _adds_file(data, held):
+                if not may_pass and len(data) >= len(local_record) and _adds_file(data, local_record):
                     raise
             self._marks.add(len(data))
         is_new = False
@@ -129,27 +148,36 @@ class RecordTable:
             # Only this method changes existing records.
             before = self._find(key)
             self._found.drop(key)
-            self._durable[key], is_new = before, not before
+            self._durable[key] = before
+            is_new = not before
         write = RowWrite("records", key, data, self._loop.create_future(), hint=hint, is_new=is_new)
         self._unwritten[key] = write
-        for taken in self._watches:
-            taken.add(key)
+        for watched in self._watches:
+            watched.add(key)
         self._lane.submit(write)
         return write.future
 
     @asynccontextmanager
     async def watch_keys(self, keys: Sequence[bytes]) -> AsyncIterator[set[bytes]]:
-        """Yield those of some keys that may have a record, durable or not. The set follows later writes."""
-        taken = set(self._unwritten)
-        self._watches.append(taken)
+        """Yield a set that contains each of `keys` that may have a record, durable or not.
+
+        Every key that is written while the context is open is added, so the set can contain other keys too.
+        """
+        used_keys = set(self._unwritten)
+        self._watches.append(used_keys)
         try:
-            taken.update(await self._disk.read(stored_keys, self._index, keys))
-            yield taken
+            stored = await self._disk.read(stored_keys, self._index, keys)
+            used_keys.update(stored)
+            del stored  # The context may stay open for long.
+            yield used_keys
         finally:
-            self._watches = [one for one in self._watches if one is not taken]
+            self._watches = [watched for watched in self._watches if watched is not used_keys]
 
     def put_new_records(self, records: Mapping[bytes, bytes]) -> asyncio.Future[None]:
-        """Store {key: record} in one batch, for keys that `watch_keys` shows to have none. Raises StoreFull."""
+        """Store {key: record} in one batch. The caller must know from `watch_keys` that none of them exists.
+
+        Raises StoreFull.
+        """
         self._marks.check_reserve()
         self._marks.add(sum(map(len, records.values())))
         future = self._loop.create_future()
@@ -157,8 +185,8 @@ class RecordTable:
         self._unwritten.update(zip(records, parts, strict=True))
         self._durable.update(dict.fromkeys(records, b""))
         self._found.drop_all(records)
-        for taken in self._watches:
-            taken.update(records)
+        for watched in self._watches:
+            watched.update(records)
         self._lane.submit(RowWrite("", b"", b"", future, parts=parts))
         return future
 
@@ -169,7 +197,9 @@ class RecordTable:
         data = self._unwritten_promises.get(key)
         if data is None:
             data = self._found_promises.get(key)
-        return self._index.get("node", PROMISE + key) or b"" if data is None else data
+        if data is None:
+            data = self._index.get("node", PROMISE + key) or b""
+        return data
 
     def put_promise(self, key: bytes, data: bytes) -> asyncio.Future[None]:
         """Store a promise about a record. When it is durable, `read_record` returns every record put before."""
@@ -180,11 +210,16 @@ class RecordTable:
 
     async def scan_promises(self, after: bytes, limit: int) -> list[bytes]:
         """Return up to `limit` keys of records with a promise, after a key."""
-        return await self._disk.read(scan_promises, self._index, after, limit) if self._promised else []
+        if not self._promised:
+            return []
+        return await self._disk.read(scan_promises, self._index, after, limit)
 
     def _on_settled(self, write: RowWrite, error: Exception | None) -> None:
-        """Drop a record from memory once its write has succeeded or failed. A cancelled waiter does not drop it:
-        otherwise the next merge would start from the previous record and overwrite this one."""
+        """Update what readers see once a write has succeeded or failed.
+
+        The lane calls this even if the waiter was cancelled. Cancellation itself must not drop the pending record: the
+        next merge would start from the previous record and overwrite this one.
+        """
         for part in write.parts:
             self._on_settled(part, error)
         write.is_settled = True
@@ -203,6 +238,7 @@ class RecordTable:
             self._sync_again_later()
             return
         if is_latest and error is not None and key in self._unsynced:
+            # This write never reached the index, so the earlier, hidden one is the latest again.
             self._unwritten[key] = self._unsynced[key]
         elif is_latest:
             self._drop_written(key)
@@ -212,21 +248,24 @@ class RecordTable:
             self._show_unsynced()
 
     def _on_other_settled(self, write: RowWrite, error: Exception | None) -> None:
+        """Pass on the outcome of a write that is not a record, such as a promise or a fact."""
         if write.key.startswith(PROMISE):
             self._on_promise_settled(write.key[len(PROMISE) :], write.data, error)
         else:
             self.facts.on_settled(write, error)
 
     def _on_promise_settled(self, key: bytes, data: bytes, error: Exception | None) -> None:
+        """Stop tracking a promise as pending unless a later one has replaced it, and cache it if it is durable."""
         if self._unwritten_promises.get(key) is data:
             del self._unwritten_promises[key]
             if error is None:
                 self._found_promises.keep(key, data)
         if error is None and self._unsynced:
-            # A record below the promise must not appear after the reply to it.
+            # A hidden record with a lower ballot must not first become visible after the reply to the prepare.
             self._show_unsynced()
 
     def _drop_written(self, key: bytes) -> None:
+        """Forget a key's pending state, so that reads of it go to the index again."""
         del self._unwritten[key], self._durable[key]
         self._unsynced.pop(key, None)
 
@@ -247,28 +286,34 @@ class RecordTable:
             self._sync_again_later()
 
     def _show_unsynced(self) -> None:
-        """Release the hidden records: a sync has succeeded, so they are durable."""
-        left, self._unsynced = self._unsynced, {}
-        for key, write in left.items():
+        """Make the records whose sync had failed visible: a later sync has succeeded, so they are durable."""
+        hidden = self._unsynced
+        self._unsynced = {}
+        for key, write in hidden.items():
             if self._unwritten.get(key) is write:
                 self._drop_written(key)
             elif key in self._durable:
                 self._durable[key] = write.data
 
     async def _wait_durable(self, bucket: str, prefixes: Iterable[str]) -> None:
-        """Return when all that a scan has just seen under these prefixes is durable, and `read_record` shows it too.
-        That takes at most the sync in flight. Raises StoreFailed."""
-        last, starts = self._lane.last_shown, tuple(f"{bucket}\0{prefix}".encode() for prefix in prefixes)
-        if last is None or not any(key.startswith(starts) for key in self._unwritten):
+        """Wait until all that a scan has just seen under these prefixes is durable, and visible to `read_record`.
+
+        This takes no longer than the sync in flight.
+
+        Raises StoreFailed if the sync of such a record has failed.
+        """
+        last_shown = self._lane.last_shown
+        key_prefixes = tuple(f"{bucket}\0{prefix}".encode() for prefix in prefixes)
+        if last_shown is None or not any(key.startswith(key_prefixes) for key in self._unwritten):
             return
-        if not last.is_settled:
-            last.settled = last.settled or asyncio.Event()
-            await last.settled.wait()
-        if any(key.startswith(starts) for key in self._unsynced):
+        if not last_shown.is_settled:
+            last_shown.settled = last_shown.settled or asyncio.Event()
+            await last_shown.settled.wait()
+        if any(key.startswith(key_prefixes) for key in self._unsynced):
             raise StoreFailed("some listed records are not durable: a sync has failed")
 
     def recount_branch(self, branch: int) -> asyncio.Future[None]:
-        """Recompute a branch of the record tree."""
+        """Queue the recomputation of a branch of the records' Merkle tree."""
         write = RowWrite("trees", b"", b"", self._loop.create_future(), branch=branch)
         self._lane.submit(write)
         return write.future
@@ -281,8 +326,9 @@ class RecordTable:
         await self._lane.close()
 
 
-def _adds_file(data: bytes, held: bytes) -> bool:
+def _adds_file(data: bytes, local_record: bytes) -> bool:
+    """Return whether a new record has a version that a full disk must reject. An undecodable one counts as such."""
     try:
-        return any(needs_room(one, decode_record(held).newest) for one in decode_record(data).versions)
+        return any(needs_room(version, decode_record(local_record).newest) for version in decode_record(data).versions)
     except RemoteProtocolError:
         return True

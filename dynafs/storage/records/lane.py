@@ -1,4 +1,9 @@
-"""The commit lane of records, hints and facts."""
+"""The group commit of records, Paxos promises, hints and facts (a node's own state).
+
+This is where `record_table` sends a write to make it durable. Each write is a row of the index, the node's key-value
+database. What is derived from a record (Merkle tree checksums, listing rows, usage counts) is written in the same
+atomic batch, so a crash cannot make them disagree.
+"""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -25,10 +30,12 @@ RECORD_INTERVAL_S = 0.002
 
 @dataclass(slots=True)
 class RowWrite:
-    """A write of one row; empty data removes it. hint: stored in the same batch."""
+    """A queued write of one row of the index."""
 
+    #: the column family
     family: str
     key: bytes
+    #: empty to remove the row
     data: bytes
     future: "asyncio.Future[None]"
     error: Exception | None = None
@@ -36,23 +43,25 @@ class RowWrite:
     is_applied: bool = False
     #: set once the event loop knows its outcome
     is_settled: bool = False
-    #: made by the first listing that waits for that; `future` would not do, since its writer may cancel it
+    #: created by the first listing that waits for the outcome; it cannot use `future`, which the writer may cancel
     settled: asyncio.Event | None = None
+    #: a hint for hinted handoff, stored in the same batch
     hint: Hint | None = None
-    #: recompute this branch of the record tree instead
+    #: if set, no row is written; this branch of the records' Merkle tree is recomputed
     branch: int | None = None
     #: there is no record to replace, not even one that is still to be written
     is_new: bool = False
-    #: write these instead, which share its future
+    #: if set, this write only groups these writes, which share its future
     parts: "Sequence[RowWrite]" = ()
 
     @property
     def size_bytes(self) -> int:
+        """The number of bytes that this write counts for in a batch."""
         if not self.parts:
             return len(self.data)
-        # So that a batch has no more rows than one of single writes.
+        # Each part counts for a minimum size, so that the size limit of a batch also bounds its number of rows.
         least_bytes = len(self.parts) * (BATCH_SIZE_BYTES_MAX // BATCH_LENGTH_MAX)
-        return max(sum(len(one.data) for one in self.parts), least_bytes)
+        return max(sum(len(part.data) for part in self.parts), least_bytes)
 
 
 class RecordLane:
@@ -66,7 +75,16 @@ class RecordLane:
         *,
         is_synced: bool,
     ) -> None:
-        self._disk, self._index, self._progress, self._is_synced = disk, disk.index, progress, is_synced
+        """Create the lane and start its thread.
+
+        progress: counts the commits, so that a disk that was rolled back can be recognized.
+        on_settled: called in the event loop with each write and its error, or None.
+        is_synced: whether each batch is synced to the disk before it is acknowledged.
+        """
+        self._disk = disk
+        self._index = disk.index
+        self._progress = progress
+        self._is_synced = is_synced
         self._loop = asyncio.get_running_loop()
         self._must_sync = False
         #: the last write that a scan of the index can have seen
@@ -74,7 +92,9 @@ class RecordLane:
         self._sums = CachedRows[int](disk.index, SUMS_MAX)
         self._counts = CachedRows[list[int]](disk.index, CACHED_ROWS_MAX)
         lane = CommitLane[RowWrite]("records", disk.worker("records"), self._commit, RECORD_INTERVAL_S, on_settled)
-        self.submit, self.defer, self.close = lane.submit, lane.defer, lane.close
+        self.submit = lane.submit
+        self.defer = lane.defer
+        self.close = lane.close
 
     def put(self, family: str, key: bytes, data: bytes) -> asyncio.Future[None]:
         """Store one row; empty data removes it."""
@@ -83,16 +103,20 @@ class RecordLane:
         return write.future
 
     def _commit(self, queued: Sequence[RowWrite]) -> None:
-        writes = [part for one in queued for part in one.parts or (one,)]
+        """Apply the writes and their derived rows as one atomic batch, and sync it. Runs in the lane's thread."""
+        writes = [part for write in queued for part in write.parts or (write,)]
         self._disk.activity.is_used = True
         if self._must_sync:
             # Write nothing more while syncs fail, so that the amount of unsynced data stays bounded.
             self._sync_index()
         batch = self._index.batch()
-        if len(replaced := [one.key for one in writes if one.family == "records" and not one.is_new]) > 1:
+        replaced = [write.key for write in writes if write.family == "records" and not write.is_new]
+        if len(replaced) > 1:
+            # Load the old rows together, instead of one by one in the loop below.
             load_digests(self._index, replaced)
             self._index.load("live", replaced)
-        trees, counts = TreeWrites(self._index, self._sums.take()), CountWrites(self._index, self._counts.take())
+        trees = TreeWrites(self._index, self._sums.take())
+        counts = CountWrites(self._index, self._counts.take())
         markers = MarkerWrites(self._index, batch)
         for write in writes:
             if write.branch is not None:
@@ -102,22 +126,24 @@ class RecordLane:
             else:
                 batch.delete(write.family, write.key)
             if write.family == "records":
-                place = file_hash(write.key)
-                had_record = trees.set_record(write.key, place, write.data, is_new=write.is_new)
-                row = add_listing_row(batch, write.key, write.data)
-                if had_record or not row:
-                    markers.set_record(write.key, write.data, has_file=bool(row), had_record=had_record)
-                counts.set_listing_row(write.key, place, row, had_record=had_record)
+                key_hash = file_hash(write.key)
+                had_record = trees.set_record(write.key, key_hash, write.data, is_new=write.is_new)
+                listing_row = add_listing_row(batch, write.key, write.data)
+                if had_record or not listing_row:
+                    markers.set_record(write.key, write.data, has_file=bool(listing_row), had_record=had_record)
+                counts.set_listing_row(write.key, key_hash, listing_row, had_record=had_record)
             if write.hint is not None:
                 batch.put("hints", hint_row(write.hint), encode_hint(write.hint))
         trees.write_to(batch)
         counts.write_to(batch)
         position = self._progress.count(batch)
+        # Set first, because a scan in another thread can see the batch as soon as it is applied.
         self.last_shown = writes[-1]
         self._index.apply(batch)
         has_changed = False
         for write in writes:
             write.is_applied = True
+            # Noting how far a peer's disk has got is no change to report, or idle nodes would keep each other writing.
             has_changed = has_changed or not write.key.startswith(_PEER_POSITION)
         if self._is_synced:
             self._sync_index()
@@ -128,6 +154,7 @@ class RecordLane:
             self._progress.has_changed = True
 
     def _sync_index(self) -> None:
+        """Sync the index. If that fails, `_must_sync` stays set, and the next commit retries it before writing."""
         self._must_sync = True
         self._index.sync()
         self._must_sync = False
