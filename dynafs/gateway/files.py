@@ -1,4 +1,11 @@
-"""The file service: stat, open, list, put, copy, delete, and changes of versions."""
+"""Object operations that all HTTP APIs share: stat, open, list, put, copy, delete, and changes to versions.
+
+A handler on the entry node (the node that got the client's request) parses and authorizes the request, and then calls
+`FileGateway`. That looks up the bucket's storage policy and quorum, and leaves the data to the `contents` package.
+
+In class names, "file" means an object. An object's record is what the nodes store under its key: its versions and their
+causal context. Small contents are inline in the record; larger ones are stored separately, as chunks.
+"""
 
 from collections.abc import AsyncIterator, Awaitable, Sequence
 from contextlib import suppress
@@ -29,15 +36,19 @@ from dynafs.gateway.copying import Copier
 from dynafs.gateway.planner import Planner
 from dynafs.gateway.requests import NO_OVERRIDE, CopySource, QuorumOverride, Replaces, Write, Written
 
-#: Attempts to change the attributes of a file that other clients write at the same time.
+#: How often `amend` tries to change an object that other clients keep replacing.
 AMEND_ATTEMPTS_MAX = 10
 
+#: How many buckets `all_buckets` lists at a time.
 PAGE_BUCKETS = 1000
 
 
 class FileGateway:
-    """Reads and writes clients' files. Calls raise NotFound for a missing bucket, PolicyRefused for a quorum that the
-    bucket does not allow, and QuorumError; writes also raise BucketClosing."""
+    """Reads and writes objects on behalf of clients.
+
+    Methods raise NotFound for a missing bucket, PolicyRefused for a quorum that the bucket does not allow, and
+    QuorumError. Writes also raise BucketClosing while the bucket is being deleted.
+    """
 
     def __init__(
         self,
@@ -48,9 +59,15 @@ class FileGateway:
         own_writes: OwnWriteReader,
         lister: ListingReader,
     ) -> None:
-        self._buckets, self._planner, self._uploader, self._assembly = buckets, planner, uploader, assembly
-        self._files, self._own_writes, self._lister = assembly.files, own_writes, lister
-        self._keys, self._copier = planner.keys, Copier(assembly, uploader, planner.keys)
+        self._buckets = buckets
+        self._planner = planner
+        self._uploader = uploader
+        self._assembly = assembly
+        self._files = assembly.files
+        self._own_writes = own_writes
+        self._lister = lister
+        self._keys = planner.keys
+        self._copier = Copier(assembly, uploader, planner.keys)
 
     async def stat(
         self,
@@ -59,15 +76,21 @@ class FileGateway:
         session: str | None = None,
         version_id: str | None = None,
     ) -> Record:
-        """Return a file's record; its `files` are the newest version and any siblings.
+        """Read an object's record, whose `files` are the newest version and any siblings.
 
-        session: the client's session token, whose write of the file the record must include. version_id: return a
-        record of only this version. Raises NotFound, SessionBehind, VersionIdInvalid, VersionIsMarker.
+        override: quorum settings that replace the bucket's for this request.
+        session: the client's read-your-writes token. A sloppy quorum can miss a write, so if the token names a write
+            of this object, the record must include it.
+        version_id: return a record with only this version.
+
+        Raises NotFound, SessionBehind, VersionIdInvalid, VersionIsMarker.
         """
         r, w, consistency = override
-        quorum = self._buckets.quorum(await self._buckets.find(name.bucket), r, w, consistency)
+        policy = await self._buckets.find(name.bucket)
+        quorum = self._buckets.quorum(policy, r, w, consistency)
         if version_id is not None:
-            return Record.of({}, [await self._files.read_version(name, version_id, quorum)])
+            version = await self._files.read_version(name, version_id, quorum)
+            return Record.of({}, [version])
         if session is not None and quorum.is_available:
             own_write = wanted_write(session, name, self._assembly.clock.wall_ms())
             if own_write is not None:
@@ -75,8 +98,12 @@ class FileGateway:
         return await self._files.read(name, quorum)
 
     async def newest(self, name: FileName, version_id: str | None = None) -> Version:
-        """Return a file's newest version or the one with an id, for APIs without siblings. Raises like `stat`."""
-        return (await self.stat(name, version_id=version_id)).files[0]
+        """Return an object's newest version, or the one with `version_id`, for APIs that cannot show siblings.
+
+        Raises NotFound, VersionIdInvalid, VersionIsMarker.
+        """
+        record = await self.stat(name, version_id=version_id)
+        return record.files[0]
 
     def open(
         self,
@@ -86,71 +113,122 @@ class FileGateway:
         client: Client | None = None,
         customer_key: bytes | None = None,
     ) -> Awaitable[Download]:
-        """Start a download; see `FileReader.open`. Also raises like `FileKeys.of`."""
-        return self._files.open(name, version, ranges, client, self._keys.of(version.envelope, customer_key))
+        """Start a download. The first chunk is read at once, so that its loss shows before the response begins.
+
+        ranges: the bytes to read, each as (start, exclusive stop).
+        client: the receiver of the download.
+        customer_key: the request's SSE-C key.
+
+        Raises ChunkUnavailable, Overloaded, MasterKeyUnavailable, or an error for a missing, needless or wrong key.
+        """
+        key = self._keys.of(version.envelope, customer_key)
+        return self._files.open(name, version, ranges, client, key)
 
     def with_customer_key(self, version: Version, customer_key: bytes | None) -> Version:
-        """Check the key of a request that describes a file; return the version with readable checksums. Raises like
-        `customer_file_key`."""
+        """Check a request's SSE-C key against a version, and return the version with its checksums decrypted.
+
+        Raises CustomerKeyRequired, CustomerKeyUnexpected, CustomerKeyWrong.
+        """
         key = customer_file_key(version.envelope, customer_key)
         return version if key is None else key.revealed(version)
 
     def read_whole(
         self, name: FileName, version: Version, client: Client, wanted: ByteRange | None = None
     ) -> Awaitable[tuple[list[memoryview], Reservation] | None]:
-        """Read at most a chunk's length of a version, for the fast path; see `FileReader.read_whole`."""
+        """Load a small version, or the `wanted` range of a version, into memory for a response in one piece.
+
+        Returns the buffers and their memory reservation, which the caller must release. Returns None if the caller
+        has to stream with `open` instead: the data is encrypted or too long, or the memory is not free.
+
+        Raises ChunkUnavailable.
+        """
         return self._files.read_whole(name, version, client, wanted)
 
     async def list(
         self, bucket: str, prefix: str, delimiter: str, after: bytes, limit: int, override: QuorumOverride = NO_OVERRIDE
     ) -> Listing:
-        """Return up to `limit` files and common prefixes after a position."""
-        quorum = self._buckets.quorum(await self._buckets.find(bucket), *override)
+        """Return up to `limit` objects and common prefixes of a bucket.
+
+        after: the position at which the previous page ended; empty for the first page.
+        """
+        policy = await self._buckets.find(bucket)
+        quorum = self._buckets.quorum(policy, *override)
         return await self._lister.page(bucket, prefix, delimiter, after, limit, quorum)
 
     async def list_buckets(self, prefix: str, delimiter: str, after: bytes, limit: int) -> Listing:
-        """Return the records of up to `limit` buckets after a position."""
+        """Return up to `limit` buckets, which are listed as the objects of a bucket without a name.
+
+        after: the position at which the previous page ended; empty for the first page.
+        """
         return await self._lister.page("", prefix, delimiter, after, limit, self._buckets.own_quorum)
 
     async def all_buckets(self) -> AsyncIterator[tuple[str, Version]]:
-        """Yield the name and record of every bucket. Raises ReadQuorumLost."""
+        """Yield the name of every bucket and the current version of its record.
+
+        Raises ReadQuorumLost.
+        """
         after: bytes | None = b""
         while after is not None:
             page = await self.list_buckets("", "", after, PAGE_BUCKETS)
-            for row in page.files:
-                yield row
+            for bucket in page.files:
+                yield bucket
             after = page.after
 
     async def put(self, write: Write, body: BodyInfo, source: AsyncIterator[bytes] | bytes) -> Written:
-        """Store a file. source: its contents; as bytes only up to the inline limit. Raises what `Planner.plan` and
-        `Uploader.upload` raise."""
-        planner, uploader = self._planner, self._uploader
-        async with (guard := planner.protect_bucket(write)) as policy:
-            if type(source) is not bytes:  # a body can take longer than the return of this node
-                write = write._replace(recheck=partial(guard.recheck, write.recheck))
-            key = await planner.key(write) if write.encryption or self._keys.keyring.may_be_on else None
-            plan = planner.plan(await planner.target(write, policy), policy, body, key)
-            storing = uploader.store(plan, source) if isinstance(source, bytes) else uploader.upload(plan, source)
-            return Written(await storing, policy.is_available)
+        """Store an object, and keep its bucket from being deleted meanwhile.
+
+        body: what the request declares about the contents, such as their size, type and digests.
+        source: the contents as a stream, or as bytes if they are small enough to be stored inline.
+
+        Raises RequestInvalid if the object is too large, and the errors of receiving and committing it, which
+        `Uploader.upload` lists.
+        """
+        planner = self._planner
+        protection = planner.protect_bucket(write)
+        async with protection as policy:
+            if type(source) is not bytes:
+                # A node that is rejoining may decide against encryption by an outdated ring state, and catch up while
+                # the body still streams in. So that decision is checked again before the commit.
+                write = write._replace(recheck=partial(protection.recheck, write.recheck))
+            key = None
+            if write.encryption or self._keys.keyring.may_be_on:
+                key = await planner.key(write)
+            target = await planner.target(write, policy)
+            plan = planner.plan(target, policy, body, key)
+            if isinstance(source, bytes):
+                receipt = await self._uploader.store(plan, source)
+            else:
+                receipt = await self._uploader.upload(plan, source)
+            return Written(receipt, policy.is_available)
 
     async def copy(self, source: CopySource, write: Write, attributes: CopyAttributes) -> Written:
-        """Copy or move a file; its chunks stay unless its encryption changes. Raises what `copy_file` raises."""
-        is_by_id, source_id = source.version_id is not None, source.version_id or ""
+        """Copy or move an object. The copy shares the source's chunks unless its encryption differs.
+
+        write: describes the destination.
+        attributes: those in which the copy differs, or a function that derives them from the source's version.
+
+        Raises RequestInvalid if the source has siblings, NotFound, FileChanged, ChunkUnavailable, and the errors of a
+        commit, such as PreconditionFailed.
+        """
+        is_by_id = source.version_id is not None
+        source_id = source.version_id or ""
         if is_by_id and source.is_moved:
             raise RequestInvalid("version_id", "a move takes the current version; copy an older one instead")
-        # Before the guard, so that a copy from a missing bucket does not create the target's.
-        origin = await self._planner.target(
-            Write(source.name, request=source.request, actor=write.actor), await self._buckets.find(source.name.bucket)
-        )
+        source_delete = Write(source.name, request=source.request, actor=write.actor)  # only a move carries it out
+        # This precedes `protect_bucket`, so that a copy from a missing bucket does not create the destination bucket.
+        source_policy = await self._buckets.find(source.name.bucket)
+        origin = await self._planner.target(source_delete, source_policy)
 
         async def read() -> Record:
+            """Read the source, and remember its version id for the response."""
             nonlocal source_id
             record = await self.stat(source.name, write.quorum, source.session, source.version_id)
             source_id = record.files[0].version_id or source_id
             return record
 
         async with self._planner.protect_bucket(write) as policy:
-            target = await self._planner.target(write._replace(event=write.event and COPY), policy)
+            event = COPY if write.event else ""
+            target = await self._planner.target(write._replace(event=event), policy)
             store = partial(self._copier.store, source, write.encryption, self._planner.chunk_size_bytes(policy))
             receipt = await copy_file(
                 self._assembly, origin, target, read, attributes, store, is_move=source.is_moved, is_by_id=is_by_id
@@ -167,10 +245,17 @@ class FileGateway:
         encryption: Encryption | None = None,
         customer_key: bytes | None = None,
     ) -> Written:
-        """Change the attributes of a file, and retry if another client replaces it meanwhile. In a versioned bucket
-        this adds a version, with this lock. Raises the last attempt's PreconditionFailed or OutcomeUnknown, and
-        otherwise like `copy`. copier: the client, if it has asked for a copy; only that has an event, or
-        changes the encryption. customer_key: the file's present one."""
+        """Change an object's attributes by copying it onto itself; retry if another client replaces it meanwhile.
+
+        lock: the Object Lock settings of the version that this adds in a versioned bucket.
+        recheck: called before the commit, to reject a caller who has lost the permission.
+        copier: returns the caller, if the request was an explicit copy. Only then is an event notification sent, and
+            only then can the encryption change.
+        encryption: the new encryption; None for the bucket's default.
+        customer_key: the object's present SSE-C key.
+
+        Raises the last attempt's PreconditionFailed or OutcomeUnknown, and any other error of `copy` at once.
+        """
         write = Write(
             name, lock=lock, recheck=recheck, event=COPY if copier else "", actor=copier or Actor, encryption=encryption
         )
@@ -182,49 +267,72 @@ class FileGateway:
         return await attempt()
 
     async def delete(self, write: Write) -> Written:
-        """Delete a file; a versioned bucket keeps it under a delete marker. Raises what `Publisher.delete` raises."""
-        # No guard: a tombstone in a deleted bucket loses nothing.
+        """Delete an object by writing a tombstone, or a delete marker in a versioned bucket.
+
+        Raises NotFound, PreconditionFailed, and the other errors of a commit.
+        """
+        # The bucket needs no protection against deletion: a tombstone in a deleted bucket loses nothing.
         policy = await self._buckets.find(write.name.bucket)
-        publisher, target = self._assembly.publisher, await self._planner.target(write, policy)
+        publisher = self._assembly.publisher
+        target = await self._planner.target(write, policy)
         try:
-            return Written(await publisher.delete(target), policy.is_available)
+            receipt = await publisher.delete(target)
+            return Written(receipt, policy.is_available)
         except (NotFound, PreconditionFailed) as error:
-            if error.evidence.get("etag") is None:  # no file: success in S3, and for any client that is retrying
+            # Without an ETag there is no object. S3 and any retrying client count that as success, so the event of an
+            # earlier attempt must not be lost.
+            if error.evidence.get("etag") is None:
                 await publisher.resend_event(target)
             raise
 
     async def resend_event(self, write: Write, version: Version | None) -> None:
-        """Send the event of a write that turns out to be done: of this version, or with None of a delete."""
-        target = await self._planner.target(write, await self._buckets.find(write.name.bucket))
+        """Send the event notification of a retried write that turns out to have taken effect already.
+
+        version: what the earlier attempt stored; None if it was a delete.
+        """
+        policy = await self._buckets.find(write.name.bucket)
+        target = await self._planner.target(write, policy)
         await self._assembly.publisher.resend_event(target, version.upload_id if version else b"")
 
     async def change(
         self, name: FileName, change: Change, override: QuorumOverride = NO_OVERRIDE, actor: FindActor = Actor
     ) -> Version:
-        """Remove a version permanently, or change its tags, ACL or lock in place; return that version. A file in an
-        unversioned bucket counts as the null version. Raises VersionIdInvalid, and what `Committer.change` raises."""
+        """Remove a version permanently (`Purge`), or change its tags, ACL or lock in place; return that version.
+
+        An object in an unversioned bucket counts as S3's null version.
+
+        actor: returns the caller, for the event notification of a removal.
+
+        Raises VersionIdInvalid, LockNotEnabled, and the errors of the commit, which `Committer.change` lists.
+        """
         if change.version_id is not None:
             check_version_id(change.version_id)
-        quorum = self._buckets.quorum(await self._buckets.find(name.bucket), *override, is_write=True)
+        policy = await self._buckets.find(name.bucket)
+        quorum = self._buckets.quorum(policy, *override, is_write=True)
         versioning = await self._buckets.versioning(name.bucket)
         if not isinstance(change, Purge | SetTags | SetAcl):
             check_lockable(name.bucket, versioning)
         elif not versioning.is_versioned:
             return await self._change_unversioned(name, change, override, actor)
         commit = partial(self._assembly.committer.change, name.key, change, quorum)
-        if isinstance(change, Purge) and (events := self._assembly.publisher.events).is_wanted(name.bucket):
+        events = self._assembly.publisher.events
+        if isinstance(change, Purge) and events.is_wanted(name.bucket):
             announcement = await events.prepare(name, Cause(DELETE, actor()), quorum)
-            return (await announcement.of_removal(commit, change.version_id)).version
-        return (await commit()).version
+            receipt = await announcement.of_removal(commit, change.version_id)
+        else:
+            receipt = await commit()
+        return receipt.version
 
     async def _change_unversioned(
         self, name: FileName, change: Purge | SetTags | SetAcl, override: QuorumOverride, actor: FindActor
     ) -> Version:
+        """Apply a change in an unversioned bucket: tags and ACLs by a copy in place, a removal by a normal delete."""
         if isinstance(change, SetTags | SetAcl):
             if change.version_id is not None:
-                await self.newest(name, change.version_id)
+                await self.newest(name, change.version_id)  # raises NotFound unless that version exists
             given = Attributes(tags=change.tags) if isinstance(change, SetTags) else Attributes(acl=change.acl)
-            return (await self.amend(name, given._replace(keeps_date=True))).receipt.version
+            written = await self.amend(name, given._replace(keeps_date=True))
+            return written.receipt.version
         write = Write(name, change.condition, replaces=Replaces.CURRENT, quorum=override, actor=actor)
         try:
             version = await self.newest(name, change.version_id)
@@ -232,7 +340,7 @@ class FileGateway:
             if change.version_id == NULL_ID:
                 await self.resend_event(write, None)
             raise
-        if change.required_state is not None:
+        if change.required_state is not None:  # a normal delete cannot check this precondition
             raise PreconditionFailed("version", version.etag)
         await self.delete(write)
         return version

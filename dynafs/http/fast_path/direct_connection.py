@@ -1,10 +1,13 @@
-"""Client connections that respond to fast-path requests for files in one piece themselves, and leave all other requests
-to aiohttp.
+"""The client connection, which sends each request down either the fast path or the general path.
 
-Rule: a request is taken here only when every byte before it belongs to a complete request, so that aiohttp's parser has
-nothing under way, and when no other request waits for its response. Data that arrives meanwhile is parsed afterwards:
-responses keep the order of their requests. The body of a fast-path write may be among it, and stays there until the
-write has its response, so that aiohttp can still be given the whole request.
+This is the first code to see a request's bytes. The fast path answers small, common requests without aiohttp's parser
+and objects. The general path is aiohttp. A fast-path handler may still decline a request after it has begun; the
+request then falls back to the general path and starts over.
+
+Rule: a request takes the fast path only if every byte before it belongs to a complete request, so that aiohttp's parser
+is idle, and if no other request awaits its response. Data that arrives meanwhile is buffered and parsed afterwards, so
+responses keep the order of their requests. The body of a fast-path write stays in that buffer until the write has its
+response, so that aiohttp can still be given the whole request.
 """
 
 import asyncio
@@ -22,17 +25,17 @@ from dynafs.http.fast_path.whole_files import ChunkResponse, WholeResponse
 from dynafs.http.request import CONTINUE
 from dynafs.observe import metrics
 
-#: After fast-path requests in a row had to go the general way, such as for large files, ever more of their method are
-#: left to aiohttp, up to this many: each try costs a read. A single one says little, since a proxy mixes its clients.
-LEFT_COUNT_MAX = 16
+#: Each declined request, such as for a large object, wastes a read. So after several in a row, a growing number of
+#: requests with that method skip the fast path, up to this many. A single one says little: a proxy mixes its clients.
+SKIP_COUNT_MAX = 16
 _HEAD_END = b"\r\n\r\n"
 
-#: Responds to a fast-path request on its connection; returns None when the request has to go the general way.
+#: The handler of one fast-path request. It returns the response, or None to fall back to the general path.
 Respond = Callable[["DirectConnection"], Awaitable[WholeResponse | None]]
 
 
 class DirectConnection(ClientConnection):
-    """One accepted connection."""
+    """A client connection that serves fast-path requests itself, and passes all others to aiohttp."""
 
     __slots__ = (
         "_arrival",
@@ -45,40 +48,49 @@ class DirectConnection(ClientConnection):
         "_is_closing",
         "_is_reading_paused",
         "_last_bytes",
-        "_left_count",
-        "_left_method",
-        "_next_left_count",
+        "_next_skip_count",
+        "_skip_count",
+        "_skipped_method",
         "_take",
         "_unparsed",
         "_wanted_bytes",
     )
 
     def __init__(self, server: web.Server, take: Callable[[bytes], Respond | None], **options: Any) -> None:
-        """take: returns what responds to the fast-path request that some bytes are, None when they are anything else.
-        options: of `ClientConnection`."""
+        """Set up an accepted connection.
+
+        take: given received bytes, returns a handler if they begin a fast-path request, and None otherwise.
+        options: passed on to `ClientConnection`.
+        """
         super().__init__(server, **options)
         self._take = take
-        #: responds to the fast-path request under way
+        #: The task that serves the current fast-path request, if there is one.
         self._direct: asyncio.Task[None] | None = None
-        #: what arrived since it began
+        #: The bytes received since that request began: the rest of its body, or pipelined requests.
         self._unparsed = b""
-        #: how much of that it waits for, what wakes it then, and how much is known to be its body
+        #: How many bytes of `_unparsed` the handler has asked for. Reading pauses beyond that.
         self._wanted_bytes = 0
+        #: Wakes the handler when those bytes have arrived.
         self._arrival: asyncio.Future[None] | None = None
+        #: How many bytes of `_unparsed` are known to belong to the request's body.
         self._body_size_bytes = 0
+        #: Whether the fast path has sent 100 Continue for the current request.
         self._has_invited = False
         self._is_between_requests = True
-        #: of what was parsed last: the end of a head can come in two pieces
+        #: The last bytes given to aiohttp. The empty line after the headers can be split between two reads.
         self._last_bytes = b""
         self._is_closing = False
         self._is_reading_paused = False
-        self._left_count = self._next_left_count = 0
-        self._left_method = b""
+        #: How many more requests with `_skipped_method` skip the fast path.
+        self._skip_count = 0
+        #: How many will skip it after the next declined request.
+        self._next_skip_count = 0
+        self._skipped_method = b""
         self._idle_timer: asyncio.TimerHandle | None = None
         self._idle_since_s = 0.0
 
     def data_received(self, data: bytes) -> None:
-        """Begin a fast-path request, or let aiohttp parse."""
+        """Buffer the data if a fast-path request is running; otherwise start one, or pass the data to aiohttp."""
         if self._direct is not None:
             self._unparsed += data
             if len(self._unparsed) >= self._wanted_bytes and self._arrival is not None and not self._arrival.done():
@@ -89,28 +101,31 @@ class DirectConnection(ClientConnection):
             return
         if self._is_between_requests and not (self._is_busy or self._is_cut or self._is_closing or self.is_ending):
             respond = self._take(data)
-            # After a pause of the node, requests wait on the general path.
+            # A node that was frozen has to catch up first, and only the general path makes requests wait for that.
             if respond is not None and self.loop.time() < self.waking.ready_until_s:
-                if not self._left_count or not data.startswith(self._left_method):
+                if not self._skip_count or not data.startswith(self._skipped_method):
                     self._stop_header_timer()
                     self._become_busy()
                     self._direct = self.loop.create_task(Metered(self.ticket, self._respond(respond, data)))
                     return
-                self._left_count -= 1
+                self._skip_count -= 1
         self._parse(data)
 
     def invite_body(self) -> None:
-        """Send 100 Continue for the fast-path request under way."""
+        """Send 100 Continue for the current fast-path request."""
         self._has_invited = self._write(CONTINUE)
 
     def take_invitation(self) -> bool:
-        """Return whether the request that aiohttp begins now has had its 100 Continue already."""
-        has_invited, self._has_invited = self._has_invited, False
+        """Return whether the fast path sent 100 Continue before the request fell back, and reset that flag."""
+        has_invited = self._has_invited
+        self._has_invited = False
         return has_invited
 
     async def following(self, size_bytes: int) -> bytes:
-        """Return what has arrived since the fast-path request under way began, once that has at least this size. The
-        caller limits the wait."""
+        """Wait until at least `size_bytes` have followed the data that began the current fast-path request.
+
+        Returns all that has followed, without consuming it. The caller must set a timeout.
+        """
         self._wanted_bytes = size_bytes
         while len(self._unparsed) < size_bytes:
             self._read_on()
@@ -119,50 +134,59 @@ class DirectConnection(ClientConnection):
         return self._unparsed
 
     def end_body(self, size_bytes: int) -> None:
-        """Note that so much of `following` is a part of the fast-path request, unless that is left to aiohttp."""
+        """Mark the first `size_bytes` of the buffer as request body, to be dropped once the fast path has responded."""
         self._body_size_bytes = size_bytes
 
     def _parse(self, data: bytes) -> None:
-        """Let aiohttp parse data, and find out whether it ends where a request ends."""
+        """Pass data to aiohttp's parser, and note whether it ends on a request boundary."""
         if self._idle_timer is not None:
             # aiohttp has a timer of its own, which it starts after its next response.
             self._idle_timer.cancel()
             self._idle_timer = None
-        known, known_size_bytes = self._payload, self._payload.total_bytes
+        previous_payload = self._payload  # the body stream of the last request that aiohttp has parsed
+        previous_size_bytes = previous_payload.total_bytes
         super().data_received(data)
         payload = self._payload
-        if not data and payload is known:
-            return  # aiohttp asks its parser for more when a body was read
-        if payload is known:
-            body_end = payload.total_bytes - known_size_bytes
+        if not data and payload is previous_payload:
+            return  # aiohttp calls with no data to resume its parser after a body was read
+        if payload is previous_payload:
+            body_end = payload.total_bytes - previous_size_bytes
         else:
             body_end = _head_end(self._last_bytes, data) + payload.total_bytes
         self._last_bytes = data[-len(_HEAD_END) + 1 :]
-        # An empty line that is not in a body ends a head, the trailers of a body, or precedes a request.
+        # Outside a body, an empty line ends the headers, ends the trailers, or precedes a request.
         self._is_between_requests = payload.is_eof() and (body_end == len(data) > 0 or data.endswith(_HEAD_END))
 
     def parse_after_body(self, data: bytes) -> Parsed:
-        """Note that a body has ended, which `_parse` does not see when a thread has read its end."""
+        """Restart the parser after a thread has read a body directly from the socket, unseen by `_parse`.
+
+        data: the bytes that followed the body. If there are none, the connection is at a request boundary.
+        """
         self._is_between_requests = not data
         return super().parse_after_body(data)
 
     async def _respond(self, respond: Respond, data: bytes) -> None:
-        """Send the response to a fast-path request, or let aiohttp parse it."""
-        # aiohttp takes the connection for idle from here on: without this it would be closed in the end.
+        """Run a fast-path handler, send its response or fall back to aiohttp, and go on to the next request.
+
+        data: the bytes that began the request, which aiohttp needs if the handler declines.
+        """
+        # aiohttp does not see this request, so its keep-alive timer would eventually close the connection as idle.
         self.keep_alive(val=True)
         response = await respond(self)
         if response is not None:
             metrics.http.fast_path_count += 1
-            if not await self._send(response):
+            is_sent = await self._send(response)
+            if not is_sent:
                 return
         self._direct = None
         self._become_idle()
         body_size_bytes = self._body_size_bytes
         self._body_size_bytes = self._wanted_bytes = 0
         if response is None:
-            self._leave(data)
+            self._fall_back(data)
             return
-        self._has_invited, self._next_left_count = False, 0
+        self._has_invited = False
+        self._next_skip_count = 0
         self._unparsed = self._unparsed[body_size_bytes:]
         if self._is_closing or (self._is_half_closed and not self._unparsed):
             self.force_close()
@@ -171,29 +195,35 @@ class DirectConnection(ClientConnection):
         if self._unparsed or self._is_reading_paused:
             self._resume()
 
-    def _leave(self, data: bytes) -> None:
-        """Let aiohttp parse a fast-path request and what arrived since, and tell it if the client has ended its
-        side."""
-        self._left_count = self._next_left_count
-        self._next_left_count = min(2 * self._left_count + 1, LEFT_COUNT_MAX)
-        self._left_method = data.partition(b" ")[0]
+    def _fall_back(self, data: bytes) -> None:
+        """Replay a declined request to aiohttp, with any later data and EOF, and back off from the fast path."""
+        self._skip_count = self._next_skip_count
+        self._next_skip_count = min(2 * self._skip_count + 1, SKIP_COUNT_MAX)
+        self._skipped_method = data.partition(b" ")[0]
         self._parse(data)
         self._resume()
         if self._is_half_closed:
             self.eof_received()
 
     async def _send(self, response: WholeResponse) -> bool:
-        """Send a response, and wait while the client takes too little; return whether the client is still there."""
+        """Send a response, waiting for a slow client if necessary; return whether the client is still connected.
+
+        For a body loaded from chunks, this also releases its memory and logs the request with the bytes really sent.
+        """
         if isinstance(response, ChunkResponse):
-            chunk, record, is_sent = response.chunk, response.record, False
+            chunk = response.chunk
+            record = response.record
+            is_sent = False
             try:
                 with chunk.reservation:
-                    if chunk.fits:
-                        is_sent = self._write(response.data, *chunk.parts) and (
-                            not self.writing_paused or await chunk.client.finish(record.sent_bytes, chunk.client.flush)
-                        )
-                    else:
-                        is_sent = self._write(response.data) and await chunk.feed(self.ticket.next_turn)
+                    if chunk.fits:  # one write will leave little in the transport's buffer
+                        is_connected = self._write(response.data, *chunk.parts)
+                        if is_connected and self.writing_paused:
+                            is_sent = await chunk.client.finish(record.sent_bytes, chunk.client.flush)
+                        else:
+                            is_sent = is_connected
+                    elif self._write(response.data):
+                        is_sent = await chunk.feed(self.ticket.next_turn)
             finally:
                 if not is_sent:
                     record.sent_bytes, record.cut = chunk.client.shortfall()
@@ -209,48 +239,51 @@ class DirectConnection(ClientConnection):
         return True
 
     def _write(self, *parts: Data) -> bool:
-        """Write to the client; return whether it is still there."""
+        """Write to the transport without waiting; return False if the connection is closed or closing."""
         if self.transport is None or self.transport.is_closing():
             return False
         self.transport.writelines(parts)
         return True
 
     def _resume(self) -> None:
-        """Go on with what arrived since the last fast-path request began."""
-        data, self._unparsed = self._unparsed, b""
+        """Resume reading, and process the data that was buffered during the last fast-path request."""
+        data = self._unparsed
+        self._unparsed = b""
         self._read_on()
         if data and self.transport is not None:
             self.data_received(data)
 
     def _read_on(self) -> None:
+        """Read from the socket again, if `data_received` has paused that."""
         if self._is_reading_paused and self.transport is not None:
             self._is_reading_paused = False
             self.transport.resume_reading()
 
     def _watch_idle(self) -> None:
+        """Restart the idle timeout. A running timer is kept, because it reschedules itself when it fires."""
         self._idle_since_s = self.loop.time()
         if self._idle_timer is None:
             self._idle_timer = self.loop.call_later(self._settings.idle_timeout_s, self._check_idle)
 
     def _check_idle(self) -> None:
-        """Close the connection when its last response was sent too long ago."""
+        """Close the connection if it has been idle for too long, and otherwise schedule the next check."""
         since_s = self.loop.time() if self._is_busy else self._idle_since_s
         due_s = since_s + self._settings.idle_timeout_s
         if self.loop.time() < due_s:
             self._idle_timer = self.loop.call_at(due_s, self._check_idle)
-        elif delay_s := self.timeout_delay_s():
+        elif delay_s := self.timeout_delay_s():  # the client may have sent data while this node was frozen
             self._idle_timer = self.loop.call_later(delay_s, self._check_idle)
         else:
             self.force_close()
 
     def close(self) -> None:
-        """Close the connection after the response to the request under way."""
+        """Close the connection once the current request has its response."""
         self._is_closing = True
         if self._direct is None:
             super().close()
 
     async def shutdown(self, timeout: float | None = 15.0) -> None:  # noqa: ASYNC109  aiohttp's signature
-        """Close the connection after the response to the request under way, or after the timeout."""
+        """Close the connection once the current request has its response; cancel the request after the timeout."""
         await super().shutdown(timeout)
         if self._direct is not None:
             self._direct.cancel()
@@ -260,7 +293,7 @@ class DirectConnection(ClientConnection):
         return (self._direct is not None and not self._direct.done()) or super()._has_work
 
     def connection_lost(self, exc: BaseException | None) -> None:
-        """Give up the connection's place."""
+        """Drop the idle timer and the buffer, and stop counting toward the node's connection limit."""
         if self._idle_timer is not None:
             self._idle_timer.cancel()
         self._unparsed = b""
@@ -268,6 +301,11 @@ class DirectConnection(ClientConnection):
 
 
 def _head_end(before: bytes, data: bytes) -> int:
-    """Return where the first head ends in some data. before: the last bytes of what came before."""
-    begun = (before + data[: len(_HEAD_END) - 1]).find(_HEAD_END)
-    return (data.find(_HEAD_END) if begun < 0 else begun - len(before)) + len(_HEAD_END)
+    """Return the offset in `data` just past the empty line that ends the first header section.
+
+    before: the last bytes that preceded `data`, in which the terminator may begin.
+    """
+    seam = before + data[: len(_HEAD_END) - 1]
+    start_in_seam = seam.find(_HEAD_END)
+    start = data.find(_HEAD_END) if start_in_seam < 0 else start_in_seam - len(before)
+    return start + len(_HEAD_END)

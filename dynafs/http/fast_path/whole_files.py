@@ -1,5 +1,12 @@
-"""Files for fast-path reads that a node sends in one piece: from the request to the bytes of the response, without
-aiohttp's objects."""
+"""Builds the responses to GET and HEAD requests on the fast path, which bypasses aiohttp's parser and objects.
+
+`DirectConnection` offers incoming bytes to `WholeFiles` and sends the result. An adapter for the S3 or the native API
+parses the request and looks up the object. This module evaluates preconditions and ranges, and loads the whole body
+into memory. The body must be inline (stored with the object's metadata) or no longer than one storage chunk.
+
+Every step can decline by returning None. The request then starts over on the general path, through aiohttp.
+Here, "fields" are HTTP headers, and a "record" is the request's log entry.
+"""
 
 import asyncio
 import time
@@ -31,13 +38,21 @@ Read = TypeVar("Read", bound=FastPathRead)
 
 
 class WholeResponse(msgspec.Struct, frozen=True):
-    """A response that is complete before it is sent."""
+    """A response that is fully in memory before it is sent.
+
+    data: the serialized status line, headers and inline body, if any.
+    """
 
     data: bytes
 
 
 class ChunkResponse(WholeResponse, frozen=True):
-    """One whose body follows `data`. The client may not take all of it, so the sender adds `record` to `requests`."""
+    """A response whose body was loaded from chunks, and is sent after the headers in `data`.
+
+    chunk: the body, with the memory reserved for it.
+    record: the request's log entry, still unfinished because the client may not accept the whole body.
+    requests: the log to which the sender must add `record` afterwards.
+    """
 
     chunk: LoadedBody
     record: RequestRecord
@@ -45,8 +60,12 @@ class ChunkResponse(WholeResponse, frozen=True):
 
 
 class FoundFile(msgspec.Struct, frozen=True):
-    """The file of a fast-path read. fields: of the response, without its length. whole_fields: further ones, unless the
-    response has only a part of the file. preconditions: of the request, in terms of stored ETags."""
+    """The object that an API has looked up for a read.
+
+    fields: the response headers, without Content-Length.
+    preconditions: the request's If-* headers, in terms of stored ETags.
+    whole_fields: headers that are sent only with the whole object, such as its checksum.
+    """
 
     name: FileName
     version: Version
@@ -57,60 +76,72 @@ class FoundFile(msgspec.Struct, frozen=True):
 
 
 class FastPathApi(Protocol[Read]):
-    """What differs between the APIs of a node."""
+    """The steps of a fast-path read that differ between the S3 API and the native API."""
 
     dialect: Dialect
 
     def parse(self, data: bytes) -> Read | None:
-        """Return the fast-path read that these bytes are, None when they are, or may be, anything else."""
+        """Parse received bytes as one read; return None unless they are certainly one that suits the fast path."""
         ...
 
     async def find(self, read: Read, record: RequestRecord) -> FoundFile | ReadyResponse | None:
-        """Return the file, or the response to a listing; None for the general way. Fill in the record's subject and
-        caller. Raises DynafsError."""
+        """Authorize a read, and return its object or a finished listing; None leaves it to the general path.
+
+        record: the request's log entry, whose subject and caller this fills in.
+
+        Raises DynafsError.
+        """
         ...
 
     def refusal(self, error: DynafsError, read: Read, request_id: str, /) -> tuple[int, dict[str, str], bytes]:
-        """Return status, fields and body of the response for an error."""
+        """Return the status, headers and body of the response that reports an error."""
         ...
 
     def completed(self, fields: Mapping[str, str], request_id: str) -> dict[str, str]:
-        """Return the fields of a response with those that all of them have."""
+        """Return `fields` plus the headers that every response of this API carries."""
         ...
 
 
 class WholeFiles(Generic[Read]):
-    """Responds to fast-path reads of files that are in their records, and of files and ranges no longer than a
-    chunk."""
+    """Serves one API's reads of inline objects, and of objects and ranges no longer than a chunk."""
 
     def __init__(self, services: Services, api: FastPathApi[Read], requests: RequestLog) -> None:
-        self._files, self._settings = services.gateway, services.settings.http
-        self._api, self._requests = api, requests
+        self._files = services.gateway
+        self._settings = services.settings.http
+        self._api = api
+        self._requests = requests
 
     def take(self, data: bytes) -> Callable[[ClientConnection], Awaitable[WholeResponse | None]] | None:
-        """Return what responds to the fast-path read that these bytes are, None when they are anything else."""
+        """Return a handler for the request in `data` if it is a fast-path read, and None otherwise."""
         read = self._api.parse(data)
         return None if read is None else partial(self.respond, read)
 
     async def respond(self, read: Read, connection: ClientConnection) -> WholeResponse | None:
-        """Return the response; None when the request's headers matter for it, when it is refused, and when its body is
-        longer than a chunk or in encrypted chunks."""
-        api, requests, method = self._api, self._requests, read.method
-        began_s, request_id, is_head = time.monotonic(), requests.next_id(), method == "HEAD"
+        """Carry out a read and build its response, which may report an error.
+
+        Returns None to leave the request to the general path: if the API declines it, if it is denied or throttled,
+        if its range or a response header is unusual, or if the body has to be streamed.
+        """
+        api = self._api
+        requests = self._requests
+        method = read.method
+        began_s = time.monotonic()
+        request_id = requests.next_id()
+        is_head = method == "HEAD"
         record = RequestRecord(
             request_id, api.dialect, connection, method, read.path, read.headers, Subject(), began_s, read.kind
         )
         try:
             found = await self._find(read, record, connection)
             if found is None:
-                if connection.transport is None:  # the general way will not see it
+                if connection.transport is None:  # the client is gone, so the general path will not log the request
                     requests.add_abandoned(record)
                 return None
             status, fields, body = found
         except DynafsError as error:
             status, fields, body = api.refusal(with_bucket(error, record.subject), read, request_id)
             if is_refusal(status, error) and connection.transport is not None:
-                return None  # the general way slows down those who guess keys
+                return None  # the general path slows down clients that guess access keys
             count_failed_request(method, status, error, read.kind)
             record.error = error
         except asyncio.CancelledError:
@@ -120,8 +151,9 @@ class WholeFiles(Generic[Read]):
             record.error = requests.add_failure(error, record)
             status, fields, body = api.refusal(record.error, read, request_id)
         chunk, inline = (body, b"") if isinstance(body, LoadedBody) else (None, body)
-        data = rendered(status, api.completed(fields, request_id) | read.page_fields, inline, is_head=is_head)
-        if data is None:
+        fields = api.completed(fields, request_id) | read.page_fields  # the latter are CORS headers
+        data = rendered(status, fields, inline, is_head=is_head)
+        if data is None:  # a header has an unprintable character
             if chunk is not None:
                 chunk.reservation.release()
             return None
@@ -136,23 +168,31 @@ class WholeFiles(Generic[Read]):
     async def _find(
         self, read: Read, record: RequestRecord, connection: ClientConnection
     ) -> tuple[int, dict[str, str], bytes | LoadedBody] | None:
-        """Return the status, the fields and the body of the response, None as `respond` does."""
+        """Look up the object, apply preconditions and the range, and load the body.
+
+        Returns the response's status, headers and body, or None to leave the request to the general path.
+        """
         found = await self._api.find(read, record)
         if found is None:
             return None
         if not isinstance(found, FoundFile):
             return found.status, dict(found.fields), found.body
-        name, version, fields = found.name, found.version, found.fields
+        name = found.name
+        version = found.version
+        fields = found.fields
         if found.preconditions is not None:
             current = Validators(version.etag, version.modified_ms // 1000)
             if not needs_contents(found.preconditions, current, time.time()):
                 return 304, not_modified_fields(fields), b""
-        status, wanted = 200, None
+        status = 200
+        wanted = None
         start, stop = 0, version.size_bytes
         if "Range" in read.headers:
-            if (wanted := _only_range(read, version.size_bytes)) is None:
+            wanted = _only_range(read, version.size_bytes)
+            if wanted is None:
                 return None
-            status, fields["Content-Range"] = 206, wanted.content_range(version.size_bytes)
+            status = 206
+            fields["Content-Range"] = wanted.content_range(version.size_bytes)
             start, stop = wanted
         if found.whole_fields and stop - start == version.size_bytes:
             fields = {**found.whole_fields, **fields}
@@ -162,16 +202,20 @@ class WholeFiles(Generic[Read]):
             return status, fields, b""
         if version.inline is not None and version.envelope is None:
             return status, fields, version.inline[start:stop]
-        if version.inline is not None:
+        if version.inline is not None:  # it is encrypted, and a download decrypts it
             download = await self._files.open(name, version, [(start, stop)])
-            return status, fields, b"".join([piece.data async for piece in download.pieces()])
+            plaintext = [piece.data async for piece in download.pieces()]
+            return status, fields, b"".join(plaintext)
         client = Outflow(connection, connection.ticket.client, self._settings, read.headers, name)
         loaded = await self._files.read_whole(name, version, client, wanted)
         return loaded and (status, fields, LoadedBody(*loaded, client, self._files, name, version, start, stop))
 
 
 def _only_range(read: FastPathRead, size_bytes: int) -> ByteRange | None:
-    """Return the range of a GET that asks for one range in the file; None otherwise, where the APIs differ."""
+    """Return the range of a GET that asks for exactly one satisfiable range.
+
+    Returns None for any other use of the Range header, since the APIs treat those differently.
+    """
     try:
         ranges = parse_ranges(read.headers["Range"], size_bytes)
     except RangeNotSatisfiable:

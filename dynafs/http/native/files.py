@@ -1,4 +1,11 @@
-"""Files: storing, reading and deleting one."""
+"""The native API's handlers for PUT, GET, HEAD and DELETE of one object under /v1/files/.
+
+They run after the request has been authorized, and translate it into calls of `FileGateway`, the object service that
+all APIs share. The `*_on_fast_path` variants serve small, simple requests that bypass aiohttp.
+
+Unlike S3, this API exposes siblings and causal contexts. An object's record holds its current versions, each identified
+by a stamp (hybrid time plus the node that wrote it). Here, "fields" are response headers.
+"""
 
 import re
 import time
@@ -46,7 +53,7 @@ _FOLDER = re.compile(r"(/v1/files/[\w.-]+)/([!-~]*/)?")
 
 
 class FileRoutes:
-    """PUT, GET, HEAD and DELETE of single files."""
+    """Stores, reads and deletes single objects for clients of the native API."""
 
     def __init__(self, services: Services) -> None:
         self._services = services
@@ -55,13 +62,17 @@ class FileRoutes:
         self._locks = LockRoutes(services)
 
     async def put(self, call: Call[FileName, QuorumQuery, None]) -> web.StreamResponse:
-        """Store the body."""
-        services, request, name, query = self._services, call.request, call.target, call.query
-        headers, pace = request.headers, Pace(share_of(request), self._settings)
-        write, session = await write_of(call.access, name, headers, request_key(request), query), sent_token(headers)
+        """Stream the request's body into an object, and respond with 201."""
+        services = self._services
+        request = call.request
+        name = call.target
+        headers = request.headers
+        pace = Pace(share_of(request), self._settings)  # watches for a client that sends too slowly
+        write = await write_of(call.access, name, headers, request_key(request), call.query)
+        session = sent_token(headers)
         info = await body_info_of(call.access, write, headers, request.content_length, pace)
         written = await services.gateway.put(write, info, body_of(request, pace))
-        return ReadyResponse(201, *self._stored(name, written, session))
+        return ReadyResponse(201, *self._put_response(name, written, session))
 
     async def put_on_fast_path(
         self,
@@ -73,14 +84,23 @@ class FileRoutes:
         *,
         creates_bucket: bool = True,
     ) -> tuple[dict[str, str], bytes]:
-        """Store a small body that is here already, and whose headers say at most what type it has and what it may
-        replace; return the fields and the body of the response."""
+        """Store a small body that has fully arrived, and return the headers and body of the response.
+
+        headers: only the content type and preconditions are read, so the request must have no other options.
+        client: the sender, for admission control.
+        actor: returns the caller, for an event notification.
+        creates_bucket: whether a missing bucket is created.
+        """
         write = Write(name, write_condition_of(headers), creates_bucket=creates_bucket, actor=actor)
         info = BodyInfo(len(body), content_type_of(headers, name.path), client=client)
-        return self._stored(name, await self._services.gateway.put(write, info, body), SessionToken())
+        written = await self._services.gateway.put(write, info, body)
+        return self._put_response(name, written, SessionToken())
 
-    def _stored(self, name: FileName, written: Written, session: SessionToken) -> tuple[dict[str, str], bytes]:
-        """Return the fields and the body of the response for a stored file. session: of the request."""
+    def _put_response(self, name: FileName, written: Written, session: SessionToken) -> tuple[dict[str, str], bytes]:
+        """Return the headers and JSON body of the response to a successful PUT.
+
+        session: the request's read-your-writes token. With a sloppy quorum, it is sent back with this write added.
+        """
         version = written.receipt.version
         fields = {
             "Content-Type": "application/json",
@@ -94,29 +114,43 @@ class FileRoutes:
         return fields, msgspec.json.encode(stored_file(name, written.receipt)) + b"\n"
 
     async def get(self, call: Call[FileName, ReadQuery, None]) -> web.StreamResponse:
-        """Send the newest version or the one that the query names, whole or in ranges."""
-        services, request, name, query = self._services, call.request, call.target, call.query
+        """Send the newest version or the one that the query names, whole or in ranges.
+
+        If the object has siblings and the query chooses none, the response lists them with their causal context.
+        """
+        services = self._services
+        request = call.request
+        name = call.target
+        query = call.query
         quorum = QuorumOverride(query.r, None, query.consistency)
         version_id = await wanted_version_id(services, name, query)
         record = await services.gateway.stat(name, quorum, request.headers.get(SESSION), version_id)
         await call.access.confirm(Action.GET_FILE if version_id is None else Action.GET_VERSION, name, *record.files)
         if len(record.files) > 1 and query.version is None:
             return siblings_response(name, record, services.context_tokens.issue(name.key, record))
-        version, conditions = _chosen(name, record, query.version), conditions_of(request.headers)
+        version = _select_sibling(name, record, query.version)
+        conditions = conditions_of(request.headers)
         if conditions is not None and request.method == "HEAD":
             conditions = conditions._replace(ranges=None)  # RFC 9110 section 14.2
         fields = self._fields(name, record, version, call.caller)
         return await self._sender.respond(request, name, version, fields, conditions)
 
     async def get_on_fast_path(self, name: FileName, caller: Caller) -> tuple[dict[str, str], Version] | None:
-        """Return a file's newest version, and the fields of a response with all of it; None if it has siblings."""
+        """Return the response headers for a whole object, and its current version.
+
+        Returns None if the object has siblings, so that the request starts over and reaches `get`.
+        """
         record = await self._services.gateway.stat(name)
         versions = record.files
-        return None if len(versions) > 1 else (self._fields(name, record, versions[0], caller), versions[0])
+        if len(versions) > 1:
+            return None
+        return self._fields(name, record, versions[0], caller), versions[0]
 
     def _fields(self, name: FileName, record: Record, version: Version, caller: Caller) -> dict[str, str]:
+        """Return the response headers of a read, with the causal context if the bucket keeps siblings."""
         fields = version_headers(version, time.time()) | owners_header(self._services, name)
-        # Without TLS, browsers do not say which site asks. So what a cookie or an open node admits never gets this.
+        # Other sites may embed only media that is public or read by a signed link. Without TLS, browsers do not say
+        # which site is asking, so a read admitted by a cookie or by a node without access keys never gets this header.
         if (caller.has_link or not caller.is_known) and version.content_type.lower().startswith(_EMBEDDABLE):
             fields["Cross-Origin-Resource-Policy"] = "cross-origin"
         if version.keeps_both:
@@ -124,17 +158,17 @@ class FileRoutes:
         return fields
 
     async def delete(self, call: Call[FileName, DeleteQuery, None]) -> web.StreamResponse:
-        """Write a tombstone or a delete marker, or remove the version that the query names."""
-        services, name, query = self._services, call.target, call.query
+        """Write a tombstone or a delete marker, or permanently remove the version that the query names."""
+        services = self._services
+        name = call.target
+        query = call.query
         if query.version_id is not None:
             return await self._locks.purge(call, query.version_id)
         if query.bypass_governance:
             raise RequestInvalid("bypass_governance", "it applies to the removal of a version; add version_id")
         headers = call.request.headers
-        write, session = (
-            await write_of(call.access, name, headers, request_key(call.request), query),
-            sent_token(headers),
-        )
+        write = await write_of(call.access, name, headers, request_key(call.request), query)
+        session = sent_token(headers)
         written = await services.gateway.delete(write)
         subject_of(call.request).deleted.append(str(name))
         version = written.receipt.version
@@ -150,19 +184,30 @@ class FileRoutes:
 
 
 def with_listing(error: DynafsError, method: str, target: str) -> DynafsError:
-    """Return the error of a request. If that has tried to read a folder as an object, the error names the listing."""
+    """Return `error`, with the listing's URL added to its message if a GET tried to read a folder as an object.
+
+    target: the request's path and query.
+    """
     is_no_object = error.evidence.get("what") == "file" or error.evidence.get("field") == "path"
-    if is_no_object and method == "GET" and (folder := _FOLDER.fullmatch(target.partition("?")[0])):
-        query = f"?prefix={quote(folder[2], safe='/%')}" if folder[2] else ""
-        error.message += f"; the listing is at {folder[1]}{query}"
+    if not is_no_object or method != "GET":
+        return error
+    folder = _FOLDER.fullmatch(target.partition("?")[0])
+    if folder:
+        bucket_url = folder[1]
+        prefix = folder[2]
+        query = f"?prefix={quote(prefix, safe='/%')}" if prefix else ""
+        error.message += f"; the listing is at {bucket_url}{query}"
     return error
 
 
-def _chosen(name: FileName, record: Record, text: str | None) -> Version:
-    """Return the version with this stamp, the newest one for None. Raises NotFound."""
-    if text is None:
+def _select_sibling(name: FileName, record: Record, stamp: str | None) -> Version:
+    """Return the sibling with this stamp, or the newest version if `stamp` is None.
+
+    Raises NotFound.
+    """
+    if stamp is None:
         return record.files[0]
     for version in record.files:
-        if version.client_stamp == text:
+        if version.client_stamp == stamp:
             return version
-    raise NotFound("version", f"{name} {text[:100]}")
+    raise NotFound("version", f"{name} {stamp[:100]}")

@@ -1,4 +1,9 @@
-"""Fast-path reads of S3 clients: GetObject, HeadObject, ListObjects and ListObjectsV2."""
+"""GetObject, HeadObject, ListObjects and ListObjectsV2 on the fast path, which bypasses aiohttp.
+
+`WholeFiles` calls `S3Reads` to parse, authenticate and authorize a request and to look up its object, and then loads
+the body itself. Anything unusual is left to the general path, through aiohttp and the router. Both paths use the same
+checks and handlers. Here, "fields" are response headers.
+"""
 
 from collections.abc import Mapping
 from typing import Protocol
@@ -33,13 +38,22 @@ from dynafs.http.s3.unsupported import is_ignored
 from dynafs.http.wrong_port import way_to_console, way_to_native
 from dynafs.services import Services
 
-_OF_FILES, _OF_LISTINGS = frozenset({*OVERRIDES, "x-id"}), PARAMETERS | {"list-type"}
-#: {operation: the query fields that it may have here, besides those that mean nothing}
-_QUERIES = {"GetObject": _OF_FILES, "HeadObject": _OF_FILES, "ListObjects": _OF_LISTINGS, "ListObjectsV2": _OF_LISTINGS}
+_OBJECT_PARAMETERS = frozenset({*OVERRIDES, "x-id"})
+_LISTING_PARAMETERS = PARAMETERS | {"list-type"}
+#: The operations served here, each with the query parameters that the fast path understands.
+_QUERIES = {
+    "GetObject": _OBJECT_PARAMETERS,
+    "HeadObject": _OBJECT_PARAMETERS,
+    "ListObjects": _LISTING_PARAMETERS,
+    "ListObjectsV2": _LISTING_PARAMETERS,
+}
 
 
 class S3Read(FastPathRead, frozen=True, kw_only=True):
-    """A fast-path read, and what it asks for."""
+    """A fast-path GET or HEAD that has been parsed and routed as an S3 request.
+
+    operation: its name in Amazon's API, such as "GetObject".
+    """
 
     parsed: S3Request
     route: S3Route
@@ -47,47 +61,54 @@ class S3Read(FastPathRead, frozen=True, kw_only=True):
 
 
 class Parsed(Protocol):
-    """A fast-path read or write."""
+    """A fast-path read or write, as far as an error response needs to know it."""
 
     @property
     def parsed(self) -> S3Request:
-        """Its head."""
+        """The parsed request line and headers."""
         ...
 
 
 def fits_fast_path(parsed: S3Request, query: frozenset[str]) -> bool:
-    """Return whether the fast path can serve a request for one of its operations. query: the fields that it reads."""
+    """Return whether a request for a fast-path operation is free of options that need the general path.
+
+    query: the query parameters that the fast path understands. Those that the S3 API ignores are allowed too.
+    """
     return (
         (parsed.query.keys() <= query or all(map(is_ignored, parsed.query.keys() - query)))
-        # SSE-C has to know the connection.
+        # SSE-C needs a check that the connection is secure.
         and parsed.names.amazon.isdisjoint(KEY_HEADERS)
-        # These may be probes or calls of MinIO's APIs, which the server tells apart.
+        # These may be health probes or calls of MinIO's APIs, which only the general path recognizes.
         and parsed.bucket != API_BUCKET
         and parsed.path not in PROBE_PATHS
     )
 
 
 def completed(fields: Mapping[str, str], request_id: str) -> dict[str, str]:
-    """Return the header fields of a response of the S3 API with those that all of them have."""
+    """Return `fields` plus the headers that every S3 response carries."""
     return {**fields, "Server": "dynafs", "X-Amz-Request-Id": request_id, "X-Amz-Id-2": request_id}
 
 
 class S3Reads:
-    """A `FastPathApi`."""
+    """The S3-specific steps of a fast-path read; implements `FastPathApi`."""
 
     dialect = S3
 
     def __init__(self, services: Services, exchange: Exchange, callers: Callers) -> None:
-        self._services, self._exchange = services, exchange
-        self._objects, self._authenticator = ObjectOperations(services), Authenticator(callers)
-        self._pages, listings = Pages(services), ListingOperations(services)
+        self._services = services
+        self._exchange = exchange
+        self._objects = ObjectOperations(services)
+        self._authenticator = Authenticator(callers)
+        self._cors = Pages(services)
+        listings = ListingOperations(services)
         self._listings = {"ListObjects": listings.list_objects, "ListObjectsV2": listings.list_objects_v2}
         self._hosts = BucketHosts.of(services.settings.s3)
         self.head_size_bytes_max = head_size_bytes_max(services.settings.http)
 
     def parse(self, data: bytes) -> S3Read | None:
-        """See `parse_s3_read`."""
-        if (read := parse_s3_read(data, self.head_size_bytes_max)) is None:
+        """Parse and route received bytes; return None unless they are one valid read that suits the fast path."""
+        read = parse_s3_read(data, self.head_size_bytes_max)
+        if read is None:
             return None
         try:
             parsed = parse_request(read.method, read.path, read.headers, self._hosts)
@@ -97,18 +118,27 @@ class S3Reads:
         name = "" if route.operation is None else route.operation.name
         if name not in _QUERIES or not fits_fast_path(parsed, _QUERIES[name]):
             return None
-        head = read.method, read.path, read.headers, read.has_preconditions
-        return S3Read(*head, OBJECTS if parsed.key else name, parsed=parsed, route=route, operation=name)
+        http_request = read.method, read.path, read.headers, read.has_preconditions
+        kind = OBJECTS if parsed.key else name  # the request's category in the metrics
+        return S3Read(*http_request, kind, parsed=parsed, route=route, operation=name)
 
     async def find(self, read: S3Read, record: RequestRecord) -> FoundFile | ReadyResponse:
-        """Return the file or the listing, if the sender may read it. Raises DynafsError."""
+        """Authenticate and authorize a read, and return its object or the finished response to a listing.
+
+        read: receives the CORS headers in `page_fields`, so that an error response has them too.
+        record: the request's log entry, whose subject and caller this fills in.
+
+        Raises DynafsError.
+        """
         parsed = read.parsed
         record.subject = Subject(read.operation, parsed.bucket, parsed.key)
         if "Origin" in parsed.headers:
-            read.page_fields.update(await self._pages.fields_for(parsed.headers, parsed.method, parsed.bucket))
+            cors_fields = await self._cors.fields_for(parsed.headers, parsed.method, parsed.bucket)
+            read.page_fields.update(cors_fields)
         sender = await self._authenticator.find(parsed)
         record.caller = sender.caller
-        if (turn := self._exchange.begin(sender.caller, record.peer, parsed.headers)) is not None:
+        turn = self._exchange.begin(sender.caller, record.peer, parsed.headers)
+        if turn is not None:  # admission control has queued the request
             await turn
         access = access_of(self._services, sender.caller, record.peer, parsed, read.operation)
         await check_request(access, read.route, parsed)
@@ -118,6 +148,7 @@ class S3Reads:
         try:
             version, fields = await self._objects.find(access, name, sender, parsed.query)
         except NotFound as error:
+            # As on Amazon, only a caller who may list the object learns that it is missing.
             await access.check_absence(error, Action.GET_FILE, name.bucket, name.path)
             raise
         fields |= exact_values(parsed.headers, version)
@@ -126,21 +157,25 @@ class S3Reads:
         return FoundFile(name, version, fields, sender.caller, preconditions, checksums)
 
     def refusal(self, error: DynafsError, request: Parsed, request_id: str) -> tuple[int, dict[str, str], bytes]:
-        """Return status, fields and body of the response for an error."""
-        parsed, path = request.parsed, request.parsed.path
+        """Return the status, headers and body of an S3 error, with hints for a client that has the wrong port."""
+        parsed = request.parsed
+        path = parsed.path
         host_bucket = parsed.bucket if parsed.is_virtual_hosted else ""
         hint = way_to_console(self._services.settings, path, parsed.headers)
         status, fields, body = error_parts(error, path, request_id, host_bucket, hint)
         return status, fields | way_to_native(self._services.settings, path), b"" if parsed.method == "HEAD" else body
 
     def completed(self, fields: Mapping[str, str], request_id: str) -> dict[str, str]:
-        """Return the fields of a response with those that all of them have."""
+        """Return `fields` plus the headers that every S3 response carries."""
         return completed(fields, request_id)
 
 
 class SandboxedS3Reads(S3Reads):
-    """For a node with `s3.sandbox`. A class of its own, so that other nodes do not test the setting in each read."""
+    """Fast-path reads on a node with `s3.sandbox`, which makes browsers isolate stored pages.
+
+    This is a subclass so that other nodes do not test the setting in each read.
+    """
 
     def completed(self, fields: Mapping[str, str], request_id: str) -> dict[str, str]:
-        """Return the fields of a response with those that all of them have."""
+        """Return `fields` plus the headers of every S3 response and the sandbox headers for the content type."""
         return completed(fields, request_id) | sandbox_fields(fields.get("Content-Type", ""))

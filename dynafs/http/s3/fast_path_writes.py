@@ -1,7 +1,11 @@
-"""Fast-path writes of S3 clients: a PutObject whose body stays in its record, and a DeleteObject that names no version.
+"""Small PutObject and simple DeleteObject requests on the fast path, which bypasses aiohttp.
 
-Rule: nothing is committed before the gateway has the contents or the delete. Until then a write that meets any obstacle
-is left to the general way, which begins again. From then on it gets its response here, so it is never done twice.
+`DirectConnection` offers incoming bytes to `S3Writes`. It takes a PUT whose body is small enough to be stored inline
+with the object's metadata, and a DELETE that names no version. Here, "fields" are response headers.
+
+Rule: nothing is committed before the contents or the delete are handed over to `FileGateway`, the object service. Until
+then, a write that meets any obstacle falls back to the general path, where aiohttp starts it over. After the handover
+it gets its response here, even if it fails, so it is never carried out twice.
 """
 
 import asyncio
@@ -34,9 +38,9 @@ from dynafs.http.s3.router import OPERATIONS, S3Route, check_request, route_of
 from dynafs.http.s3.subresources.cors import Pages
 from dynafs.services import Services
 
-#: Until it is whole, a body is outside the budget for uploads. aiohttp reads further ahead than this.
+#: A body is buffered outside the memory budget for uploads until it is complete. aiohttp buffers more than this.
 BODY_SIZE_BYTES_MAX = 64 << 10
-#: A write whose body takes longer is left to the general way, and so to the limits on slow clients.
+#: A write whose body takes longer falls back to the general path, which enforces the limits on slow clients.
 BODY_WAIT_S = 0.25
 _OPERATIONS = {method: OPERATIONS[method, "object", ""] for method in ("PUT", "DELETE")}
 _ROUTES = {method: S3Route("object", "", operation) for method, operation in _OPERATIONS.items()}
@@ -44,35 +48,47 @@ _FAST_PATH_QUERY = frozenset({"x-id"})
 
 
 class _Attempt:
-    """One fast-path write."""
+    """The state of one fast-path write: its body, its log entry (`record`), and whether it can still fall back."""
 
-    __slots__ = ("connection", "is_handed_over", "page_fields", "parsed", "record", "write")
+    __slots__ = ("connection", "cors_fields", "is_handed_over", "parsed", "record", "write")
 
     def __init__(self, write: FastPathWrite, parsed: S3Request, connection: DirectConnection, request_id: str) -> None:
-        self.write, self.parsed, self.connection = write, parsed, connection
+        self.write = write
+        self.parsed = parsed
+        self.connection = connection
         subject = Subject(_OPERATIONS[write.method].name, parsed.bucket, parsed.key)
         self.record = RequestRecord(
             request_id, S3, connection, write.method, write.path, write.headers, subject, time.monotonic(), OBJECTS
         )
         self.record.received_bytes = len(write.body)
-        #: the CORS headers of the response
-        self.page_fields: dict[str, str] = {}
-        #: whether the gateway has the contents or the delete
+        #: The CORS headers of the response.
+        self.cors_fields: dict[str, str] = {}
+        #: Whether `FileGateway` has the contents or the delete, so that the write may take effect.
         self.is_handed_over = False
 
     def contents(self, body: DeclaredBody) -> AsyncIterator[bytes] | bytes:
-        """Return the contents for the gateway. Raises DynafsError."""
+        """Return the object's contents: as bytes if they came with the headers, or as a stream that waits for them.
+
+        body: what the headers declare about the body's size, encoding and digests.
+
+        Raises DynafsError.
+        """
         if self.write.missing_bytes != 0 or "Expect" in self.write.headers:
-            return self._arriving(body)
+            return self._stream_contents(body)
         return self._hand_over(body, self.write.body)
 
-    async def _arriving(self, body: DeclaredBody) -> AsyncIterator[bytes]:
-        """Lazy, so that a write that the gateway refuses is not invited."""
+    async def _stream_contents(self, body: DeclaredBody) -> AsyncIterator[bytes]:
+        """Send 100 Continue if the client expects it, wait for the body, and yield its contents in one piece.
+
+        A generator runs only when it is read, so a write that is rejected earlier never gets 100 Continue.
+
+        Raises BodyIncomplete after `BODY_WAIT_S`.
+        """
         if "Expect" in self.write.headers:
             self.connection.invite_body()
         try:
             async with asyncio.timeout(BODY_WAIT_S):
-                whole, end = await self._whole()
+                whole, end = await self._receive_body()
         except TimeoutError:
             raise BodyIncomplete("the body broke off") from None
         self.connection.end_body(end)
@@ -80,11 +96,19 @@ class _Attempt:
         if contents := self._hand_over(body, whole):
             yield contents
 
-    async def _whole(self) -> tuple[bytes, int]:
-        """Return the body, and how many bytes of it were sent after the piece with the head."""
-        first, rest = self.write.body, b""
-        if (missing_bytes := self.write.missing_bytes) is not None:
-            return first + (await self.connection.following(missing_bytes))[:missing_bytes], missing_bytes
+    async def _receive_body(self) -> tuple[bytes, int]:
+        """Wait for the complete body, and remove any chunked transfer encoding.
+
+        Returns the body, and how many of its bytes on the wire arrived later than the data with the headers.
+
+        Raises BodyIncomplete for a chunked body that the fast path cannot handle.
+        """
+        first = self.write.body
+        missing_bytes = self.write.missing_bytes
+        if missing_bytes is not None:  # the request has a Content-Length
+            rest = await self.connection.following(missing_bytes)
+            return first + rest[:missing_bytes], missing_bytes
+        rest = b""
         while (found := chunked_body(first + rest)) is None:
             if len(first) + len(rest) > 2 * BODY_SIZE_BYTES_MAX:
                 raise BodyIncomplete("the body is longer than announced")
@@ -95,29 +119,38 @@ class _Attempt:
         return body, end - len(first)
 
     def _hand_over(self, body: DeclaredBody, data: bytes) -> bytes:
+        """Decode and check a complete body, and return its contents. After that the write cannot fall back."""
         contents = body.contents_of(data)
         self.is_handed_over = True
         return contents
 
     @property
-    def can_be_left(self) -> bool:
-        """Whether the general way can take over. Without a connection it would not even audit the request."""
+    def can_fall_back(self) -> bool:
+        """Whether the general path can take over. After a disconnect it would not even audit the request."""
         return not self.is_handed_over and self.connection.transport is not None
 
 
 class S3Writes:
-    """Stores and deletes the files of fast-path writes, without aiohttp's objects."""
+    """Recognizes and carries out the S3 writes that suit the fast path."""
 
     def __init__(self, services: Services, exchange: Exchange, authenticator: Authenticator, api: S3Reads) -> None:
-        """api: makes responses."""
-        self._services, self._exchange, self._authenticator, self._api = services, exchange, authenticator, api
-        self._objects, self._hosts = ObjectOperations(services), BucketHosts.of(services.settings.s3)
-        self._deletions, self._pages = DeletionOperations(services), Pages(services)
+        """Create the write handler of a node.
+
+        exchange: admits and logs requests.
+        api: supplies what writes share with reads: error responses, common headers and the header size limit.
+        """
+        self._services = services
+        self._exchange = exchange
+        self._authenticator = authenticator
+        self._api = api
+        self._objects = ObjectOperations(services)
+        self._hosts = BucketHosts.of(services.settings.s3)
+        self._deletions = DeletionOperations(services)
+        self._cors = Pages(services)
         self._body_size_bytes_max = min(BODY_SIZE_BYTES_MAX, services.settings.cluster.inline_limit_bytes)
 
     def take(self, data: bytes) -> Respond | None:
-        """Return what responds to the fast-path write that begins with these bytes; None when they are anything
-        else."""
+        """Return a handler for the request that `data` begins if it is a fast-path write, and None otherwise."""
         write = parse_s3_write(data, self._api.head_size_bytes_max, self._body_size_bytes_max)
         if write is None or self._services.local_nodes.is_founding:
             return None
@@ -125,22 +158,26 @@ class S3Writes:
             parsed = parse_request(write.method, write.path, write.headers, self._hosts)
         except DynafsError:
             return None
-        is_taken = route_of(parsed) == _ROUTES[write.method] and fits_fast_path(parsed, _FAST_PATH_QUERY)
-        return partial(self.respond, write, parsed) if is_taken else None
+        is_suitable = route_of(parsed) == _ROUTES[write.method] and fits_fast_path(parsed, _FAST_PATH_QUERY)
+        return partial(self.respond, write, parsed) if is_suitable else None
 
     async def respond(
         self, write: FastPathWrite, parsed: S3Request, connection: DirectConnection
     ) -> WholeResponse | None:
-        """Carry out the write and return the response; None when the request has to go the general way. Nothing has
-        changed then."""
+        """Carry out and log a write, and return its response, which may report an error.
+
+        Returns None if the request has to fall back to the general path. In that case nothing has changed.
+        """
         requests = self._exchange.requests
         request_id = requests.next_id()
-        attempt, heartbeat = _Attempt(write, parsed, connection, request_id), FastPathHeartbeat(connection)
+        attempt = _Attempt(write, parsed, connection, request_id)
+        heartbeat = FastPathHeartbeat(connection)  # interim responses keep the client waiting if the write is slow
         record = attempt.record
         try:
-            (status, fields), body = await self._carry_out(attempt, parsed), b""
+            status, fields = await self._carry_out(attempt, parsed)
+            body = b""
         except DynafsError as error:
-            if attempt.can_be_left:
+            if attempt.can_fall_back:
                 return None
             status, fields, body = self._api.refusal(with_bucket(error, record.subject), attempt, request_id)
             self._exchange.fail_write(record, status, error)
@@ -152,10 +189,11 @@ class S3Writes:
             status, fields, body = self._api.refusal(record.error, attempt, request_id)
         finally:
             heartbeat.stop()
-        record.status, record.sent_bytes = status, len(body)
+        record.status = status
+        record.sent_bytes = len(body)
         requests.add(record)
-        fields = self._api.completed(fields, request_id) | attempt.page_fields
-        # What is left of a body must not pass for the next request.
+        fields = self._api.completed(fields, request_id) | attempt.cors_fields
+        # Without a handover, part of the body may be unread, and must not be mistaken for the next request.
         if heartbeat.has_sent_interim or not attempt.is_handed_over or connection.is_ending:
             fields["Connection"] = "close"
             connection.close()
@@ -164,24 +202,33 @@ class S3Writes:
         return WholeResponse(data)
 
     async def _carry_out(self, attempt: _Attempt, parsed: S3Request) -> tuple[int, dict[str, str]]:
-        """Store or delete the file; return the status and the fields of the response. Raises DynafsError."""
-        services, write, connection = self._services, attempt.write, attempt.connection
+        """Authenticate, authorize and execute a write; return the status and headers of its response.
+
+        Raises DynafsError.
+        """
+        services = self._services
+        write = attempt.write
+        connection = attempt.connection
         if "Origin" in parsed.headers:
-            fields = await self._pages.fields_for(parsed.headers, parsed.method, parsed.bucket)
+            fields = await self._cors.fields_for(parsed.headers, parsed.method, parsed.bucket)
             if not "".join(fields.values()).isprintable():
                 raise RequestInvalid("Origin", "its CORS rule has characters that only the general path sends")
-            attempt.page_fields = fields
+            attempt.cors_fields = fields
         sender = await self._authenticator.find(parsed)
-        attempt.record.caller = caller = sender.caller
-        if (turn := self._exchange.begin(caller, connection, parsed.headers)) is not None:
+        caller = sender.caller
+        attempt.record.caller = caller
+        turn = self._exchange.begin(caller, connection, parsed.headers)
+        if turn is not None:  # admission control has queued the request
             await turn
         access = access_of(services, caller, connection, parsed, attempt.record.subject.operation)
         await check_request(access, _ROUTES[write.method], parsed)
         if write.method == "DELETE":
             attempt.is_handed_over = True
-            return 204, await self._deletions.delete_one(S3Head(parsed, sender, access), attempt.record.subject)
+            delete_fields = await self._deletions.delete_one(S3Head(parsed, sender, access), attempt.record.subject)
+            return 204, delete_fields
         put = await self._objects.asked_put(S3Head(parsed, sender, access))
         length = None if write.missing_bytes is None else len(write.body) + write.missing_bytes
         body = DeclaredBody(length, parsed.headers, sender.payload, put.metadata)
         pace = Pace(connection.ticket.client, services.settings.http)
-        return 200, await self._objects.store(put, body, pace, attempt.contents(body))
+        put_fields = await self._objects.store(put, body, pace, attempt.contents(body))
+        return 200, put_fields

@@ -1,4 +1,9 @@
-"""The operations of the S3 API: which handler carries out a request, and which action it is."""
+"""Routes an S3 request to its operation, authorizes it, and calls the handler.
+
+The server calls `route_of`, and `S3Router.dispatch` once it has authenticated the request. The fast path, which serves
+small requests without aiohttp, calls `route_of` and `check_request`. A subresource is a query parameter that selects an
+operation, such as `?acl`. An action is the permission that an operation needs, as in an IAM policy.
+"""
 
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
@@ -50,16 +55,21 @@ Handler = Callable[[Any, S3Call], Awaitable[web.StreamResponse]]
 
 
 class Operation(NamedTuple):
-    """What a method does. name: in Amazon's API. handler: of one of the classes below."""
+    """One operation of the S3 API.
+
+    name: its name in Amazon's API.
+    action: the permission that it needs.
+    handler: an unbound method of one of the classes that `S3Router` instantiates.
+    """
 
     name: str
     action: Action
     handler: Handler
 
 
-#: A PUT that names another file as its source. No method of a request contains a space.
+#: The pseudo-method of a PUT with X-Amz-Copy-Source. No real method contains a space.
 _COPY = "PUT copy"
-#: {method, what the path names, subresource in the query}
+#: The operations by (method, what the path names, subresource).
 OPERATIONS: Mapping[tuple[str, str, str], Operation] = {
     ("GET", "service", ""): Operation("ListBuckets", Action.LIST_BUCKETS, BucketOperations.list_buckets),
     ("GET", "bucket", ""): Operation("ListObjects", Action.LIST_FILES, ListingOperations.list_objects),
@@ -182,14 +192,15 @@ OPERATIONS: Mapping[tuple[str, str, str], Operation] = {
     ("DELETE", "object", "uploadId"): Operation("AbortMultipartUpload", Action.ABORT_UPLOAD, MultipartOperations.abort),
     ("GET", "object", "uploadId"): Operation("ListParts", Action.LIST_PARTS, MultipartOperations.list_parts),
 }
-#: {method: its operation on every subresource in CONFIGURATIONS, which completes the name}
+#: Generic operations, by method, on bucket features that are always off (`CONFIGURATIONS`). `route_of` appends the
+#: subresource to the name.
 _ON_CONFIGURATIONS: Mapping[str, Operation] = {
     "GET": Operation("GetBucket", Action.GET_CONFIGURATION, BucketOperations.configuration),
     "DELETE": Operation("DeleteBucket", Action.PUT_CONFIGURATION, BucketOperations.remove_configuration),
 }
-#: {subresource that was always off in an earlier release: its setting}
-_ONCE_OFF = {"notification": notifications.SETTING, "website": website.SETTING}
-#: {subresource that is not supported: what to use instead}
+#: Subresources that were always off in an earlier release, each with the bucket setting that now stores it.
+_FORMERLY_OFF = {"notification": notifications.SETTING, "website": website.SETTING}
+#: Unsupported subresources, each with the advice that its error message gives.
 INSTEAD: Mapping[str, str] = {
     "accelerate": "send requests to any node of the cluster",
     "analytics": "use the metrics of the nodes at /metrics",
@@ -205,11 +216,11 @@ INSTEAD: Mapping[str, str] = {
     "select": "read the object, or use DuckDB, which reads parts of Parquet files",
     "torrent": "use a presigned URL",
 }
-_OWN = frozenset(subresource for _, _, subresource in OPERATIONS if subresource)
-_SUBRESOURCES = _OWN | INSTEAD.keys()
-#: In the URL of a file, `events` is a field of the client's own.
-_OF_FILES = _SUBRESOURCES - {"events"}
-#: Further subresources of Amazon and of MinIO. With a value, such a field is the client's own.
+_SUPPORTED = frozenset(subresource for _, _, subresource in OPERATIONS if subresource)
+_SUBRESOURCES = _SUPPORTED | INSTEAD.keys()
+#: In an object's URL, `events` is not a subresource but a parameter that the client has added for itself.
+_OBJECT_SUBRESOURCES = _SUBRESOURCES - {"events"}
+#: Further subresources of Amazon and MinIO. If such a parameter has a value, the client has added it for itself.
 _FOREIGN = frozenset({
     "abac", "annotation", "default-storage-class", "metadataAnnotationTable", "metadataConfiguration",
     "metadataInventoryTable", "metadataJournalTable", "metadataTable", "part", "renameObject", "replication-check",
@@ -217,12 +228,17 @@ _FOREIGN = frozenset({
 })  # fmt: skip
 #: Clients send parameters of listings even if they are empty, including those of other stores.
 _LISTINGS = frozenset({"list-type", "versions", "events"})
-#: Actions whose path is the prefix in the query.
+#: Actions that are authorized against the query's `prefix` instead of an object key.
 _BY_PREFIX = (Action.LIST_FILES, Action.LIST_VERSIONS, Action.LIST_UPLOADS, Action.LISTEN)
 
 
 class S3Route(msgspec.Struct, frozen=True):
-    """What a request asks for. kind: what its path names. operation: None if it is not supported."""
+    """The result of routing a request.
+
+    kind: what the path names: "service", "bucket" or "object".
+    subresource: empty if the query names none.
+    operation: None if the request is not supported.
+    """
 
     kind: str
     subresource: str
@@ -230,33 +246,43 @@ class S3Route(msgspec.Struct, frozen=True):
 
 
 def route_of(request: S3Request) -> S3Route:
-    """Return what a request asks for."""
+    """Find a request's operation from its method, path, query and copy header."""
     kind = "object" if request.key else "bucket" if request.bucket else "service"
     subresource = "" if request.query.keys() <= PARAMETERS else _subresource_in(request, kind)
     is_copy = request.method == "PUT" and "X-Amz-Copy-Source" in request.headers and subresource in ("", "uploadId")
     operation = OPERATIONS.get((_COPY if is_copy else request.method, kind, subresource))
-    if kind == "bucket" and subresource in CONFIGURATIONS and (general := _ON_CONFIGURATIONS.get(request.method)):
+    if kind == "bucket" and subresource in CONFIGURATIONS and (generic := _ON_CONFIGURATIONS.get(request.method)):
         words = [word[0].upper() + word[1:] for word in subresource.split("-")]
-        operation = operation or general._replace(name=general.name + "".join(words))
+        operation = operation or generic._replace(name=generic.name + "".join(words))
     return S3Route(kind, subresource, operation)
 
 
 async def check_request(access: Access, route: S3Route, request: S3Request, version_id: str | None = None) -> Operation:
-    """Return the operation if the caller may run it, and all that the request asks for is supported. Raises
-    DynafsError."""
-    kind, subresource, operation = route.kind, route.subresource, route.operation
+    """Check that the caller may make a request and that all its options are supported; return the operation to run.
+
+    access: the caller's permissions.
+    version_id: the version that the request names, which can need a different permission.
+
+    Raises DynafsError.
+    """
+    kind = route.kind
+    subresource = route.subresource
+    operation = route.operation
     if operation is None and kind == "service":
         _refuse(request.method, kind, subresource)
-    if subresource in _ONCE_OFF and operation is not None:
-        operation = await _as_if_off(access, operation, request, _ONCE_OFF[subresource])
-    # The right comes first: nothing shows whether a file or a bucket exists to callers without it.
+    if subresource in _FORMERLY_OFF and operation is not None:
+        operation = await _compatible_operation(access, operation, request, _FORMERLY_OFF[subresource])
+    # Authorization comes first, so that no other error tells an unauthorized caller whether an object or bucket exists.
     action = action_on(_action_of(request.method, operation), version_id)
     if operation is not None and operation.name in CHECKED_ELSEWHERE:
+        # Policy conditions on values that this request's headers do not carry are checked where those are known.
         access = access.deferring(*CHECKED_ELSEWHERE[operation.name])
         if operation.name == "CreateMultipartUpload" and ATTRIBUTES_IN_BODY in request.headers:
             access = access.deferring(METADATA, REQUEST_TAG)
-    if subresource == "delete" and await access.allows(Action.DELETE_VERSION, request.bucket):
-        action = Action.DELETE_VERSION  # either right admits a DeleteObjects, which authorizes each entry
+    if subresource == "delete":  # either delete permission admits a DeleteObjects, which authorizes each entry
+        may_delete_versions = await access.allows(Action.DELETE_VERSION, request.bucket)
+        if may_delete_versions:
+            action = Action.DELETE_VERSION
     path = request.key or (request.query.get("prefix", "") if action in _BY_PREFIX else None)
     await access.require(action, request.bucket, path)
     if request.names.has_features:
@@ -271,20 +297,31 @@ async def check_request(access: Access, route: S3Route, request: S3Request, vers
     return operation
 
 
-async def _as_if_off(access: Access, own: Operation, request: S3Request, setting: str) -> Operation:
-    """While a feature was always off, the permission for any such feature covered it. It still does in a bucket
-    without the setting, where there is nothing to reveal or remove."""
-    general, bucket = _ON_CONFIGURATIONS.get(request.method), request.bucket
-    if general is None or await access.allows(own.action, bucket) or not await access.allows(general.action, bucket):
-        return own
-    return own if setting in await access.services.bucket_settings.read(bucket) else general._replace(name=own.name)
+async def _compatible_operation(access: Access, specific: Operation, request: S3Request, setting: str) -> Operation:
+    """Return the operation to run for a feature that earlier releases always reported as off.
+
+    Those releases required only the generic permission for bucket configurations. A caller who has just that still gets
+    the generic operation if the bucket does not use the feature, since there is nothing to reveal or remove.
+
+    specific: the feature's own operation, which is returned in all other cases.
+    setting: the bucket setting that stores the feature's configuration.
+    """
+    generic = _ON_CONFIGURATIONS.get(request.method)
+    if generic is None:
+        return specific
+    if await access.allows(specific.action, request.bucket):
+        return specific
+    if not await access.allows(generic.action, request.bucket):
+        return specific
+    settings = await access.services.bucket_settings.read(request.bucket)
+    return specific if setting in settings else generic._replace(name=specific.name)
 
 
 class S3Router:
-    """All operations of one node."""
+    """Holds a node's S3 handlers, and dispatches requests to them."""
 
     def __init__(self, services: Services) -> None:
-        parts = (
+        classes = (
             BucketOperations,
             ListingOperations,
             ObjectOperations,
@@ -306,26 +343,31 @@ class S3Router:
             WebsiteOperations,
         )
         self._services = services
-        owners = {kind.__name__: kind(services) for kind in parts}
-        used = {one.handler for one in (*OPERATIONS.values(), *_ON_CONFIGURATIONS.values())}
-        self._handlers = {one: partial(one, owners[one.__qualname__.partition(".")[0]]) for one in used}
+        instances = {cls.__name__: cls(services) for cls in classes}
+        methods = {operation.handler for operation in (*OPERATIONS.values(), *_ON_CONFIGURATIONS.values())}
+        #: Each handler of the tables, bound to the instance of the class that defines it.
+        self._handlers = {
+            method: partial(method, instances[method.__qualname__.partition(".")[0]]) for method in methods
+        }
 
     async def dispatch(self, route: S3Route, call: S3Call) -> web.StreamResponse:
-        """Return the response. Raises DynafsError."""
+        """Authorize a request, resolve its version id and SSE-C key, and return its handler's response.
+
+        Raises DynafsError. As on Amazon, only a caller who may list an object learns that it is missing.
+        """
         action = _action_of(call.parsed.method, route.operation)
-        if (
-            route.kind == "object"
-            and action is not Action.PUT_FILE
-            and (given := call.parsed.query.get("versionId")) is not None
-        ):
-            version_id = await named_version(self._services, call.bucket, given)
+        can_name_version = route.kind == "object" and action is not Action.PUT_FILE
+        given_id = call.parsed.query.get("versionId") if can_name_version else None
+        if given_id is not None:
+            version_id = await named_version(self._services, call.bucket, given_id)
             call = replace(call, version_id=version_id, access=call.access.on_version(version_id))
         try:
             operation = await check_request(call.access, route, call.parsed, call.version_id)
             settings = self._services.settings
             if call.parsed.names.amazon & KEY_HEADERS:
                 call = replace(call, customer_key=customer_key_in(call.headers, call.request, settings.http))
-            if operation.name in EARLY_OPERATIONS and (heartbeat := call.request.get(HEARTBEAT)) is not None:
+            heartbeat = call.request.get(HEARTBEAT) if operation.name in EARLY_OPERATIONS else None
+            if heartbeat is not None:  # a slow operation may begin its response early, lest the client time out
                 heartbeat.choose = partial(early_response, self._services, call)
                 heartbeat.fields = encryption_fields(settings.s3, None, call.customer_key)
             return await self._handlers[operation.handler](call)
@@ -335,11 +377,14 @@ class S3Router:
 
 
 def _subresource_in(request: S3Request, kind: str) -> str:
-    """Return the subresource that a query names. Several are joined into a name that no operation has: to ignore any of
-    them would run another request. So an unknown field without a value counts as one too, but not in a read, which
-    harms nothing, and whose URL often has a timestamp for caches."""
+    """Return the subresource that a query names, or "" if it names none.
+
+    Ignoring a subresource would run the wrong operation. So several are joined into a name that no operation has, and
+    an unknown parameter without a value counts as one too. Reads may have unknown parameters: they harm nothing, and
+    their URLs often carry a timestamp to defeat caches.
+    """
     query = request.query
-    found = [name for name in query if name in (_OF_FILES if kind == "object" else _SUBRESOURCES)]
+    found = [name for name in query if name in (_OBJECT_SUBRESOURCES if kind == "object" else _SUBRESOURCES)]
     if _LISTINGS.isdisjoint(found):
         is_read = request.method in ("GET", "HEAD")
         found += [
@@ -351,16 +396,21 @@ def _subresource_in(request: S3Request, kind: str) -> str:
 
 
 def _action_of(method: str, operation: Operation | None) -> Action:
+    """Return the permission that a request needs. An unsupported one counts as a generic read or write."""
     if operation is not None:
         return operation.action
     return Action.READ_BUCKET if method in ("GET", "HEAD") else Action.PUT_FILE
 
 
 def _refuse(method: str, kind: str, subresource: str) -> NoReturn:
-    """Raise the error for an operation that there is not."""
-    if subresource in INSTEAD or (subresource and subresource not in _OWN):
+    """Raise S3's NotImplemented for an unsupported subresource, and otherwise MethodNotAllowed."""
+    if subresource in INSTEAD or (subresource and subresource not in _SUPPORTED):
         instead = INSTEAD.get(subresource, "see the documentation of S3 clients for what is")
         raise S3Error("NotImplemented", f"{subresource[:50]} is not supported; {instead}")
-    methods = (one.partition(" ")[0] for one, what, sub in OPERATIONS if (what, sub) == (kind, subresource))
+    methods = (
+        route_method.partition(" ")[0]
+        for route_method, route_kind, route_subresource in OPERATIONS
+        if (route_kind, route_subresource) == (kind, subresource)
+    )
     allowed = ", ".join(dict.fromkeys(methods))
     raise MethodNotAllowed(f"{method} is not offered here; use {allowed or 'another path'}", allowed=allowed)

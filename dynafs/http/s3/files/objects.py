@@ -1,4 +1,11 @@
-"""Operations on single files: put, get, head, copy."""
+"""The S3 handlers for PutObject, GetObject, HeadObject and CopyObject.
+
+The router calls `put`, `get` and `copy` after it has authorized the request. They translate it into calls of
+`FileGateway`, the object service that all APIs share. The fast path, which serves small requests without aiohttp, calls
+their steps `asked_put`, `store` and `find` directly, so both paths follow the same rules.
+
+Here, "fields" are response headers. A version has an "envelope" (its wrapped key) only if it is encrypted.
+"""
 
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -67,14 +74,18 @@ from dynafs.http.s3.versions import (
 from dynafs.multipart.upload_sessions import PARTS_MAX
 from dynafs.services import Services
 
-#: Header fields that let a client copy a file onto itself: it asks for another storage class, checksum or encryption.
+#: Request headers that count as a change, and so make it legal to copy an object onto itself.
 _CHANGES = frozenset(
     {"x-amz-storage-class", "x-amz-checksum-algorithm", REDIRECT_FIELD.lower(), ENCRYPTION, *KEY_HEADERS}
 )
 
 
 class Put(msgspec.Struct, frozen=True):
-    """A PutObject without its body. metadata: gets the checksum of the body."""
+    """What the headers of a PutObject ask for.
+
+    metadata: to be stored with the object. The body's checksum is added to it as the body is read.
+    customer_key: the request's SSE-C key.
+    """
 
     write: Write
     content_type: str
@@ -83,24 +94,28 @@ class Put(msgspec.Struct, frozen=True):
 
 
 class ObjectOperations:
-    """Stores, reads and copies files."""
+    """Stores, reads and copies single objects for S3 clients."""
 
     def __init__(self, services: Services) -> None:
         self._services = services
         self._sender = Sender(services.gateway, services.settings.http)
-        self._encrypted = partial(encryption_fields, services.settings.s3)
-        self._unencrypted_fields = self._encrypted()
+        self._encryption_fields = partial(encryption_fields, services.settings.s3)
+        self._unencrypted_fields = self._encryption_fields()
 
     async def put(self, call: S3Call) -> web.StreamResponse:
-        """Store the body."""
+        """Handle PutObject, streaming the body into the store."""
         put = await self.asked_put(call)
         body, pace = call.body(self._services, put.metadata)
         if body.size_bytes is None and "Transfer-Encoding" not in call.headers:
             raise S3Error("MissingContentLength", "You must provide the Content-Length HTTP header.")
-        return ReadyResponse(200, await self.store(put, body, pace, body.pieces()))
+        fields = await self.store(put, body, pace, body.pieces())
+        return ReadyResponse(200, fields)
 
     async def asked_put(self, call: S3Head) -> Put:
-        """Return what a PutObject asks for besides its body. It changes nothing. Raises DynafsError."""
+        """Parse and validate the headers of a PutObject, without reading the body or changing anything.
+
+        Raises DynafsError.
+        """
         metadata, lock, encryption = await put_options(self._services, call)
         content_type = content_type_of(call.parsed.headers)
         return Put(write_of(call, lock=lock, encryption=encryption), content_type, metadata, call.customer_key)
@@ -108,30 +123,39 @@ class ObjectOperations:
     async def store(
         self, put: Put, body: DeclaredBody, pace: Pace, contents: AsyncIterator[bytes] | bytes
     ) -> dict[str, str]:
-        """Store a file; return the fields of the response. contents: see `FileGateway.put`."""
-        services, name = self._services, put.write.name
+        """Store an object, and return the headers of the PutObject response.
+
+        body: the size and digests that the request declares.
+        pace: watches for a client that sends too slowly.
+        contents: the decoded body as a stream, or as bytes if it is small enough to be stored with the metadata.
+        """
+        services = self._services
+        name = put.write.name
         info = BodyInfo(body.size_bytes, put.content_type, put.metadata, body.expected, pace, has_md5_etag=True)
-        version = (await written(services.gateway.put(put.write, info, contents), name)).receipt.version
-        fields = new_version_field(version.version_id) | await expiration_of(services, name, version)
+        stored = await written(services.gateway.put(put.write, info, contents), name)
+        version = stored.receipt.version
+        version_fields = new_version_field(version.version_id)
+        expiration = await expiration_of(services, name, version)
+        fields = version_fields | expiration
         encrypted = self._unencrypted_fields
         if version.envelope is not None:
-            version, encrypted = self._unlocked(version, put.customer_key)
+            version, encrypted = self._apply_key(version, put.customer_key)
         return {"ETag": shown_etag(version), **checksums_of(version), **encrypted, **fields}
 
-    def _unlocked(self, version: Version, customer_key: bytes | None) -> tuple[Version, Mapping[str, str]]:
-        """Check the key of a request; return the version with readable checksums, and the headers of its encryption."""
-        return self._services.gateway.with_customer_key(version, customer_key), self._encrypted(
-            version.envelope, customer_key
-        )
+    def _apply_key(self, version: Version, customer_key: bytes | None) -> tuple[Version, Mapping[str, str]]:
+        """Check a request's SSE-C key; return the version with decrypted checksums, and its encryption headers."""
+        readable = self._services.gateway.with_customer_key(version, customer_key)
+        return readable, self._encryption_fields(version.envelope, customer_key)
 
     async def get(self, call: S3Call) -> web.StreamResponse:
-        """Send a file, or a range of it, or only its header fields."""
+        """Handle GetObject and HeadObject, for a whole object, a range or a part."""
         name = call.name
         version, fields = await self.find(
             call.access, name, call.sender, call.parsed.query, call.version_id, call.customer_key
         )
         fields |= exact_values(call.headers, version)
-        conditions, rule = read_conditions_of(call), partial(_range_to_send, call, version, fields)
+        conditions = read_conditions_of(call)
+        rule = partial(_range_to_send, call, version, fields)
         return await self._sender.respond(call.request, name, version, fields, conditions, rule, call.customer_key)
 
     async def find(
@@ -143,28 +167,45 @@ class ObjectOperations:
         version_id: str | None = None,
         customer_key: bytes | None = None,
     ) -> tuple[Version, dict[str, str]]:
-        """Return a version of a file, and the fields of a response with all of it but its length and checksum."""
+        """Look up a version, confirm that the caller may read it, and return it with its response headers.
+
+        The headers lack the length and the checksum, which depend on the range. They show the tag count and the Object
+        Lock settings only to callers who may see those.
+
+        access: the caller's permissions, which can depend on the version's tags and ACL.
+        sender: who sent the request, and whether it is signed.
+        query: may override headers with `response-*` parameters.
+        version_id: None for the current version.
+        customer_key: the request's SSE-C key.
+        """
         services = self._services
-        version = (await services.gateway.stat(name, version_id=version_id)).files[0]
+        record = await services.gateway.stat(name, version_id=version_id)
+        version = record.files[0]
         reading = action_on(Action.GET_FILE, version_id)
         await access.confirm(reading, name, version)
         encrypted = self._unencrypted_fields
         if version.envelope is not None or customer_key is not None:
-            version, encrypted = self._unlocked(version, customer_key)
+            version, encrypted = self._apply_key(version, customer_key)
         fields = self._fields(version, sender, query)
         fields |= encrypted
-        if TAGS_FIELD in version.metadata and sender.caller.is_known and (tags := tags_of(version)):
-            counting = action_on(Action.GET_FILE_TAGS, version_id)
-            if await access.includes(reading, counting, name.bucket, name.path, file=version):
+        tags = tags_of(version) if TAGS_FIELD in version.metadata and sender.caller.is_known else None
+        if tags:
+            reading_tags = action_on(Action.GET_FILE_TAGS, version_id)
+            if await access.includes(reading, reading_tags, name.bucket, name.path, file=version):
                 fields[COUNT_HEADER] = str(len(tags))
         fields |= await version_field(services, name.bucket, version.version_id)
         if version.history is not None:
-            fields |= lock_fields(await access.visible_lock(name, version))
+            lock = await access.visible_lock(name, version)
+            fields |= lock_fields(lock)
         if version_id is None:  # the date would be wrong for a noncurrent version
             fields |= await expiration_of(services, name, version)
         return version, fields
 
     def _fields(self, version: Version, sender: authentication.Signer, query: Mapping[str, str]) -> dict[str, str]:
+        """Return the standard headers and user metadata of a version, with the query's `response-*` overrides.
+
+        Raises S3Error if an override is unsigned or contains control characters.
+        """
         fields = {
             "Content-Type": version.content_type,
             "ETag": shown_etag(version),
@@ -174,7 +215,9 @@ class ObjectOperations:
         }
         for name, text in version.user_metadata.items():
             fields[META_PREFIX + name] = encoded(text)
-        for name, field in OVERRIDES.items() if query else ():
+        if not query:
+            return fields
+        for name, field in OVERRIDES.items():
             if (value := query.get(name)) is not None:
                 if not sender.is_signed:
                     raise S3Error(
@@ -186,12 +229,15 @@ class ObjectOperations:
         return fields
 
     async def copy(self, call: S3Call) -> web.StreamResponse:
-        """Copy a file; onto itself, to change its metadata or its encryption, or to restore a version."""
-        services, name, headers = self._services, call.name, call.headers
+        """Handle CopyObject. A copy onto itself changes an object's metadata or encryption, or restores a version."""
+        services = self._services
+        name = call.name
+        headers = call.headers
         check_write(headers)
         encryption = await asked_encryption(services, name.bucket, headers, call.customer_key)
-        is_by_store = await services.file_keys.chosen(name.bucket, encryption) == SSE_S3
-        if is_by_store:
+        effective_encryption = await services.file_keys.chosen(name.bucket, encryption)
+        is_sse_s3 = effective_encryption == SSE_S3
+        if is_sse_s3:  # a slow copy sends its response headers before it has finished
             report_early(call, ENCRYPTED)
         acl = await given_acl(call.access, name, headers)
         source = await source_of(call, services)
@@ -200,7 +246,7 @@ class ObjectOperations:
             raise S3Error("InvalidArgument", "Unknown metadata directive. Use COPY or REPLACE.")
         has_new_tags = _tagging_directive(headers) == "REPLACE"
         is_in_place = source.name == name and source.version_id is None
-        has_changes = directive == "REPLACE" or has_new_tags or is_by_store
+        has_changes = directive == "REPLACE" or has_new_tags or is_sse_s3
         if is_in_place and not has_changes and _CHANGES.isdisjoint(map(str.lower, headers)):
             raise S3Error(
                 "InvalidRequest",
@@ -209,7 +255,8 @@ class ObjectOperations:
             )
         lock = await given_lock(call.access, name, headers)
         write = write_of(call, headers["X-Amz-Copy-Source"], lock=lock, encryption=encryption)
-        given = (attributes_of(headers) if directive == "REPLACE" else UNCHANGED)._replace(acl=acl or None)
+        given = attributes_of(headers) if directive == "REPLACE" else UNCHANGED
+        given = given._replace(acl=acl or None)
         if has_new_tags:
             given = given._replace(tags=given_tags(headers))
         attributes = partial(self._copy_attributes, call, source, given)
@@ -221,9 +268,10 @@ class ObjectOperations:
             else:
                 copying = services.gateway.copy(source, write, attributes)
             copied = await written(copying, name)
-        version, encrypted = self._unlocked(copied.receipt.version, call.customer_key)
+        version, encrypted = self._apply_key(copied.receipt.version, call.customer_key)
         fields = await version_field(services, source.name.bucket, copied.source_version_id, SOURCE_VERSION_HEADER)
-        fields |= new_version_field(version.version_id) | await expiration_of(services, name, version)
+        fields |= new_version_field(version.version_id)
+        fields |= await expiration_of(services, name, version)
         return xml_response(
             "CopyObjectResult",
             {
@@ -237,13 +285,21 @@ class ObjectOperations:
     async def _copy_attributes(
         self, call: S3Call, source: CopySource, given: Attributes, version: Version
     ) -> Attributes:
-        """Return the attributes of a copy of this version. Raises PreconditionFailed if it is not to be copied."""
+        """Check that the source may be copied, and complete the copy's attributes: redirect, ACL and checksum.
+
+        given: the attributes that the request sets.
+        version: the source's version, which `FileGateway` passes in once it has read it.
+
+        Raises PreconditionFailed if the source fails an x-amz-copy-source-if-* condition.
+        """
         await check_source(call, source, version)
         if version.envelope is not None and source.customer_key is None and call.customer_key is None:
-            report_early(call, ENCRYPTED)  # the copy of an SSE-S3 file stays encrypted
-        given = given._replace(redirect=(await redirect_field(self._services, call.headers)).get(REDIRECT_FIELD, ""))
+            report_early(call, ENCRYPTED)  # the copy of an SSE-S3 object stays encrypted
+        redirect = await redirect_field(self._services, call.headers)
+        given = given._replace(redirect=redirect.get(REDIRECT_FIELD, ""))
         if given.acl is None:
-            given = given._replace(acl=await acl_of_copy(call.access, source, call.name, version))
+            acl = await acl_of_copy(call.access, source, call.name, version)
+            given = given._replace(acl=acl)
         if given.tags is None:
             await call.access.check_copied_tags(source.name, version, call.name)
         algorithm = call.headers.get("X-Amz-Checksum-Algorithm", "").lower()
@@ -255,7 +311,10 @@ class ObjectOperations:
 
 
 def _tagging_directive(headers: Headers) -> str:
-    """Return whether a copy has the tags of its source (COPY) or those of the request (REPLACE). Raises S3Error."""
+    """Return "COPY" if a copy keeps the tags of its source, or "REPLACE" if it gets those of the request.
+
+    Raises S3Error for any other directive.
+    """
     directive = headers.get(f"{HEADER}-Directive", "COPY").upper()
     if directive not in ("COPY", "REPLACE"):
         raise S3Error("InvalidArgument", "Unknown tagging directive. Use COPY or REPLACE.")
@@ -265,21 +324,33 @@ def _tagging_directive(headers: Headers) -> str:
 def _range_to_send(
     call: S3Call, version: Version, fields: dict[str, str], selected: Sequence[ByteRange]
 ) -> Sequence[ByteRange]:
-    """The `RangeRule` of a read. It adds the file's checksum to the fields if all bytes are sent. Raises S3Error."""
+    """Choose the bytes that a read returns: one range, or no range for the whole object.
+
+    fields: the response headers. The object's checksum is added if the client wants it and all bytes are sent.
+    selected: the ranges that the Range header selects.
+
+    Raises S3Error for an unusable `partNumber`.
+    """
     ranges = single_range(selected)
     if "partNumber" in call.parsed.query:
         ranges = [_part_of(call, version, fields)] if version.size_bytes else ()
-    if (not ranges or ranges[0] == (0, version.size_bytes)) and wants_checksum(call.headers):
-        fields |= checksums_of(version) | fields
+    is_whole = not ranges or ranges[0] == (0, version.size_bytes)
+    if is_whole and wants_checksum(call.headers):
+        fields |= checksums_of(version) | fields  # a part's checksum, if already set, takes precedence
     return ranges
 
 
 def _part_of(call: S3Call, version: Version, fields: dict[str, str]) -> ByteRange:
-    """Return the range of the part that a read names, and add the number of parts and the part's checksum to the
-    response. Raises S3Error."""
+    """Return the byte range of the part that the query's `partNumber` names.
+
+    fields: the response headers. A multipart object's part count is added, and the part's checksum if it is wanted.
+
+    Raises S3Error.
+    """
     if "Range" in call.headers:
         raise S3Error("InvalidRequest", "Cannot specify both Range header and partNumber query parameter")
-    number, parts = call.number("partNumber", 0, PARTS_MAX + 1), parts_of(version)
+    number = call.number("partNumber", 0, PARTS_MAX + 1)
+    parts = parts_of(version)
     if parts is None:
         raise S3Error("NotImplemented", "the sizes of the parts of this object are not kept; read ranges")
     if not 1 <= number <= len(parts):
