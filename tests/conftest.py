@@ -1,11 +1,12 @@
 """Fixtures for all tests: clusters of real nodes in this process, stores, an HTTP session, log events, randomness."""
 
 import argparse
+import gc
 import os
 import random
 import re
 import signal
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Generator, Iterator
 from itertools import count, groupby
 from pathlib import Path
 from subprocess import CalledProcessError
@@ -102,6 +103,16 @@ def run_seed(config: pytest.Config) -> int:
 def pytest_sessionstart(session: pytest.Session) -> None:
     if session.config.getoption("hypothesis_seed") is None:
         hypothesis.core.global_force_seed = run_seed(session.config)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Pause the garbage collector, which would search the growing heap of modules and tests again and again."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.enable()
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:

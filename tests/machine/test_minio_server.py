@@ -43,7 +43,9 @@ class Server:
     @asynccontextmanager
     async def running(self, *words, drives=None, event="node.login", **variables):
         words = ["minio", "server", drives or self.data, *self.addresses, *words]
-        async with serving(self.log, *words, event=event, **self.variables | variables) as process:
+        async with serving(
+            self.log, *words, event=event, forks_children=bool(drives), **self.variables | variables
+        ) as process:
             yield
         assert process.returncode == 0
 

@@ -19,10 +19,12 @@ def port_variables():
 
 
 @asynccontextmanager
-async def serving(log: Path, *arguments, event="node.login", **variables):
+async def serving(log: Path, *arguments, event="node.login", forks_children=False, **variables):
     """Run the command until the block ends; enter the block when the node has logged an event."""
     with log.open("w") as file:
-        process = await start_command(*arguments, stdout=file, stderr=file, variables=variables)
+        process = await start_command(
+            *arguments, stdout=file, stderr=file, variables=variables, forks_children=forks_children
+        )
     try:
         while event not in log.read_text():
             assert process.returncode is None, log.read_text()
