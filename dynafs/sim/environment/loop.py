@@ -14,6 +14,8 @@ from collections.abc import AsyncGenerator, Callable, Coroutine
 from contextvars import Context, ContextVar, copy_context
 from typing import Any, Never, Protocol, TypeVar
 
+import msgspec
+
 from dynafs.sim.errors import SimulationLeak, SimulationStuck
 from dynafs.threads.pool import Threadless
 
@@ -58,14 +60,14 @@ class Life:
 current_life: ContextVar[Life | None] = ContextVar("current_life", default=None)
 
 
-class _Handle:
-    """A callback that may still be cancelled."""
+class _Handle(msgspec.Struct, eq=False):
+    """A callback that may still be cancelled. It is a struct because every step of a simulation creates one."""
 
-    __slots__ = ("_when_s", "args", "callback", "context", "is_cancelled")
-
-    def __init__(self, callback: Callable[..., object], args: tuple[Any, ...], context: Context, when_s: float) -> None:
-        self.callback, self.args, self.context, self._when_s = callback, args, context, when_s
-        self.is_cancelled = False
+    callback: Callable[..., object]
+    args: tuple[Any, ...]
+    context: Context
+    _when_s: float
+    is_cancelled: bool = False
 
     def cancel(self) -> None:
         self.is_cancelled = True
