@@ -3,6 +3,7 @@
 `commit` passes a draft, a version without a stamp. A stamp is a hybrid time plus an actor, the name under which this
 node appears in the object's context (its version vector). Of concurrent versions the greatest stamp wins, unless the
 draft `keeps_both`: then the versions that the client has not read stay as siblings.
+An object's modification date normally comes from its stamp. If that lies in the future, `dated` sets the present.
 """
 
 from collections.abc import Awaitable
@@ -56,8 +57,9 @@ class AvailableWriter:
     async def write(self, commit: CommitRequest, known: Context) -> Receipt:
         """Store the version at any W live nodes. To keep siblings, this node must be one of those that get it.
 
-        There must be no await between reading the local record and offering the new one to this node: the new record
-        covers everything that this actor has ever written of the object.
+        An actor's entry in a context covers, and so replaces, all that it has ever written of the object. To lose no
+        sibling, this node takes a new actor name if its record may lack its last write (`ActorNames`). For the same
+        reason, there must be no await between reading the local record and sending the new one to this node.
 
         known: the context that was read for this write.
 

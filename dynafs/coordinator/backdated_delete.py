@@ -1,14 +1,15 @@
 """Deletes of one known version of an object, in a bucket with sloppy quorums where the last writer wins.
 
-In such an "available" bucket this takes the place of a conditional delete. Versions are ordered by their stamps: a
-hybrid time plus an actor, which normally names the writing node.
+A move uses this to delete only the version that it has copied (`contents.moves`). Versions are ordered by their stamps:
+a hybrid time plus an actor, which normally names the writing node.
 
 Problem: such a bucket has no conditional writes, and a tombstone with a new stamp also wins over the writes that its
 node has not seen.
 
-Rule: the tombstone gets the stamp that directly follows the version's, so every later write wins over it. It is
-backdated by `BACKDATED_MS_MAX` at most, so that its stamp still shows when its grace period is over. Of other writes,
-it can therefore win only over one that has been out of sight for longer than that.
+Rule: the tombstone gets the stamp that directly follows the version's, so every later write wins over it.
+But garbage collection reads a tombstone's age from its stamp, and would remove a very old one at once. So the stamp is
+at most `BACKDATED_MS_MAX` in the past, and the tombstone is kept that much longer. The price is that it can win over a
+later write that is older than this limit, and that the move has still not seen.
 """
 
 from dynafs.causality import Stamp

@@ -2,6 +2,7 @@
 
 An object's owners are the N nodes of its preference list, and fallbacks take hints for owners that fail. Its record is
 what a node stores under its key: versions and their causal context. A stamp is a version's hybrid timestamp.
+The gate (`commit_gate`) gives a write its bucket's versioning state, and makes a change of that state wait for it.
 
 Problem: a delete is a read and a write at a quorum. For a thousand objects, the calls, timers and tasks around these
 cost more than the records themselves.
@@ -192,7 +193,10 @@ class BatchDeleter:
         return dict(zip(tombstones, outcomes, strict=True))
 
     async def _resend(self, commit: CommitRequest, tombstone: Record) -> Receipt | DynafsError:
-        """Store one tombstone under the stamp that it already has; return the receipt or the error."""
+        """Send one stamped tombstone again; return the receipt or the error.
+
+        It keeps its stamp, unless owners have promised a later one and Paxos shows that it has not taken effect.
+        """
         try:
             return await self._blind.store(commit, tombstone)
         except DynafsError as error:

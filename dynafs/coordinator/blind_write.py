@@ -2,6 +2,7 @@
 
 `commit` passes a draft, a version without a stamp (hybrid time plus node name). This module stamps it, puts it in a
 record with the object's context (its version vector), and sends that to the owners, the N nodes of the preference list.
+An object's modification date normally comes from its stamp. If that lies in the future, `dated` sets the present.
 
 Problem: a write must get a stamp above every version that was complete when it began. The version's coordinator can ask
 R owners first, which costs a round of requests, nearly always only to learn that its own copy was the newest.
@@ -182,7 +183,8 @@ class BlindWriter:
     ) -> WriteFold:
         """Send a write to a key's owners in a view of the ring, and return the tally once the quorum is met or lost.
 
-        Raises WriteQuorumLost if this node may no longer commit, because it has left the ring.
+        Raises WriteQuorumLost if this node may no longer commit, because it could miss a change of versioning: it is
+        marked out or returning, or has left the ring of a cluster that has used versioning.
         """
         cluster = self._cluster
         if view.only_node == cluster.me and cluster.may_commit:

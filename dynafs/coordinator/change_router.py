@@ -3,6 +3,7 @@
 To decide a change is to run Paxos among the object's owners, the N nodes of its preference list (`history.writer`).
 The node that got the request normally does so. But competing proposers abort each other's rounds, so the changes of a
 busy object queue at its preferred owner: the first that is up and not about to stop.
+The gate (`commit_gate`) gives a write its bucket's versioning state, and makes a change of that state wait for it.
 """
 
 from collections.abc import Callable
@@ -85,7 +86,7 @@ class ChangeRouter:
         if not self._has_replica(key, policy):
             return await self._non_owner.change(key, change, policy)
         if (loading := self._store.load_record(key)) is not None:
-            await loading
+            await loading  # into the cache, so that reading the record does not block the event loop
         cluster = self._cluster
         preferred = cluster.by_commit_preference(coordinators(cluster, file_hash(key), policy))[:1]
         if cluster.me in preferred or cluster.me in cluster.membership.draining:

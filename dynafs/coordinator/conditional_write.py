@@ -103,7 +103,10 @@ class ConditionalWriter:
             return await self._write(key, draft, condition, policy, turns, started_s, summary)
 
     def is_writing(self, key: bytes) -> bool:
-        """Return whether a conditional write of the object is under way at this node."""
+        """Return whether a conditional write of the object is under way at this node.
+
+        A node without a replica then forwards further ones, so that they queue at an owner.
+        """
         turns = self._turns.get(key)
         return turns is not None and turns.lock.locked()
 

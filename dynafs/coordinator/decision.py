@@ -3,12 +3,15 @@
 Problem: between a read and a write, another client can write. Conditional and versioned writes must be safe from that,
 and from owners (the object's N nodes) that fail half-way. Blind (unconditional) writes must stay as fast as they are.
 
-Rule: prepare a stamp, the hybrid timestamp that serves as the ballot. R owners promise to store nothing below it, and
-return their records. The caller's `Goal` judges the newest version, and the owners accept the new one at the promised
-stamp. If the old version stays, W owners must have it before the client learns of it; otherwise it is stored again at
-the promised stamp. A version is "offered" once its accept is sent. If that fails, the next attempt learns whether it
-took effect from the current version's lineage, the stamps of its predecessors. Blind writes and reads that meet a
-promise are decided in the same way.
+Rule: each attempt takes a new stamp, the hybrid timestamp that serves as the ballot.
+1. Prepare: max(R, W) owners promise to store nothing below the stamp, and return their records.
+2. The caller's `Goal` looks at the newest version, and returns the one to write, if any.
+3. Accept: W owners store that at the promised stamp. If the old version stays, W owners must have it before the client
+   learns of it; otherwise it is stored again at the promised stamp.
+
+A version is "offered" once its accept is sent. If that fails, the next attempt learns whether it took effect from the
+current version's lineage, the stamps of its predecessors. Blind writes and reads that meet a promise are decided in the
+same way. A version has "history" if it was written under S3 versioning.
 
 Alternatives: CASPaxos decides every write of an object like this, also blind ones. Cassandra decides only conditional
 writes, beside blind ones that ignore them, and promises nothing for objects that see both.
@@ -114,6 +117,7 @@ class Decider:
     async def try_store(self, goal: Goal, version: Version) -> bool:
         """Store a stamped version by the accept phase alone, without judging the current one.
 
+        This writes the record of a noncurrent version, under the stamp promised for its object (`history.rows`).
         Returns False if owners have stored or promised a later stamp. The version may take effect even then.
 
         Raises WriteQuorumLost.
@@ -154,8 +158,8 @@ class Decider:
     def _exceed_future_promise(self, goal: Goal) -> None:
         """Make the goal's stamps exceed this node's promise if that lies in the future.
 
-        The new stamp is meant to supersede the promise. If a wrong clock asked for it, the other owners may not have
-        it, and waiting does not get past it.
+        Repair and ring changes clear an unused promise by storing the current version above it (`needs_new_stamp`). If
+        a wrong clock asked for the promise, the other owners may not have it, and waiting does not get past it.
         """
         promised = self.promises.of(goal.key).time
         if promised >= self._stamps.highest_time():
@@ -199,7 +203,7 @@ class Decider:
     async def _prepare(self, goal: Goal, stamp: Stamp, view: RingView) -> PromisedState | None:
         """Run the prepare phase; return what the promising owners store, or None if another attempt is needed.
 
-        During a ring change, R owners of each ring have to promise. Otherwise a version that the new owners got from
+        During a ring change, a quorum of each ring has to promise. Otherwise a version that the new owners got from
         the old ones could become readable below the promise.
         """
         shared = None if goal.offered else _shared_rounds(goal, view)
@@ -222,6 +226,7 @@ class Decider:
 
         Returns None if other writes were in the way.
         """
+        # In a bucket's own record, the node's name gets a suffix that tells two creations of the bucket apart.
         stamp = named_stamp(goal.key, stamp, [*(offered.actor for offered in goal.offered), *promised.context])
         newest = promised.version
         effective = goal.effective_offer(promised.lineage)
@@ -230,6 +235,7 @@ class Decider:
             wanted = await goal.wanted(promised, stamp)
         if wanted is not None:
             if not self._cluster.may_commit:
+                # This node is marked out, returning or outside the ring, and could miss a change of versioning.
                 raise _lost(goal, view, [], {self._cluster.me: RingChanged.code})
             if wanted.history is None and newest is not None and newest.has_history:
                 raise unversioned_write_refused(goal.key)
@@ -256,7 +262,10 @@ class Decider:
         )
 
     async def _accept(self, goal: Goal, record: Record, view: RingView) -> list[str] | None:
-        """Run the accept phase; return the nodes that stored the record, or None if another attempt is needed."""
+        """Run the accept phase; return the nodes that stored the record, or None if another attempt is needed.
+
+        With `goal.is_forced`, owners store it even on a full disk. Their promises still apply.
+        """
         if (shared := _shared_rounds(goal, view)) is not None:
             return await _accept_shared(shared, goal, record, view)
         place = file_hash(goal.key)
@@ -323,8 +332,9 @@ def _go_alone(goal: Goal, view: RingView, tally: WriteFold | None) -> None:
 def _noting_no_versions(key: bytes, record: Record, view: RingView) -> Record:
     """Return the record, with a `NO_VERSIONS` mark in its context if the object has no S3 version history.
 
-    A stale replica may still have a versioned record that was removed or whose write failed. The mark keeps that from
-    rejecting later unversioned writes. Internal keys and clusters that never used versioning need no mark.
+    In a merge, a record with history beats even a later unversioned write. But a stale replica may still have one that
+    was removed or whose write failed. The mark declares all history up to its time void, and later writes inherit it.
+    Internal keys and clusters that never used versioning need no mark.
 
     record: a decided record, other than a client's unversioned write.
     """
@@ -338,6 +348,7 @@ def _promised_state(replies: Mapping[str, Answer[RecordReply]], goal: Goal, view
     """Combine the replies to a prepare into the newest version, the joined context and the up-to-date owners."""
     records = {node: decode_record(reply.body) for node, reply in replies.items()}
     clocks_ms = {node: reply.message.wall_ms for node, reply in replies.items() if reply.message.wall_ms}
+    # An unversioned write does not count if another owner has history that it must not replace.
     versions = {
         node: record.newest
         for node, record in records.items()
@@ -346,7 +357,7 @@ def _promised_state(replies: Mapping[str, Answer[RecordReply]], goal: Goal, view
     candidates = (version for version in versions.values() if version is not None)
     newest = max(candidates, key=lambda version: version.stamp, default=None)
     context: Context = {}
-    # The merge of a re-created bucket's records can yield a version above them all.
+    # If a bucket was created again after a loss of disks, merging its records can yield a version above them all.
     kept = kept_bucket(goal.key, records.values())
     if kept is not None:
         newest = kept

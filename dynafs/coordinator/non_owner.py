@@ -1,6 +1,7 @@
 """Writes that a node coordinates although it has no replica of the object.
 
 `commit` sends a write here if this node is not an owner, one of the N nodes of the object's preference list.
+The gate (`commit_gate`) gives a write its bucket's versioning state, and makes a change of that state wait for it.
 
 Problem: a write that is forwarded to an owner depends on that one node. If it freezes, the write may have begun there,
 and so it cannot be repeated elsewhere.

@@ -2,15 +2,16 @@
 
 An object's owners are its N nodes, a stamp is a version's hybrid timestamp, and a blind write is an unconditional one.
 An "offer" asks another owner to store the tombstone only if it has the same version as the coordinator.
+The gate (`commit_gate`) gives a write its bucket's versioning state, and makes a change of that state wait for it.
 
 Problem: a delete reads first, because without an object it must write nothing and say so. Its tombstone cannot simply
 be sent in one round like a blind write: the coordinator may have missed an earlier delete.
 
-Rule: with R = 2, an owner that finds the object in its own copy stamps the tombstone at once. Beside the usual read, it
-asks the other owners to store the tombstone if they have the same version. One that does makes a read quorum with the
-coordinator. So wherever the tombstone is stored, it is the one that a delete in two rounds would have written. The
-coordinator stores it only when it knows that, from the read or from an ack. If all others refuse, no node has it, and
-the delete starts again in two rounds.
+Rule: with R = 2, a coordinator that is an owner and has the object stamps the tombstone at once. It starts the usual
+quorum read, and sends its offers without waiting for the result. An owner that takes the offer had the same version, so
+the two nodes are a read quorum. The tombstone is then "justified": a delete in two rounds would have written it, too.
+The read can also prove that. The coordinator stores the tombstone only once it is justified. If it is not, and all
+others have refused it, no node has it, and the delete starts again in two rounds.
 
 Tested by `sim/scenarios/round_trips.py` with planted bugs, and by the simulator's random plans.
 """
@@ -131,7 +132,7 @@ class QuickDeleter:
         """
         cluster = self._cluster
         view = self._cluster.view
-        # The reply to the read comes without a sync, so that this node's own sync can overlap those of the others.
+        # Unlike an offer, the read waits for no fsync. Its reply lets this node start its fsync during the others'.
         reading = asyncio.create_task(self._read(commit.key, commit.policy))
         reading.add_done_callback(note_failure)
         await asyncio.sleep(0)  # the read goes first, or it would find the tombstone
@@ -173,7 +174,7 @@ class QuickDeleter:
         return _failure(offer) in NOT_STORED or (isinstance(error, PeerUnreachable) and not error.is_sent)
 
     async def _finish(self, commit: CommitRequest, tombstone: Record, view: RingView, offers: _Offers) -> Receipt:
-        """Store a justified tombstone at all owners. The acks of the offers count."""
+        """Send a justified tombstone to the owners that lack it, and wait for W acks, counting those of the offers."""
         place = file_hash(commit.key)
         data = encode_record(tombstone)
         request = StoreRecord(commit.key, ring_version=view.version)

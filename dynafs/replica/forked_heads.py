@@ -4,16 +4,19 @@ A replica consults this module when it merges records. A head is the record with
 version row is that of a noncurrent one. A node whose disk was restored from a snapshot first reviews its records with
 its peers and sweeps out deleted ones (`rejoin.zombies`), then refills: it pulls the records that it lacks.
 
-Problem: a current version exists only in its head. A majority on empty or restored disks changes heads that it has lost
-or that are outdated. When the other members return, one head replaces the other as the last write, and takes an
-acknowledged version with it, even a locked one. So does a later head, if the rows below it were lost.
+Problem: a current version exists only in its head. If most owners come back on empty or restored disks, they
+accept writes on top of a missing or outdated head. That is a fork. When the other members return, the later head wins
+the merge, and the acknowledged version in the other is lost, even a locked one. A head that did follow the loser has
+the same effect, if the row that it made for the loser was on the lost disks.
 
 Rule: if a node's review finds that a quorum has lost its disks, then until it has all records again, the version of a
 head that loses a merge becomes a row. Its stamp is as old as the version, so a removal or a later row wins.
-`scrub.histories` then spreads the rows and corrects the heads. A disk that is older than the grace period of tombstones
-may hold versions whose removal is forgotten. It is set aside, and keeps a predecessor of the winner only if that is
-locked, or if its row may have gone with the lost disks. A version that both sides have written keeps its Object Lock
-(`files.history.forked_locks`).
+`scrub.histories` then spreads the rows and corrects the heads. A version that both sides have written keeps its Object
+Lock (`files.history.forked_locks`).
+
+Exception: a disk that is older than the grace period of tombstones may hold removed versions whose tombstones are gone.
+Its contents are saved in a folder for the operator. If its version precedes the winner, it becomes a row only if it is
+locked, or if its row may have gone with the lost disks.
 
 Alternatives: doing so in every merge would turn failed writes into versions, long after readers have missed them.
 
@@ -101,6 +104,7 @@ class ForkedHeads:
         """Return whether to keep a superseded local version, although a client may have removed it since.
 
         It is kept if it is locked, or if its successor has noncurrent versions whose rows may have lost every replica.
+        That takes the loss of at least N disks (`is_loss_total`).
         """
         has_older = successor.history is not None and successor.history.older > 0
         return (self._disk.is_loss_total and has_older) or own.lock.stands(self._wall_ms())
@@ -108,6 +112,7 @@ class ForkedHeads:
     def rows_of_unversioned(self, key: bytes, unversioned: Record, head: Version, *, is_pulled: bool) -> list[Row]:
         """Return version rows for the objects of an unversioned record that must not replace a versioned head.
 
+        A node that took the bucket for unversioned, as after a loss of disks, may have acknowledged these writes.
         If there are any, this node expects forks from now on, and has its heads corrected.
 
         is_pulled: this node's own review or refill has fetched the incoming record.
@@ -159,9 +164,11 @@ class ForkedHeads:
         if not self.is_wary or own is None or other is None or own.internal_id == other.internal_id:
             return None
         if other.stamp < own.stamp:
-            # Whoever holds a version that this node's head has followed knows best whether it may have been removed.
+            # The incoming head loses. If it is a predecessor of the local one, a client may have removed it since.
+            # The node that stores it decides that in its own merge, by the age of its disk.
             row = None if _effect(other, below=own) is Effect.TAKEN else kept_row(key, other)
         else:
+            # The local head loses. On an old disk, keeping a predecessor of the winner could undo its removal.
             may_be_removed = self.is_disk_old and _effect(own, below=other) in (Effect.TAKEN, Effect.CUT)
             row = None if may_be_removed and not self._may_be_last(own, other) else kept_row(key, own)
         if row is not None and not self.are_expected and not is_pulled:

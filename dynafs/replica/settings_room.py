@@ -1,14 +1,16 @@
 """The room that a full disk keeps for the records of buckets, access keys and event targets.
 
 A replica asks here before it stores a record that takes up space. A filling disk passes three watermarks: soft, hard
-and reserve.
+and reserve. From the soft mark on it takes no hints. From the hard mark on it is "full", and takes no new contents.
+The space above the reserve mark is meant for deletes and compaction.
 
-Problem: a lifecycle rule, or a key that may delete, is the cure for a full disk. But clients can create any number of
-buckets and keys, and must not use up the space that deletes and compaction need.
+Problem: to free a full disk, an operator may have to store a lifecycle rule or an access key that may delete. But
+clients can create any number of buckets and keys, and must not use up the space that deletes and compaction need.
 
 Rule: while the disk is full, these records may together grow by a small allowance, and new ones get only half of it.
-Each counts as a few KiB at least, so one that stays smaller can be changed whatever other clients have done. A change
-also leaves its former record to compaction. Above the reserve mark, that is limited to one allowance a minute.
+Each counts as `RECORD_BYTES_MIN` at least, so a change within that size is no growth, and works even when the allowance
+is used up. But the replaced record takes space until compaction, so above the reserve mark the bytes written are also
+limited, to one allowance a minute.
 
 The ring is stored in the node's own metadata, to which no watermark applies.
 """

@@ -75,7 +75,7 @@ class TreeService:
                 yield index
 
     async def read(self, request: ReadLeaves) -> Answer[LeafRows]:
-        """Return a page of the (key, digest) entries in the requested leaves.
+        """Return a page of the (key, digest) entries in the requested leaves. For chunks, they are (id, empty).
 
         request: with `is_durable`, a record that is not durable yet gets an empty digest.
         Raises RequestInvalid, RingBehind, ReplicaIncomplete.
