@@ -52,8 +52,8 @@ class Uploader:
     async def upload(self, plan: UploadPlan, source: AsyncIterator[bytes]) -> Receipt:
         """Store the body and commit it as the object's newest version.
 
-        If this fails, nothing becomes visible, except that the version may appear after WriteQuorumLost with the
-        outcome "unknown".
+        If this fails, nothing becomes visible, except that the version may appear after a cancellation,
+        OutcomeUnknown, or WriteQuorumLost with the outcome "unknown" (`forwarding.may_be_written`).
 
         Raises BodyIncomplete, DigestMismatch, Overloaded, and what `Publisher.publish` raises.
         """

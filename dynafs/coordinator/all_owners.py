@@ -19,7 +19,11 @@ from dynafs.wire.records import encode_record
 
 
 def quorum_of_all(view: RingView, key: bytes) -> int:
-    """Return the W that counts all owners of a key that are not marked out."""
+    """Return the W that counts all owners of a key that are not marked out.
+
+    If none is out, it is `ALL_OWNERS`, a large number that each quorum caps at its N. Otherwise it is the number that
+    remain; if both owner sets of a ring change have one that is out, the smaller number.
+    """
     owner_sets = view.writers(file_hash(key))
     reduced_sets = [set(owners) - view.out for owners in owner_sets if not view.out.isdisjoint(owners)]
     return min(map(len, reduced_sets), default=ALL_OWNERS)

@@ -32,7 +32,11 @@ from dynafs.storage.index.stored import stored_record
 
 
 class ChangeRouter:
-    """Decides changes of versioned objects at this node, or forwards them to an owner."""
+    """Decides changes of versioned objects at this node, or forwards them to an owner.
+
+    non_owner: coordinates changes of objects that this node does not store.
+    has_replica: returns whether this node stores the writes of a key, as an owner or as a fallback.
+    """
 
     def __init__(
         self,
@@ -81,7 +85,8 @@ class ChangeRouter:
     async def _try_change(self, key: bytes, change: HeadChange, policy: QuorumPolicy) -> Receipt | None:
         """Decide a change here if no others compete with it.
 
-        Returns None to have it queued at the preferred owner, which may be this node.
+        Returns None to have it queued at the preferred owner, which may be this node. That owner, and one that is about
+        to stop, always return None.
         """
         if not self._has_replica(key, policy):
             return await self._non_owner.change(key, change, policy)
@@ -99,7 +104,7 @@ class ChangeRouter:
         """Return whether this node should run Paxos for a conditional write or a change, rather than forward it.
 
         The preferred owner always does, and other owners do unless the object is contended. An absent member (marked
-        out, or returning) never does.
+        out, or returning) never does, and the answer is also False at a node that is not an owner.
         """
         place = file_hash(key)
         me = self._cluster.me

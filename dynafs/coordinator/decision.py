@@ -86,7 +86,9 @@ class Decider:
     def is_contended(self, promised: Stamp, newest: Version | None) -> bool:
         """Return whether a decision about an object is under way, or another node made one a short time ago.
 
-        promised: the latest promise about the object, by this node's replica or by a summary.
+        If so, callers queue their write at one owner instead of competing.
+
+        promised: the latest promise about the object, from this node's replica or from a quorum read.
         newest: its newest version, from the same source.
         """
         since = hybrid_time(self._clock.wall_ms() - CONTENDED_MS)
@@ -156,10 +158,10 @@ class Decider:
         raise _lost(goal, view, [], dict.fromkeys(view.readers(file_hash(goal.key)), Promised.code))
 
     def _exceed_future_promise(self, goal: Goal) -> None:
-        """Make the goal's stamps exceed this node's promise if that lies in the future.
+        """Make the goal's stamps exceed this node's promise if that lies further ahead than clocks may differ.
 
-        Repair and ring changes clear an unused promise by storing the current version above it (`needs_new_stamp`). If
-        a wrong clock asked for the promise, the other owners may not have it, and waiting does not get past it.
+        Repair and ring changes clear an unused promise by storing the current version above it (`needs_new_stamp`).
+        Other owners may have rejected a promise from a wrong clock, so a quorum of them could store it below that.
         """
         promised = self.promises.of(goal.key).time
         if promised >= self._stamps.highest_time():
@@ -224,6 +226,7 @@ class Decider:
     async def _settle(self, goal: Goal, stamp: Stamp, promised: PromisedState, view: RingView) -> CommitDecision | None:
         """Finish a prepared attempt: write the goal's version, or make sure that W owners have the current one.
 
+        The goal is not asked for a version again if the offer of an earlier attempt has taken effect.
         Returns None if other writes were in the way.
         """
         # In a bucket's own record, the node's name gets a suffix that tells two creations of the bucket apart.
@@ -336,7 +339,7 @@ def _noting_no_versions(key: bytes, record: Record, view: RingView) -> Record:
     was removed or whose write failed. The mark declares all history up to its time void, and later writes inherit it.
     Internal keys and clusters that never used versioning need no mark.
 
-    record: a decided record, other than a client's unversioned write.
+    record: a tombstone, or the current version under a new stamp; never a client's new unversioned write.
     """
     version = record.versions[0]
     if version.has_history or not view.state.has_history or key.startswith((b"\0", b".")):
@@ -375,7 +378,7 @@ def _promised_state(replies: Mapping[str, Answer[RecordReply]], goal: Goal, view
 
 
 def _check_is_contended(goal: Goal, view: RingView, tally: WriteFold) -> None:
-    """Raise WriteQuorumLost unless a lost round failed because of other writes, so that another attempt may succeed."""
+    """Raise WriteQuorumLost unless a lost round failed on a later promise in a current ring, so a retry may help."""
     codes = tally.failed.values()
     if Promised.code not in codes or RingOutdated.code in codes:
         raise _lost(goal, view, tally.acked, tally.failed)

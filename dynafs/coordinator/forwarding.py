@@ -90,7 +90,7 @@ class Receipt(NamedTuple):
 
 
 class LeftOut(Exception):
-    """A batch has not removed this version (`bulk.purges`). It is no DynafsError, because it is no outcome yet."""
+    """A batch (`bulk.purges`) has not removed this version. Not a DynafsError: the removal is simply run again."""
 
 
 def may_be_written(error: BaseException) -> bool:
@@ -233,7 +233,7 @@ class CommitForwarder:
         """Try to coordinate a write at this node.
 
         Returns None if nothing was written and an owner may do better: other writes competed, or this node's clock,
-        disk or links are at fault.
+        disk or links are at fault. A failure that took longer than a request timeout is raised even then.
         """
         # After this, too little time would be left for an owner.
         deadline_s = self._cluster.loop.time() + self._cluster.timeout_s

@@ -23,7 +23,8 @@ def read_quorum(cluster: Cluster, policy: QuorumPolicy) -> QuorumPolicy:
 def upkeep_quorum(cluster: Cluster, key: bytes, policy: QuorumPolicy) -> QuorumPolicy:
     """Return the policy by which a record gets a new stamp, in a bucket with strict quorums.
 
-    A ring change waits for that stamp, so the quorum must not need the dead member that the change removes.
+    A ring change waits for that stamp, so the quorum must not need the dead member that the change removes. So W is
+    capped at the number of the other owners, and R is lowered too, as far as it still finds every acknowledged write.
     """
     view = cluster.view
     owners = view.state.ring.owners[view.partition_of(file_hash(key))]

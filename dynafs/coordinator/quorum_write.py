@@ -126,7 +126,7 @@ class QuorumWriter:
         return self.fold
 
     def follow(self, node: str, future: "asyncio.Future[Answer[Any]] | asyncio.Future[None]") -> None:
-        """Process a node's reply when it arrives."""
+        """Count the reply to a request that is already sent, by `send` or by the caller itself, when it arrives."""
         self._open[node] = future
         future.add_done_callback(partial(self._on_reply, node))
 
@@ -198,16 +198,20 @@ class QuorumWriter:
 
     @property
     def receivers(self) -> list[str]:
-        """The nodes with a pending request that would release the body if it were cancelled."""
+        """The nodes that are worth a `recall`: cancelling their pending requests would release the body."""
         return [node for node in (*self._open, *self._hinted) if can_recall(self._cluster, node)]
 
     def recall(self, nodes: Iterable[str]) -> list[str]:
-        """Cancel the pending requests to these nodes, and return the owners that the cancelled ones were meant for."""
+        """Cancel the pending requests to these nodes, and return the owners that the cancelled ones were meant for.
+
+        This frees the memory of a chunk whose write has failed, or has succeeded without a slow node. No fallback is
+        tried: any hints are left to the caller.
+        """
         calls = self._open | self._hinted
         return [self._owner_of.get(node, node) for node in nodes if calls[node].cancel()]
 
     def expire(self) -> None:
-        """Count every node that has not replied yet as failed."""
+        """End the wait, as at the deadline: nodes that count towards W and have not replied are failed and replaced."""
         unanswered = self._open
         self._open = {}
         for node in unanswered:
@@ -254,6 +258,7 @@ def check_quorum_is_up(cluster: Cluster, place: bytes, policy: QuorumPolicy) -> 
     """Reject a write before it is sent if too few nodes are up for its quorum.
 
     The live nodes would otherwise keep the write, and readers would see it although its client got an error.
+    Nothing is checked if W is at most R and the ring is not changing.
 
     place: the record's position on the ring.
 

@@ -92,6 +92,8 @@ class RowService:
     def rows(self, request: ReadRows, body: bytes) -> Answer[RowsReply]:
         """Return the local record, without contents, of each object whose path is in the body.
 
+        A listing asks for these when the pages that it got do not show a quorum agreeing on an object.
+
         Raises RequestInvalid, ReplicaIncomplete, RingOutdated, RingBehind, StoreCorrupt.
         """
         self._fence.check_all_held()
@@ -117,6 +119,8 @@ class RowService:
 
     async def sums(self, request: SumCounters, slices: bytes) -> Answer[Report]:
         """Return {name: bytes} of the usage counters whose names begin with the requested prefix.
+
+        A counter adds up the sizes in a bucket, its noncurrent versions or a multipart upload (`files.counters`).
 
         slices: a byte for each slice of the hash space, 0 for those to leave out.
         Raises ReplicaIncomplete, StoreCorrupt.

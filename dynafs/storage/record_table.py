@@ -131,7 +131,8 @@ class RecordTable:
         data: the encoded record; empty data removes it.
         hint: a hint for hinted handoff, stored in the same batch.
         is_forced: a delete depends on this record, so it may pass the reserve mark, the disk's last watermark.
-        Raises StoreFull if the disk has reached that mark and the record needs more space.
+            A large one may not if the disk is exhausted.
+        Raises StoreFull if the disk has reached that mark and the record needs more space. Settings always pass.
         """
         if data:
             try:
@@ -161,6 +162,7 @@ class RecordTable:
     async def watch_keys(self, keys: Sequence[bytes]) -> AsyncIterator[set[bytes]]:
         """Yield a set that contains each of `keys` that may have a record, durable or not.
 
+        A bulk copy from a peer uses it to find the records that need no merge (`put_new_records`).
         Every key that is written while the context is open is added, so the set can contain other keys too.
         """
         used_keys = set(self._unwritten)
@@ -313,7 +315,7 @@ class RecordTable:
             raise StoreFailed("some listed records are not durable: a sync has failed")
 
     def recount_branch(self, branch: int) -> asyncio.Future[None]:
-        """Queue the recomputation of a branch of the records' Merkle tree."""
+        """Queue the recomputation of a Merkle tree branch from the stored records, to repair a tree that is wrong."""
         write = RowWrite("trees", b"", b"", self._loop.create_future(), branch=branch)
         self._lane.submit(write)
         return write.future

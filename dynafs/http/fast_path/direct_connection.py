@@ -116,7 +116,10 @@ class DirectConnection(ClientConnection):
         self._has_invited = self._write(CONTINUE)
 
     def take_invitation(self) -> bool:
-        """Return whether the fast path sent 100 Continue before the request fell back, and reset that flag."""
+        """Return whether the fast path sent 100 Continue before the request fell back, and reset that flag.
+
+        The general path asks, so that it does not send a second one.
+        """
         has_invited = self._has_invited
         self._has_invited = False
         return has_invited
@@ -290,6 +293,7 @@ class DirectConnection(ClientConnection):
 
     @property
     def _has_work(self) -> bool:
+        """Whether `shutdown` still has to wait for a request, on either path."""
         return (self._direct is not None and not self._direct.done()) or super()._has_work
 
     def connection_lost(self, exc: BaseException | None) -> None:
