@@ -12,8 +12,8 @@ node reads its own records, and R - 1 other owners confirm that they have the sa
 stamp of its own, above its record. All go to the owners in one message, which an owner acknowledges only if it has
 stored every one. A batch is no transaction: each object is a register of its own.
 
-Only the common case is handled here. An object is left to a single delete if its owners differ, and so are all objects
-unless the fast path of reads applies, this node is an owner, and the bucket has no versions. If fewer than W owners
+Only the common case is handled here. An object is left to a single delete if its replicas differ or this node is no
+owner of it, and so are all objects if `fast_read` does not apply or the bucket is versioned. If fewer than W owners
 acknowledge a batch, each tombstone is sent again by itself, with the same stamp: it may have taken effect already.
 
 Tested by `sim/scenarios/batches.py` with planted bugs, and by the simulator's random plans.

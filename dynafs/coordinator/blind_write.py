@@ -183,8 +183,9 @@ class BlindWriter:
     ) -> WriteFold:
         """Send a write to a key's owners in a view of the ring, and return the tally once the quorum is met or lost.
 
-        Raises WriteQuorumLost if this node may no longer commit, because it could miss a change of versioning: it is
-        marked out or returning, or has left the ring of a cluster that has used versioning.
+        Raises WriteQuorumLost, before sending, if this node might not be told that the bucket has become versioned, and
+        so could overwrite an object's history. That applies while the cluster treats it as an absent member, and after
+        it has left the ring of a cluster that has used versioning.
         """
         cluster = self._cluster
         if view.only_node == cluster.me and cluster.may_commit:

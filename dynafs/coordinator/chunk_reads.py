@@ -146,7 +146,8 @@ class HedgedChunkRead:
     def _may_hedge(self, due_s: float) -> bool:
         """Take a hedge from this node's budget, and return whether one was granted.
 
-        Also reports the nodes that have not replied, unless this node's own event loop is lagging.
+        Also records the wait as the latency of the silent nodes, so that later reads try them last, unless this node's
+        own event loop is lagging.
 
         due_s: the loop time at which the read became late.
         """
@@ -206,6 +207,6 @@ class HedgedRangeRead(HedgedChunkRead):
             return whole[request.start : request.stop]
         if answer.message.checksum == request.checksum_of(answer.body):
             return answer.body
-        # The hash of the whole chunk decides whether a copy is damaged.
+        # The checksum is wrong. Fetch the whole piece from the same node, to see whether its replica is damaged.
         whole = await super()._read_at(node)
         return whole[request.start : request.stop]

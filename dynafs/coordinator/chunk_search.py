@@ -1,4 +1,4 @@
-"""Finds a chunk for a GET, whether it is replicated or erasure-coded.
+"""Finds a chunk for a GET or a background job, whether it is replicated or erasure-coded.
 
 A chunk is stored in one of two forms: as whole replicas on its owners, or as a stripe, a set of erasure-coded fragments
 on nodes called holders. A piece is one replica or fragment. A background job converts chunks between the forms.
@@ -79,7 +79,7 @@ class ChunkSearch:
             part = await self._stripes.read_quarters(origin, start, stop, self.lacking)
             if part is not None:
                 return part
-        # A holder that has no fragment most often means that there are none.
+        # If a holder has just reported its fragment missing, the chunk is probably stored as whole replicas.
         body = await self._find(is_stripe_first=expects_stripe and not self.lacking)
         return memoryview(body)
 
@@ -153,6 +153,8 @@ class ChunkSearch:
 async def make_fragment(sources: Sources, piece_id: bytes) -> ChunkBytes:
     """Read a fragment from its holder, or else rebuild it from the rest of its stripe or from a whole replica.
 
+    The fragment is only returned; nothing is stored.
+
     Raises ChunkUnavailable.
     """
     cluster = sources.cluster
@@ -172,7 +174,10 @@ async def make_fragment(sources: Sources, piece_id: bytes) -> ChunkBytes:
 
 
 async def _id_of_copy(cluster: Cluster, stripe: bytes) -> bytes | None:
-    """Look up the id of a stripe's chunk in the owners' Merkle leaves. Return None if none lists a whole replica."""
+    """Look up the id of a stripe's chunk in the owners' Merkle leaves. Return None if none lists a whole replica.
+
+    stripe: the prefix that the ids of a chunk and its fragments share. A fragment's id lacks the rest of the chunk's.
+    """
     for node in cluster.owners(stripe):
         with suppress(DynafsError):
             answer = await cluster.call(node, ReadLeaves("chunks", (leaf_of(stripe),), stripe))

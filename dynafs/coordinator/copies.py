@@ -38,7 +38,10 @@ def send_copy(cluster: Cluster, node: str, request: StoreRequest, body: Body) ->
 
 
 def can_recall(cluster: Cluster, node: str) -> bool:
-    """Return whether cancelling a request to this node frees its body. The local store and older peers' links don't."""
+    """Return whether cancelling a request to `node` frees its body, so that a write gains by giving it up.
+
+    It does not for a request to this node's own store, or to a peer that may predate wire version 7.
+    """
     return node != cluster.me and cluster.supports(node, features.RECEIPTS, unknown="old")
 
 

@@ -3,7 +3,9 @@
 It applies while the ring is stable and the bucket uses strict quorums. A GET's read ends here if R >= W and R owners
 have the same record: then W owners have it and nothing needs repair. A PUT gets its causal context here as soon as R
 owners have replied. If an owner is slow, fails or has a different record, the fast read has no result, and
-`quorum_read.QuorumReader` takes over, with the requests that have already been sent.
+`quorum_read.QuorumReader` takes over. After a slow or failed owner, it reuses the requests already sent.
+
+R is `policy.readers`: the configured r, which a strict quorum raises to at least a majority.
 """
 
 import asyncio
@@ -230,7 +232,10 @@ class FastRead:
             cluster.hedges.watch(self, now_s + self._hedge_s)
 
     def take_pending(self, view: RingView) -> list[PendingRead]:
-        """Remove and return the requests sent so far. Return none if `view` is not the ring view they were sent by."""
+        """Hand over the requests sent so far, answered or not, except a local read that ended at once.
+
+        Returns none if all R owners replied in time, or if `view` is not the ring view by which they were chosen.
+        """
         futures = self._futures
         self._futures = {}
         if view is not self._view:

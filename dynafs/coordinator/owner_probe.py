@@ -26,7 +26,10 @@ LATE_FACTOR = 2
 
 
 class OwnerProbe:
-    """Finds an owner that can take a commit now."""
+    """Finds an owner that can take a commit now.
+
+    reads: tracks how long record reads usually take, which decides when a probe is late.
+    """
 
     def __init__(self, cluster: Cluster, reads: HedgeDelay) -> None:
         self._cluster = cluster
@@ -37,7 +40,8 @@ class OwnerProbe:
     async def choose(self, key: bytes, nodes: Sequence[str]) -> str:
         """Probe nodes in turn, and return the first to answer.
 
-        Returns the most preferred node if none answers, if fewer than two are up, or if this is the first live one.
+        Returns `nodes[0]` if none answers, and without probing if fewer than two are up or the first live one is the
+        local node.
 
         nodes: the candidates, most preferred first.
         """
@@ -55,7 +59,10 @@ class OwnerProbe:
         return nodes[0]
 
     def _ask(self, node: str, key: bytes) -> "asyncio.Future[Any]":
-        """Send a probe. A node that may be too old to know it is asked for its clock, which shows that it responds."""
+        """Send a probe, which a node answers once a commit of the object could begin without waiting for its disk.
+
+        A node whose release may be too old for that is asked for its clock, which only shows that it responds.
+        """
         cluster = self._cluster
         probe: asyncio.Future[Any]
         if cluster.supports(node, ProbeCommit, unknown="old"):
@@ -67,11 +74,12 @@ class OwnerProbe:
         return probe
 
     def _on_ended(self, node: str, probe: "asyncio.Future[Any]") -> None:
+        """Forget when the node was asked, and retrieve the probe's error, since nothing may await it any more."""
         self._asked_s.pop(node, None)
         note_failure(probe)
 
     def _late_s(self, node: str) -> float:
-        """Return the loop time at which the answer of a node that has been asked is late."""
+        """Return the loop time at which a node's answer is late. An earlier commit's unanswered probe counts, too."""
         usual_s = max(self._reads.hedge_s, self._cluster.membership.link(node).round_trip_s)
         return self._asked_s[node] + SLOW_S + LATE_FACTOR * usual_s
 

@@ -3,8 +3,9 @@
 `records` uses this when the single round of `fast_read` does not apply or has no result. One node is asked for the
 whole record, and the others for its digest. The replies go into a tally (`ReadFold`); the caller compares and repairs.
 
-During a ring change a key has two sets of owners, and the readers are the set that serves reads. A policy that
-`is_available` uses a sloppy quorum, in which fallbacks count.
+During a ring change a key has two sets of owners, and the readers are the set that serves reads. A strict read of
+the record then also waits for W replies from the other set (`next_owners`), which must store the result, too. A policy
+that `is_available` uses a sloppy quorum, in which fallbacks count.
 """
 
 import asyncio
@@ -27,8 +28,8 @@ from dynafs.wire.records import decode_record
 class ReadGoal(NamedTuple):
     """What a quorum read asks for.
 
-    wall_ms: 0 to read the record. Otherwise only causal contexts are read, for a write, and this is the clock that will
-        stamp it.
+    wall_ms: 0 to read the record. Otherwise only causal contexts are read, for a write, and this is the time on the
+        clock that will stamp it. Owners reject a time that is too far ahead.
     """
 
     key: bytes
@@ -56,6 +57,7 @@ class QuorumReader:
         self._pending: list[PendingRead] = fast.take_pending(view) if fast is not None else []
         #: whether the fast read was granted a hedge
         self._is_hedged = fast is not None and fast.is_hedged and bool(self._pending)
+        #: the ring version in each request, which a node with a newer ring rejects; 0 skips that check
         self._version = 0 if policy.is_available else view.version
         place = file_hash(key)
         next_owners = list[str]()
@@ -132,6 +134,7 @@ class QuorumReader:
                 return
 
     def _send(self, node: str) -> None:
+        """Ask a node for its context (for a write), for the record if that is still needed, or else for the digest."""
         whole = self._whole
         self._whole = False
         self._sent_s[node] = self._cluster.loop.time()
@@ -152,6 +155,7 @@ class QuorumReader:
             future.add_done_callback(partial(self._on_reply, node, whole))
 
     def _on_reply(self, node: str, whole: bool, future: "asyncio.Future[Answer[RecordReply]]") -> None:  # noqa: FBT001
+        """Count a reply, or count a failure and ask the next node. End the read if that decides it."""
         if node != self._cluster.me:
             self._cluster.latencies.add(node, self._cluster.loop.time() - self._sent_s[node])
         try:

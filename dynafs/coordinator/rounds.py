@@ -28,8 +28,8 @@ class SparingRound(Generic[R]):
     """Sends one request to just enough owners for a quorum, and to the others only if necessary.
 
     Owners are spared because each promise costs a disk write. All are asked when one refuses, fails or is slow, when it
-    is unknown which are quick, and while the ring changes. A round that has met another write's promise ends without
-    the owners that are late.
+    is unknown which are quick, and while the ring changes. If a quorum has answered, but some of it has refused in
+    favor of a competing write (`is_split`), the round waits only briefly for the other owners.
     """
 
     def __init__(

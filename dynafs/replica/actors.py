@@ -1,7 +1,8 @@
 """Actor names: the names under which a node stamps the versions that it writes.
 
 A stamp is a hybrid time plus an actor. A record's causal context is a version vector, {actor: time}, and covers every
-stamp of an actor up to that time. A coordinator chooses the name here before it sends a new version to the replicas.
+stamp of an actor up to that time. In a bucket that keeps siblings, the coordinator chooses the name of each new
+version's actor here. Other writes use their stamp as it was issued.
 """
 
 from collections import OrderedDict
@@ -11,7 +12,7 @@ from dynafs.errors import TooManyActors
 
 #: Objects whose last stamp is cached. After an eviction, a fallback needs a new name for that object.
 REMEMBERED_MAX = 10_000
-#: Actors in a record's context above which no new name is created. Each takes about 50 bytes in every copy.
+#: No new name is created once a record's context has this many actors. Each takes about 50 bytes per replica.
 ACTORS_MAX = 256
 
 
@@ -22,7 +23,7 @@ class ActorNames:
     replace any of them that the node lacks. An owner stores all of its own versions, unless its disk failed while other
     owners took the write. A fallback removes its replica after the hinted handoff, and lacks them next time. Therefore
     a node reuses a name only while the record being replaced covers the last stamp issued under that name; otherwise it
-    creates a new name.
+    creates a new name. If it remembers no stamp of the object, an owner uses its own name and a fallback a new one.
 
     Entries can never be removed from a context: a replica may return after any time with a version that only such an
     entry covers. So the number of names is limited when they are created. An owner's own name is exempt.
@@ -32,7 +33,10 @@ class ActorNames:
         self._last: OrderedDict[bytes, Stamp] = OrderedDict()
 
     def is_covered(self, key: bytes, context: Context) -> bool:
-        """Return whether a context covers the last stamp issued for an object; True when no stamp is cached."""
+        """Return whether a context covers the last stamp issued for an object; True when no stamp is cached.
+
+        If the local record's context does not, the writer first reads other replicas, to avoid needing a new name.
+        """
         last = self._last.get(key)
         return last is None or context.get(last.actor, -1) >= last.time
 

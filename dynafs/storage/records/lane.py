@@ -30,7 +30,7 @@ RECORD_INTERVAL_S = 0.002
 
 @dataclass(slots=True)
 class RowWrite:
-    """A queued write of one row of the index."""
+    """A queued write of one row of the index, a group of such writes (`parts`), or a Merkle recount (`branch`)."""
 
     #: the column family
     family: str
@@ -89,6 +89,7 @@ class RecordLane:
         self._must_sync = False
         #: the last write that a scan of the index can have seen
         self.last_shown: RowWrite | None = None
+        # Caches of Merkle checksums and usage counts. A batch takes the rows out, and puts them back only on success.
         self._sums = CachedRows[int](disk.index, SUMS_MAX)
         self._counts = CachedRows[list[int]](disk.index, CACHED_ROWS_MAX)
         lane = CommitLane[RowWrite]("records", disk.worker("records"), self._commit, RECORD_INTERVAL_S, on_settled)
@@ -112,12 +113,12 @@ class RecordLane:
         batch = self._index.batch()
         replaced = [write.key for write in writes if write.family == "records" and not write.is_new]
         if len(replaced) > 1:
-            # Load the old rows together, instead of one by one in the loop below.
+            # Load the old rows together, instead of one by one in the loop below. "live" has the listing rows.
             load_digests(self._index, replaced)
             self._index.load("live", replaced)
         trees = TreeWrites(self._index, self._sums.take())
         counts = CountWrites(self._index, self._counts.take())
-        markers = MarkerWrites(self._index, batch)
+        markers = MarkerWrites(self._index, batch)  # the rows by which version listings find deleted objects
         for write in writes:
             if write.branch is not None:
                 trees.recount(RECORDS, write.branch)

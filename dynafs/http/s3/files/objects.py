@@ -237,7 +237,7 @@ class ObjectOperations:
         encryption = await asked_encryption(services, name.bucket, headers, call.customer_key)
         effective_encryption = await services.file_keys.chosen(name.bucket, encryption)
         is_sse_s3 = effective_encryption == SSE_S3
-        if is_sse_s3:  # a slow copy sends its response headers before it has finished
+        if is_sse_s3:  # a slow copy sends its response headers before it has finished, so set this one now
             report_early(call, ENCRYPTED)
         acl = await given_acl(call.access, name, headers)
         source = await source_of(call, services)
@@ -262,6 +262,7 @@ class ObjectOperations:
         attributes = partial(self._copy_attributes, call, source, given)
         async with reading_copy_source(call.access, source):
             if is_in_place and write.condition is None:
+                # Unlike `copy`, this starts again if another client replaces the object meanwhile.
                 copying = services.gateway.amend(
                     name, attributes, lock, write.recheck, write.actor, encryption, source.customer_key
                 )
