@@ -65,7 +65,7 @@ class WriteTarget(NamedTuple):
     event: the name of the event for a stored object. If it is empty, a delete has no event either.
     actor: returns the caller that the event names.
     is_joined: the version is made of the parts of a multipart upload, which the quota must not count twice.
-    commit_wrapper: runs around the commit of a draft, and may refuse it.
+    commit_wrapper: runs around the commit that completes a multipart upload, and refuses it if the upload has ended.
     """
 
     name: FileName
@@ -222,6 +222,8 @@ class Publisher:
         return await self._files.delete(target.name, target.policy, target.replaces, upload_id)
 
     def _check_quota(self, target: WriteTarget, size_bytes: int) -> Awaitable[None]:
+        """Raise QuotaExceeded if the bucket has no room for the new version, less the versions that it replaces."""
+        # To the quota, None means that all siblings are replaced, and an empty context that none is.
         replaced = (target.replaces or {}) if target.keeps_both else None
         return self._quotas.check(
             target.name,

@@ -92,9 +92,9 @@ class ConditionalWriter:
     ) -> Receipt:
         """Make the draft the current version of the object if the condition holds.
 
-        draft: the new version or tombstone, which has no timestamp yet.
-        summary: the object's state at a read quorum, if this node has no replica. Such a node gives up when it meets
-            other writes.
+        draft: the new version or tombstone, which has no stamp yet.
+        summary: the object's state at a read quorum, if this node has no replica. If another write preempts its Paxos
+            prepare, such a node raises WriteQuorumLost ("not_written"), so that the write is forwarded to an owner.
         Raises PreconditionFailed, NotFound if there is nothing to delete, OutcomeUnknown, WriteQuorumLost, Overloaded.
         """
         turns = self._turns.setdefault(key, Turns())

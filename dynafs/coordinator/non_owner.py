@@ -7,8 +7,8 @@ Problem: a write that is forwarded to an owner depends on that one node. If it f
 and so it cannot be repeated elsewhere.
 
 Rule: the node that receives a write asks the owners itself, and goes on when a quorum has answered. It first reads a
-summary from R owners, which takes the place of a replica of its own. It holds the object's context (version vector),
-which the new stamp (hybrid time plus node name) must exceed. The rest is what an owner does in two rounds.
+summary from R owners, which takes the place of a replica of its own. The summary has the object's context (version
+vector), which the new stamp (hybrid time plus node name) must exceed. Then the node writes as an owner would.
 
 A write returns None if it has written nothing and should be sent to an owner (`forwarding`).
 
@@ -70,8 +70,9 @@ class NonOwnerWriter:
     def may_coordinate(self) -> bool:
         """Whether this node may now coordinate writes of objects that it does not own.
 
-        It must be a member, because the steps that wait for commits in flight ask only members. With a single replica,
-        a write depends on its owner in any case, and forwarding is cheaper.
+        No ring change may be under way, and no peer may be known to lack `ReadSummary`. This node must be a member with
+        a reliable ring state (`knows_confirmed_ring_states`), because the steps that wait for commits in flight ask
+        only members. With a single replica, a write depends on its owner in any case, and forwarding is cheaper.
         """
         cluster = self._cluster
         view = cluster.view
@@ -142,7 +143,11 @@ class NonOwnerWriter:
         return summary
 
     async def _can_stamp(self, policy: QuorumPolicy) -> bool:
-        """Return whether this node's clock and disk let it make a stamp without a long wait."""
+        """Return whether this node's clock and disk let it make a stamp without a long wait.
+
+        In a strong bucket, a peer must have accepted the clock. The disk matters because stamps stay below a durable
+        ceiling, which this call raises if necessary.
+        """
         if not (policy.is_available or self._stamps.is_clock_accepted):
             return False
         return await self._stamps.is_ready_within(self._cluster.limits.straggling_s)

@@ -75,7 +75,7 @@ class WriteFold:
 
     @property
     def verdict(self) -> Verdict:
-        """MET at w acks in every set, LOST as soon as one set can no longer reach w."""
+        """MET when every set has the acks that it needs, LOST as soon as one set cannot get them, otherwise PENDING."""
         if len(self._sets) == 1:
             # Fast path: without a ring change there is a single set, and all targets belong to it.
             if len(self.acked) >= self.w:

@@ -98,6 +98,7 @@ class ChunkService:
         """Store a chunk with its reference and any hint, and return a future that resolves when they are durable.
 
         request: `hint_for` names the owner that this node is a fallback for; `keeps_release` marks a repair.
+            `is_counted`: the ack counts for the quorum. `is_followed`: the group commit may wait for the next chunk.
         Raises RingOutdated, RingBehind, HintsFull, StoreFull, RequestInvalid.
         The future fails with ChunkMismatch or StoreError.
         """
@@ -139,7 +140,11 @@ class ChunkService:
         return self._stat_reply(request, states)
 
     async def _verify_chunks(self, request: StatChunks) -> Answer[ChunkStates]:
-        """Read and verify the chunks that are present. The state of one that fails is its error code."""
+        """Read and verify the chunks that are present. The state of one that fails is its error code.
+
+        With `wants_hashes`, the reply has the hash of each intact piece. A fragment's id is not its hash, so only the
+        peer can tell whether it was encoded correctly.
+        """
         states = []
         hashes = []
         for chunk_id in checked_ids(request.chunk_ids):
@@ -170,6 +175,7 @@ class ChunkService:
         return asyncio.shield(self._verifying[piece_id])
 
     def _on_read(self, piece_id: bytes, read: "asyncio.Task[bytearray]") -> None:
+        """Forget a finished read and retrieve its error, since no request may be waiting for it any more."""
         del self._verifying[piece_id]
         note_failure(read)
 

@@ -93,7 +93,10 @@ class DiskGate:
         self._own_reads_from_s = self._loop.time() + self._limits.request_s
 
     def _on_loss(self) -> None:
-        """Record when a rollback was found, unless the directory was known to be a copy from the start."""
+        """Record when a rollback was found, so that `_is_tainted` stops the quorum operations in flight.
+
+        A disk that has been in doubt since it was opened needs no such pause: no read quorum has counted it.
+        """
         if self._disk.is_rolled_back and self._disk.progress.doubt is None:
             self._tainted_at_s = self._loop.time()
 
@@ -176,7 +179,7 @@ class DiskGate:
         if isinstance(request, COMMITS):
             # With this error, entry nodes of all releases try the next owner.
             raise RingBehind("this node cannot rely on its disk")
-        # `doubt` is set if the data directory is a copy, such as a restored backup.
+        # `doubt` is set if the disk looked outdated when it was opened: it is a copy, or lacks confirmed writes.
         is_outdated = progress.doubt is not None and not isinstance(request, UNAFFECTED)
         if progress.failure and (is_outdated or vouches_for_durability(request)):
             raise StoreFailed(progress.failure)
@@ -218,7 +221,10 @@ class DiskGate:
         return isinstance(message, QUORUM) and self._loop.time() < self._tainted_at_s + self._limits.after_loss_s
 
     async def _is_checked_within(self, peer: str, timeout_s: float) -> bool:
-        """Wait for the disk to be checked with a peer, and return whether that happened in time."""
+        """Wait for the disk to be checked with a peer, and return whether that happened in time.
+
+        peer: if it is this node or one outside the ring, a check with any peer is enough.
+        """
         try:
             async with asyncio.timeout(timeout_s):
                 await self._wait_checked(peer)

@@ -43,6 +43,9 @@ class FragmentService:
     async def serve(self, request: ListFragments) -> Answer[ListedFragments]:
         """Return a page of fragment ids in ascending order. A page never ends within a stripe.
 
+        If the request has a ring version, writes in flight finish first, so that a ring change misses no fragment.
+        The reply says where the next page begins, and whether lost fragments of the range may still await rebuilding.
+
         Raises RingBehind, StoreError.
         """
         is_refilling = not self._disk.is_complete or self._is_refilling(request.after, request.before)

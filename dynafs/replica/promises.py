@@ -12,6 +12,9 @@ everything below it in the same way; it moves to new owners with the record, whi
 disk refuses every stamp that may be as old as what it promised or stored, until clocks have passed that time. It still
 copies such versions from other owners, and from a coordinator that has reached its quorum without it.
 
+Since promises stay behind, an owner settles them before new owners copy from it in a ring change: it runs Paxos for
+each object that has a promise above its newest version, so that the promise can no longer lead to a write.
+
 Tested by the model in `tests/model`, by the simulator, and by `tests/replica`.
 """
 
@@ -48,7 +51,7 @@ class PromiseBook:
         return decode_stored("promise", _decoder.decode, data) if data else NONE
 
     def is_used(self, key: bytes, promised: Stamp) -> bool:
-        """Return whether this node holds the version with a promised stamp, or a later one."""
+        """Return whether the write behind a promise is over here: this node has its version, or a later one."""
         newest = stored_record(self._store.latest_record(key)).newest
         return newest is not None and newest.stamp >= promised
 
@@ -61,7 +64,10 @@ class PromiseBook:
         self._settled_version = ring_version
 
     def check_settled(self, ring_version: int) -> None:
-        """Raise RingBehind if promises from before this ring state may still lead to a write; 0 skips the check."""
+        """Keep a peer from copying records for a ring change until the promises from before it are settled.
+
+        Raises RingBehind until then. A ring version of 0 skips the check.
+        """
         if not self.is_settled(ring_version):
             raise RingBehind("this node still settles promises from before the ring change", version=ring_version)
 
@@ -96,8 +102,8 @@ class PromiseBook:
     def check_nothing_lost(self) -> None:
         """Raise Promised until this node has copied its records back from its peers after losing a disk.
 
-        Until then it cannot confirm that a version is the newest. Waiting does not help: the lost disk may have had a
-        stamp from a clock that was far ahead.
+        This is for writes whose ack also confirms that the owner has no newer version. For them it is not enough that
+        clocks have passed the time of the loss: the lost disk may have had a stamp from a clock that was far ahead.
         """
         if self._disk.must_refill:
             raise Promised(self._disk.lost_before, is_assumed=True)

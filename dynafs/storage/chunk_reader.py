@@ -1,8 +1,10 @@
 """Reads and verifies the chunks on this node's disk, the last step of a GET.
 
 Chunks lie in large segment files, and the index has the place (segment, offset, size) of each. A read is verified by
-the chunk's id, which is its hash, or more cheaply by checksums of its blocks ("sums", see `chunk_checksums`). A replica
-that fails is quarantined: it no longer counts as present, but is kept in case it can be read later.
+the chunk's id, which is its hash, or more cheaply by checksums of its blocks ("sums", see `chunk_checksums`). The index
+stores the sums of large chunks; others have them only in memory, after a read. A replica that does not match its hash
+is quarantined: it no longer counts as present, but is kept in case it can be read later. Erasure-coded fragments are
+read in the same way, but a checksum in their trailer takes the place of the hash (`checked_id`).
 
 Methods that end in `_now` run in the event loop and use what is cached. If they return None, the caller falls back to
 `read_chunk` or `read_range`, which can wait for the disk.
@@ -114,8 +116,9 @@ class ChunkReader:
     def cached_range(self, chunk_id: bytes, start: int, stop: int) -> CachedRange | None:
         """Return a handle with which another thread can read and verify a range of a chunk.
 
-        The handle is a ColdRange if the bytes must first be loaded into the page cache. The result is None if the chunk
-        is missing or compressed, its place is not cached, or it is large and has no cached checksums.
+        The handle is a ColdRange if the bytes may not be in the page cache; its `load` completes a pending prefetch, if
+        there is one. The result is None if the chunk is missing or compressed, its place is not cached, or it is large
+        and has no cached checksums.
         """
         place = self._uncompressed_place_now(chunk_id)
         if place is None:

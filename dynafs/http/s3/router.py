@@ -380,8 +380,8 @@ def _subresource_in(request: S3Request, kind: str) -> str:
     """Return the subresource that a query names, or "" if it names none.
 
     Ignoring a subresource would run the wrong operation. So several are joined into a name that no operation has, and
-    an unknown parameter without a value counts as one too. Reads may have unknown parameters: they harm nothing, and
-    their URLs often carry a timestamp to defeat caches.
+    an unknown parameter without a value counts as one too. In a read, only those in `_FOREIGN` count: the others harm
+    nothing, and URLs often carry a timestamp to defeat caches. Beside one of `_LISTINGS`, none counts.
     """
     query = request.query
     found = [name for name in query if name in (_OBJECT_SUBRESOURCES if kind == "object" else _SUBRESOURCES)]
