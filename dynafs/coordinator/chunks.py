@@ -39,7 +39,7 @@ from dynafs.wire.messages.references import ConfirmReferences
 REPAIRS_MAX = 16
 #: Chunks in flight to distant peers: one is being acknowledged, one is being sent, and one covers a lagging owner.
 DISTANT_WRITES = 3
-#: Attempts of a write whose acks turn out to be outdated.
+#: Attempts of a slow write whose acknowledged pieces cannot be confirmed afterwards (`_lost_since`).
 SLOW_WRITES_MAX = 2
 
 
@@ -100,7 +100,7 @@ class ReplicatedChunks:
 
         on_settled: called exactly once, when no request uses `body` any more, which may be after this returns.
         checksum: a transfer checksum that receivers verify instead of hashing the body again.
-        is_followed: the write goes on without this reply, so a slow disk may wait briefly for the next chunk.
+        is_followed: the next chunk is sent without waiting for this one, so a slow disk may pause to sync both at once.
 
         Raises WriteQuorumLost with the outcome "not_written".
         """
@@ -141,7 +141,7 @@ class ReplicatedChunks:
             fold = await writer.run()
         finally:
             if writer.fold.verdict is not Verdict.MET:
-                writer.recall(writer.receivers)
+                writer.recall(writer.receivers)  # cancels the pending requests; stored replicas stay
         if fold.verdict is not Verdict.MET:
             metrics.quorum_lost.labels("chunk_write").inc()
             raise WriteQuorumLost(fold.w, fold.acked, fold.failed, outcome="not_written")
@@ -177,7 +177,10 @@ class ReplicatedChunks:
         view: RingView,
         on_settled: Callable[[], None],
     ) -> QuorumWriter:
-        """Begin to send whole replicas, and return the writer that collects the replies."""
+        """Begin to send whole replicas, and return the writer that collects the replies.
+
+        A fallback takes the replica of a failed owner, but counts towards W only in a sloppy quorum (`is_available`).
+        """
         chunk_id = request.chunk_id
         if policy.is_available:
             return sloppy_writer(self._cluster, chunk_id, request, body, policy, on_settled)
@@ -216,7 +219,10 @@ class ReplicatedChunks:
             return None
 
     def cached_range(self, chunk_id: bytes, start: int, stop: int) -> CachedRange | None:
-        """Return a range of a chunk for a thread to read, if this node has it in the page cache."""
+        """Return a handle with which a thread can read a range of the local replica, or None if it cannot.
+
+        The handle is a `ColdRange` if the bytes must first be loaded into the page cache.
+        """
         try:
             return None if chunk_id in self.prefetcher.chosen else self._store.cached_range(chunk_id, start, stop)
         except DynafsError:
@@ -286,7 +292,8 @@ class ReplicatedChunks:
     def is_lost(self, error: ChunkUnavailable) -> bool:
         """Return whether a failed read shows that the chunk is lost rather than unreachable.
 
-        At least one node must have replied that it lacks the chunk, and any that did not must be marked out.
+        At least one node must have replied that it lacks the chunk, and every other must have done so too or be
+        marked out, which means that the cluster no longer waits for it.
         """
         unanswered = self.unanswered(error)
         return len(unanswered) < len(error.failures) and self._cluster.view.out.issuperset(unanswered)
@@ -311,9 +318,9 @@ class ReplicatedChunks:
             self.repairs.begin(self._repair_all(list(dict.fromkeys(places)), request, body))
 
     async def _repair_all(self, places: Sequence[Place], request: StoreChunk, body: ChunkBytes | None) -> None:
-        """Restore missing or damaged pieces, unless the chunk is being converted to its other form.
+        """Restore pieces, except fragments when erasure coding is off, and replicas that a stripe has replaced.
 
-        places: the pieces to restore, either all replicas or all fragments.
+        places: the missing or damaged pieces, either all replicas or all fragments.
         body: the whole chunk, or None if it has to be read first.
         """
         chunk_id = request.chunk_id

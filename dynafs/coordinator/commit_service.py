@@ -54,7 +54,11 @@ class CommitService:
         dispatcher.register(ProbeCommit, lambda *_: self._answer_probe())
 
     async def _answer_probe(self) -> Answer[Stored]:
-        """Answer once a commit would not wait for this node's disk. The object's record is loaded before this runs."""
+        """Answer once a commit would not wait for this node's disk.
+
+        An entry node probes first, because it cannot take a commit back from an owner that hangs. `disk_gate` has
+        loaded the object's record by now, so only the disk write that a new stamp may need is left to test.
+        """
         await self._stamps.probe_disk()
         return Answer(Stored())
 
@@ -86,7 +90,7 @@ class CommitService:
         note_failure(task)
 
     async def drain(self) -> None:
-        """Wait for the commits that are in flight at this node, both forwarded ones and its own."""
+        """Wait for this node's commits in flight, forwarded or its own, before garbage collection reclaims chunks."""
         if self._serving:
             await asyncio.wait(list(self._serving))
         await self._committer.gate.drain(None)

@@ -100,7 +100,10 @@ class Goal:
         self.above = max(self.above, time)
 
     def require_new_stamp(self) -> None:
-        """Have the current version stored again under a new stamp if it stays."""
+        """Have the current version stored again under a new stamp if it stays.
+
+        That accept fails if another write has come since the prepare, so it confirms what `wanted` has read meanwhile.
+        """
         self.needs_new_stamp = True
 
     def effective_offer(self, lineage: Lineage) -> Version | None:
@@ -117,8 +120,8 @@ class Goal:
         if effect is Effect.TAKEN:
             return next(self.offered[stamp] for stamp in lineage.below if stamp in self.offered)
         if effect is Effect.HIDDEN and self.is_blind and self._read and lineage.floor >= min(self._read):
-            # The blind write above it was not complete when this one began, so no client can have seen that this one
-            # was not current just before it.
+            # The lineage ends at another blind write (`floor`), whose greater stamp shows that it was not complete when
+            # ours began. So ours can count as written and at once overwritten: no client can have seen otherwise.
             return self.offered[min(self._read)]
         raise OutcomeUnknown
 

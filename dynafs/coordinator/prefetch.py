@@ -57,7 +57,7 @@ class Prefetcher:
         ranges = defaultdict[str, list[PieceRange]](list)
         for chunk_id, span in spans:
             copy = PieceRange(chunk_id, span.start, span.stop)
-            # True: on the local disk only. False: in the page cache already. None: not stored on this node.
+            # True: a local read would wait for the disk. False: in the page cache. None: known not to be here.
             is_cold = self._store.is_cold(copy)
             if is_cold is False:
                 continue

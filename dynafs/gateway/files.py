@@ -138,7 +138,7 @@ class FileGateway:
         """Load a small version, or the `wanted` range of a version, into memory for a response in one piece.
 
         Returns the buffers and their memory reservation, which the caller must release. Returns None if the caller
-        has to stream with `open` instead: the data is encrypted or too long, or the memory is not free.
+        has to stream with `open` instead: the data is inline, empty, encrypted or too long, or the memory is not free.
 
         Raises ChunkUnavailable.
         """
@@ -207,8 +207,8 @@ class FileGateway:
         write: describes the destination.
         attributes: those in which the copy differs, or a function that derives them from the source's version.
 
-        Raises RequestInvalid if the source has siblings, NotFound, FileChanged, ChunkUnavailable, and the errors of a
-        commit, such as PreconditionFailed.
+        Raises RequestInvalid if the source has siblings or a move names a version, NotFound, FileChanged,
+        ChunkUnavailable, and the errors of a commit, such as PreconditionFailed.
         """
         is_by_id = source.version_id is not None
         source_id = source.version_id or ""
@@ -249,9 +249,8 @@ class FileGateway:
 
         lock: the Object Lock settings of the version that this adds in a versioned bucket.
         recheck: called before the commit, to reject a caller who has lost the permission.
-        copier: returns the caller, if the request was an explicit copy. Only then is an event notification sent, and
-            only then can the encryption change.
-        encryption: the new encryption; None for the bucket's default.
+        copier: returns the caller, if the request was an explicit copy. Only then is an event notification sent.
+        encryption: the new encryption; None for the bucket's default in an explicit copy, and else for no change.
         customer_key: the object's present SSE-C key.
 
         Raises the last attempt's PreconditionFailed or OutcomeUnknown, and any other error of `copy` at once.

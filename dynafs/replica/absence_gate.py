@@ -1,7 +1,8 @@
 """Keeps the records of an absent member from reaching other nodes.
 
-A member is absent (`RingView.away`) while it is marked out, and then while it is returning: back online, but still
-reviewing its records against those of its peers. `disk_gate` applies these rules to requests in both directions.
+A member is absent (`RingView.away`) while it is marked out, so that the cluster no longer waits for it, and then while
+it is returning: back online, but still reviewing its records against those of its peers.
+`disk_gate` applies these rules to requests in both directions.
 
 Bucket settings and garbage collection have gone on without such a member, so it may store a version whose chunks are
 gone, whose bucket was deleted, or that would overwrite an object's history. It may not know that it is marked out, so
@@ -71,6 +72,6 @@ def check_in(view: RingView, node: str) -> None:
 def _relies_on_records(request: Question[Any]) -> bool:
     """Return whether the reply to a request depends on the receiver's records being valid."""
     if isinstance(request, PullRecords):
-        return request.limit > 0
+        return request.limit > 0  # an empty pull only exchanges the identities of the two disks
     # An acknowledgement could be for a write that lost against a version which the review then withdraws.
     return isinstance(request, _REVEALING | _STORING | COMMITS)

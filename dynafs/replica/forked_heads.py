@@ -79,6 +79,7 @@ class ForkedHeads:
         disk.observe(self._on_loss)
 
     def _on_loss(self) -> None:
+        """Consider a fork possible again, because this node has found its disk lost or restored."""
         self.is_wary = True
         self._is_ruled_out = False
 
@@ -115,6 +116,7 @@ class ForkedHeads:
         A node that took the bucket for unversioned, as after a loss of disks, may have acknowledged these writes.
         If there are any, this node expects forks from now on, and has its heads corrected.
 
+        unversioned: the local or the incoming record; `head` is the current version of the other one.
         is_pulled: this node's own review or refill has fetched the incoming record.
         Raises StoreError, and ReplicaIncomplete until the sweep has shown that the head was not removed long ago.
         """
@@ -142,7 +144,7 @@ class ForkedHeads:
         loser, winner = (own, other) if own.stamp < other.stamp else (other, own)
         if (version := with_lock_of(winner, loser, self._wall_ms())) is None:
             return None
-        # What another node has kept may arrive when this one has corrected its heads.
+        # A stamp that ends in `_ACTOR` comes from a fork, and may arrive after this node has stopped expecting one.
         if not self.are_expected and not any(side.stamp.actor.endswith(_ACTOR) for side in (own, other)):
             if self._disk.must_sweep and not self._is_ruled_out and not is_pulled:
                 raise ReplicaIncomplete(["its peers"])

@@ -13,7 +13,7 @@ from dynafs.ring.view import RingView
 
 
 def stops_at_soft_mark(state: RingState) -> bool:
-    """Return whether a ring change is moving data, and is neither forced nor a recovery."""
+    """Return whether a ring change is moving data, and is neither forced nor a recovery from lost members."""
     return state.step is Step.MOVING and not (state.is_forced or state.is_recovery)
 
 

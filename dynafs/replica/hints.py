@@ -114,7 +114,10 @@ class HintBook:
         self._status.queued = count
 
     def has_hint(self, hint: Hint, owners: Iterable[str]) -> bool:
-        """Return whether a hint about the same record or chunk is stored for one of the owners, or is being written."""
+        """Return whether a hint about the same record or chunk is stored for one of the owners, or is being written.
+
+        If so, the handoff job must keep the local data. A pending hint counts whatever its target is.
+        """
         return hint[1:4] in self._pending or any(self._store.stored_hint(hint._replace(target=node)) for node in owners)
 
     def is_current(self, hint: Hint) -> bool:

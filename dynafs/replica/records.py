@@ -109,6 +109,8 @@ class RecordService(RecordMerger):
     def summarize(self, request: ReadSummary) -> Answer[SummaryReply]:
         """Return a record without inline contents and manifests, and the highest Paxos promise for its key.
 
+        That is all that a node without a replica needs to coordinate a write of the object.
+
         Raises ClockSkewed, ReplicaIncomplete, RingOutdated, RingBehind, StoreError.
         """
         self._stamps.check(hybrid_time(request.wall_ms))
@@ -185,7 +187,10 @@ class RecordService(RecordMerger):
         await self._store_ahead(request, data)
 
     def _store_ahead(self, request: StoreRecord, data: bytes) -> "asyncio.Future[None]":
-        """Store a record with a future stamp from a sender whose clock is trusted."""
+        """Store a record with a future stamp from a sender whose clock is trusted.
+
+        Raises Promised if the write counts for a strict quorum and could break a Paxos promise lost with a disk.
+        """
         if request.ring_version and not request.hint_for:
             self._stamps.check_not_forgotten()
         return self._fence.track(self._store_record(request, data, skips_clock_check=True))
@@ -235,7 +240,7 @@ class RecordService(RecordMerger):
                 raise error
 
     async def _store_checked(self, request: StoreRecord, data: bytes) -> None:
-        """Store a record from a node outside the ring, if the check for former members allows it."""
+        """Store a record from a node outside the ring, or refuse it if that could bring back a deleted object."""
         incoming = decode_record(data)
         check_record(request.key, incoming)
         await self._check_former(request.key, incoming)
@@ -276,6 +281,7 @@ def _digests_in(body: bytes) -> list[tuple[bytes, bytes]]:
 
 
 def _origin(request: StoreRecord) -> Origin:
+    """Return the kind of a write, which selects the checks of its merge. Without a ring version it is a mere copy."""
     if request.is_newest:
         return Origin.NEWEST
     if request.is_accept:

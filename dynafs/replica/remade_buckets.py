@@ -50,7 +50,10 @@ def named_stamp(key: bytes, stamp: Stamp, actors: Iterable[str]) -> Stamp:
 
 
 def kept_bucket(key: bytes, records: Collection[Record]) -> Version | None:
-    """Return the new version that merging these replicas of a bucket's record creates, None if it creates none."""
+    """Return the new version that merging these replicas of a bucket's record creates, None if it creates none.
+
+    A Paxos coordinator must take it for the current version, although none of these replicas has it yet.
+    """
     if not key.startswith(_BUCKET_KEYS):
         return None
     merged = reduce(partial(merge_records, key), records)
@@ -106,7 +109,9 @@ def _with_history_of(kept: Version, other: Version) -> Version:
 def _was_made_again(first: Version, last: Version, *, are_unrelated: bool) -> bool:
     """Return whether the last write is of a bucket that nodes have made without knowing of the first one.
 
-    are_unrelated: no node has written both records.
+    first: the conflicting version with the lower stamp.
+    last: the one with the greater stamp, which may be a tombstone.
+    are_unrelated: the causal contexts of the two records have no actor in common.
     """
     if not first.is_file or created_ms(first) >= created_ms(last):
         return False
@@ -119,7 +124,8 @@ def _was_made_again(first: Version, last: Version, *, are_unrelated: bool) -> bo
     if created_ms(first) < int(last.metadata.get(KNOWN_SINCE, 0)) <= created_ms(last):
         # The node that created the last one is younger than the first bucket.
         return True
-    # A creation that failed was never changed. Beside a delete, it can only bring an empty bucket back. A bucket
-    # without any metadata is from an earlier release, and has no settings to lose.
+    # The first one may be just a failed creation, unless it has `CREATED`, which only a later change adds. Even so,
+    # keeping it is harmless if the last one is a tombstone (`not is_file`), as only an empty bucket comes back, or has
+    # no metadata at all: such a bucket is from an earlier release, and has no settings to lose.
     has_only_settings = not last.metadata and bool(first.metadata.keys() - {GUESSED, KNOWN_SINCE})
     return are_unrelated and (CREATED in first.metadata or not last.is_file or has_only_settings)
