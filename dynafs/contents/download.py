@@ -2,8 +2,8 @@
 
 This is the last step of a GET on the entry node, after the quorum read has chosen a version. Its contents are inline in
 the record, or in the chunks that its manifest lists. A span is a byte range within one chunk. Each read needs a
-reservation, a share of the node's memory budget. A run is a series of chunks in this node's page cache, which a thread
-sends to the client. A pin tells garbage collection not to free the chunks early.
+reservation, a share of the node's memory budget. A run is a series of chunks that a thread sends straight from this
+node's page cache; a cold run must be loaded there first. A pin tells garbage collection not to free the chunks early.
 """
 
 import asyncio
@@ -36,7 +36,7 @@ class ChunkSource(Protocol):
 
     @property
     def prefers_whole_reads(self) -> bool:
-        """Whether a download that begins now should read whole chunks instead of slices."""
+        """Whether a new download should read whole chunks, not slices: with erasure coding, that avoids a slow link."""
         ...
 
     @property
@@ -53,13 +53,17 @@ class ChunkSource(Protocol):
         ...
 
     def cached_range(self, chunk_id: bytes, start: int, stop: int) -> CachedRange | None:
-        """Return a range of a chunk for a thread to read, if this node has it."""
+        """Return a handle by which a thread can read a range of a local chunk, or None if it takes `read_span`.
+
+        The handle is a ColdRange if the bytes are not in the page cache yet.
+        """
         ...
 
     async def take(self, size_bytes: int, client: Client | None = None, *, has_begun: bool = False) -> Reservation:
         """Wait for memory for a chunk, and reserve it.
 
-        has_begun: the response is already being sent.
+        has_begun: the download is under way, so it may wait longer.
+        Raises Overloaded if the wait times out.
         """
         ...
 
@@ -79,9 +83,9 @@ class Piece(NamedTuple):
 
 
 class _Fetch(NamedTuple):
-    #: (range number, span) of all parts of one chunk to send
     """A read of one chunk that has started, and the memory reserved for it."""
 
+    #: (range number, span) of all parts of one chunk to send
     spans: list[tuple[int, Span]]
     #: the bytes of the chunk that cover all spans, and where they begin in it
     body: "asyncio.Future[memoryview]"
@@ -161,7 +165,7 @@ class Download:
         await self._read_first(has_begun=False)
 
     def detach_pin(self) -> Pin | None:
-        """Leave the release of the pin to the caller, who needs it to `resume`."""
+        """Return the pin for the caller to release, so that the chunks stay pinned between `close` and `resume`."""
         pin = self._pin
         self._pin = None
         return pin
@@ -169,7 +173,9 @@ class Download:
     async def resume(self, ranges: Sequence[tuple[int, int]], *, is_paced: bool) -> "Download":
         """Return a new download of further ranges for the same response, with its first chunk read.
 
-        is_paced: the ranges are small parts of chunks, and reserve only their own size.
+        The caller closes a download to free its memory while a slow client catches up, and then continues with this.
+
+        is_paced: the client is slow, so the ranges are small parts of chunks, and reserve only their own size.
         Raises ChunkUnavailable, Overloaded.
         """
         download = self._of_ranges(ranges)
@@ -241,7 +247,8 @@ class Download:
     async def _send_runs(self, send: SendCached, reservation: Reservation) -> None:
         """Send runs until there are no more, one cannot be sent, or another request should get the memory.
 
-        reservation: covers the slice that a slow client leaves unread. It is released here only on an error.
+        reservation: that of the previous fetch, kept for the bytes that the thread has read but a slow client has not
+            taken yet. It is released here only on an error.
         """
         try:
             while self._next_spans is not None and not reservation.should_yield and (run := self._next_run()):
@@ -266,7 +273,7 @@ class Download:
             raise
 
     async def _note_wait(self) -> None:
-        """Find out whether the oldest fetch waits for a disk or a peer. From then on, reading ahead pays off."""
+        """Note whether the oldest fetch waits for a disk or a peer. Once any has, ask disks to load the next chunks."""
         if not self._has_waited:
             await asyncio.sleep(0)  # a read from the page cache ends in its first step
             self._has_waited = not self._fetches[0].body.done()

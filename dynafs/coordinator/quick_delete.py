@@ -197,7 +197,7 @@ def _failure(offer: "asyncio.Future[Answer[Stored]]") -> str:
 
 
 def _follow(writer: QuorumWriter, node: str, offer: "asyncio.Future[Answer[Stored]]") -> None:
-    """Pass the outcome of an offer to the writer. An owner that had another version gets the tombstone again."""
+    """Pass the outcome of an offer to the writer. An owner that refused it gets the tombstone as an ordinary write."""
     if not offer.cancelled() and isinstance(offer.exception(), PeerRefused):
         writer.send(node)
     else:

@@ -90,7 +90,7 @@ class ReplicatedRecords:
     async def read_durable(self, key: bytes, policy: QuorumPolicy) -> Record:
         """Return the newest record at R owners once W owners store it, even if W is above a majority.
 
-        This can answer a retried write, whose first attempt may be the record that is found.
+        `read` may settle for a majority. That is too few to acknowledge a retried write whose first attempt is found.
 
         Raises ReadQuorumLost.
         """
@@ -265,8 +265,9 @@ class ReplicatedRecords:
     ) -> None:
         """Write the merged record back until W owners have it, before the read returns it.
 
-        With majority quorums, an owner that has a newer version does not count. The version that is returned may belong
-        to a single-round write still in progress, whose coordinator would wrongly conclude that it never took effect.
+        With majority quorums, an owner that has a newer version refuses the repair. The reason is that a one-round
+        write (`blind_write`) starts again if W owners have a newer version and never had its own. If those owners
+        counted here, a client could read the first attempt, and the write would take effect twice.
 
         stored: a write tally in which the up-to-date owners already count as acknowledgements.
 

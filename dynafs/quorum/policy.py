@@ -45,8 +45,8 @@ class QuorumPolicy:
     asked_r, asked_w: the request's own r and w, or 0 if it has none.
     w_min: the lowest w that the bucket has had, or 0 if it was never changed.
     is_exact: `readers` is r even if that is less than a majority. `for_upkeep` sets this.
-    readers: the effective r. In strong mode it is at least a majority, so that a read need not make sure that more than
-        a majority stores its result, however high w is.
+    readers: how many replies a read waits for: r, raised to a majority in strong mode. Any two reads then overlap, so
+        a read has to leave its result on only a majority, however high w is.
     """
 
     n: int
@@ -102,10 +102,10 @@ class QuorumPolicy:
         return replace(self, r=self.readers, w=min(self.w, majority_of(self.n)), asked_w=0)
 
     def for_upkeep(self, staying: int) -> "QuorumPolicy":
-        """Return the smallest safe quorums for storing an existing version again under a new timestamp.
+        """Return the quorums for storing a version again under a new timestamp, to clear an unused Paxos promise.
 
-        This must see every version that a client knows of. No client is told of the result, so any number of owners may
-        store it.
+        The removal of a dead owner waits for this, so both quorums shrink to the owners that stay. But r remains high
+        enough to find every version that a client knows of. w may fall to 1, as no client is told of the result.
 
         staying: the number of owners, not counting dead ones that are being removed.
         """
@@ -129,7 +129,7 @@ class QuorumPolicy:
 
     @property
     def is_least_majority(self) -> bool:
-        """Whether r and w are both the smallest majority of an odd number of owners."""
+        """Whether one-round writes are possible: the mode is strong, n is odd, and r = w = the smallest majority."""
         return self.r == self.w and 2 * self.w == self.n + 1 and not self.is_available
 
     @property
@@ -141,9 +141,9 @@ class QuorumPolicy:
     def for_stamps(self) -> "QuorumPolicy":
         """The policy of a read that checks this node's clock before it timestamps a write.
 
-        With several replicas the read asks at least one other node, which rejects a clock that is far ahead. Otherwise
-        this node would keep a version that the others reject. As its timestamps never go back, it could write nothing
-        until that time.
+        With several replicas the read must reach another node, which rejects a clock that is far ahead. So a quorum of
+        one becomes a sloppy quorum of two. Without the check, this node's own Paxos promise of a future timestamp would
+        block the object until the other clocks have caught up.
         """
         return replace(self, r=2, is_available=True) if self.readers == 1 < self.n else self
 

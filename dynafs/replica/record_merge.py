@@ -3,6 +3,7 @@
 Quorum writes (`records`), repairs and anti-entropy all end here. A record holds an object's versions and causal
 context; it absorbs another if their merge would not change it. Versions are ordered by their stamps, a hybrid time plus
 the writer's name. A versioned object has a head record for its current version, and a version row for each other one.
+Its history forks if most owners lose their disks and then accept writes on top of a missing or outdated head.
 
 The store's `latest_record` includes pending writes, while `read_record` returns only what is durable. A merge builds on
 the former and never awaits, so concurrent writes of a key cannot lose each other's versions.
@@ -42,7 +43,7 @@ class Origin(Enum):
     ACCEPT: a Paxos accept, for which the coordinator has the promises of a quorum.
     COPY: a repair, or a write that this node stores as a fallback.
     REFILL: a copy that this node pulls after losing its disk. It may pass the disk's hard watermark, because no node
-    collects garbage until the refill ends.
+    collects garbage until the refill ends. A version row that saves the loser of a merge is stored this way, too.
     """
 
     WRITE = "write"
@@ -111,6 +112,7 @@ class RecordMerger:
         if self._forked.is_wary:
             self._keep_forked(key, local, incoming, origin)
         is_copy = local_data and origin in (Origin.COPY, Origin.REFILL)
+        # After a fork, the winner may lack an Object Lock that the loser has on the same version. This restores it.
         relocked = self._forked.relocked(local, incoming, is_pulled=origin is Origin.REFILL) if is_copy else None
         if relocked:
             return self._store.put_record(key, encode_record(relocked), hint)
@@ -175,7 +177,10 @@ class RecordMerger:
         return self._store.put_record(key, encode_record(head), hint)
 
     def _keep_forked(self, key: bytes, local: Record, incoming: Record, origin: Origin) -> None:
-        """Store the losing version as a version row, if lost disks have forked the object's history."""
+        """Save the version of the head that loses this merge as a version row, if a fork may have left it without one.
+
+        Raises ReplicaIncomplete while this node has yet to learn whether there was a fork.
+        """
         if (row := self._forked.row_to_keep(key, local, incoming, is_pulled=origin is Origin.REFILL)) is not None:
             # Writes become durable in order, so the head is not replaced without it.
             self.merge_record(*row, Origin.REFILL, skips_clock_check=True).add_done_callback(note_failure)
@@ -233,7 +238,11 @@ def _valid(key: bytes, data: bytes) -> Record | None:
 
 
 def _refusal(incoming: Record, local: Record) -> NewerStored | None:
-    """Return the error for a version that has to be the newest one and is not, None if it is."""
+    """Return the error for an `Origin.NEWEST` write if the local version is newer, else None.
+
+    Replaced says that this node may once have had the incoming version, so a client may have read it. NewerStored says
+    that it never had it.
+    """
     sent = incoming.newest
     newest = local.newest
     if sent is None or newest is None or sent.stamp >= newest.stamp:

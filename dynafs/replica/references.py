@@ -121,7 +121,7 @@ class ReferenceService:
         If a chunk is not present, the reply also says whether the disk is too full for a background job to send it.
 
         items: (chunk id, write id, key) of each reference.
-        is_upload: the write is about to commit, so every reference is renewed. Otherwise this is a repair, which skips
+        is_upload: the write may yet commit, so every reference is renewed. Otherwise this is a repair, which skips
             references that are released or recently confirmed.
         """
         states = [self._store.chunk_state(chunk_id) for chunk_id, _, _ in items]

@@ -51,5 +51,5 @@ QUORUM = READS | StoreRecord | StoreWrites
 
 
 def vouches_for_durability(request: object) -> bool:
-    """Return whether the reply to a request says that this node stores a durable replica."""
+    """Return whether the reply would count as proof of a durable replica, which a failed disk must not give."""
     return request.is_durable if isinstance(request, CompareTrees | ReadLeaves) else isinstance(request, _VOUCHING)

@@ -169,7 +169,8 @@ class StampSource:
     async def is_ready_within(self, timeout_s: float) -> bool:
         """Raise the ceiling above the present if necessary, and return whether the disk has stored it in time.
 
-        The hybrid clock then follows the wall clock, so a peer must have accepted that clock first.
+        A node without a replica asks this before it coordinates a write, and forwards the write if its disk is slow.
+        The hybrid clock advances to the wall clock, so for a strong bucket a peer must have accepted that clock first.
 
         Raises StoreError.
         """
@@ -185,7 +186,8 @@ class StampSource:
     async def probe_disk(self) -> None:
         """Wait for a test write to the disk, if the next stamps will need a higher ceiling.
 
-        The ceiling itself stays, because it must not follow a wall clock that no peer has accepted.
+        This shows a peer that wants to forward a commit whether it would stall on this disk. The ceiling itself stays,
+        because it must not follow a wall clock that no peer has accepted.
 
         Raises StoreError.
         """
@@ -193,10 +195,11 @@ class StampSource:
             await self._store.put_fact(PROBE_FACT, b"1")
 
     async def _floor(self) -> int:
-        """Return the hybrid time that this node had reached if its clock alone went back, else 0.
+        """Return a lower bound for new stamps, so that a wall clock that went back does not date objects too early.
 
-        No other node would know that its dates are too early. The ceiling is no substitute, because it stands still
-        while a node coordinates no writes.
+        It is the hybrid time that this node had reached, if its clock is behind both that time and its peers' clocks;
+        otherwise 0. No other node would know that the dates are too early. The ceiling is no substitute, because it
+        stands still while a node coordinates no writes.
         """
         if not self._peers.last_run.behind_ms():
             return 0
@@ -245,7 +248,11 @@ class StampSource:
         await self._store.put_fact(fact, b"%d" % ceiling)
 
     async def _put_ceiling(self, rewind_count: int, ceiling: int) -> None:
-        """Store the ceiling of the main clock, which has a separate place once the clock was rewound."""
+        """Store the ceiling of the main clock.
+
+        After a rewind it goes into a fact. The store's own ceiling must never fall, because after a downgrade, release
+        0.4.0 would use it under the original actor name and repeat stamps.
+        """
         self._jumps.doubted_ms()  # detects a jump now; after a restart, the ceiling would hide it
         if rewind_count:
             await self._store.put_fact(REWOUND_CEILING_FACT, b"%d" % ceiling)
@@ -309,7 +316,8 @@ class StampSource:
     def peek(self) -> int:
         """Return a hybrid time above all stamps of the main clock, without issuing one.
 
-        The hybrid clock does not advance, so this is safe with a wall clock that no peer has accepted.
+        A change of a bucket's versioning state uses it as a bound on the writes that this node has coordinated. The
+        hybrid clock does not advance, so this is safe with a wall clock that no peer has accepted.
         """
         return self._present.hybrid.peek(self._clock.wall_ms())
 
@@ -350,14 +358,15 @@ class StampSource:
         self._accepted_offset_ms = -math.inf
 
     def highest_time(self) -> int:
-        """Return a hybrid time above all stamps that this node can have accepted until now."""
+        """Return a hybrid time above all stamps that pass `check` now: the wall clock plus the allowed skew."""
         return hybrid_time(self._clock.wall_ms() + self._max_clock_skew_ms + 1)
 
     def check_not_forgotten(self) -> None:
         """Raise Promised while this node waits for the clock to pass the Paxos promises of a lost disk.
 
-        Call it for stamps from the future. They exceed the assumed bound of the lost promises, but so may a promise for
-        the same object, so this node must not count for their quorum.
+        A node that has lost its disk assumes that it had promised everything up to `lost_before`. Call this before
+        accepting a stamp from the future for a quorum: it exceeds that bound, but a lost promise for the same object
+        may have been higher still.
         """
         now = hybrid_time(self._clock.wall_ms())
         lost_before = self._disk.lost_before
@@ -365,11 +374,20 @@ class StampSource:
             raise Promised(lost_before, is_assumed=True)
 
     def above_stored(self) -> int:
-        """Return a hybrid time above the stamps of all writes that this node has accepted since its start."""
+        """Return a hybrid time above the stamps that this node has stored since its start, capped at `highest_time`.
+
+        A change of a bucket's versioning state uses it as a bound on the writes of members that are marked out, and so
+        cannot be asked.
+        """
         return min(self.stored_max + 1, self.highest_time())
 
     def stored_before_start(self, until_ms: int) -> int:
-        """Return a hybrid time above the stamps that earlier runs can have accepted until a wall-clock time."""
+        """Return a hybrid time above the stamps that passed `check` before this process started.
+
+        These are the stamps that `above_stored` does not know of.
+
+        until_ms: only writes up to this wall-clock time matter, such as when their coordinator was marked out.
+        """
         return hybrid_time(min(self._started_ms, until_ms) + self._max_clock_skew_ms + 1)
 
 

@@ -48,7 +48,8 @@ class TreeService:
     async def compare(self, request: CompareTrees, body: bytes) -> Answer[Differing]:
         """Return the indexes of the ranges of leaves whose checksums differ on this node.
 
-        request: with `is_durable`, a range also differs while a record in it is not durable yet.
+        request: with `is_durable`, a range also differs while a record in it is not durable yet. A returning or
+            restored node sets this to learn which of its records another owner has safely on disk.
         body: (first leaf, the peer's checksum) for each range of `request.span` leaves, in ascending order.
         Raises RequestInvalid, RingBehind, ReplicaIncomplete.
         """
