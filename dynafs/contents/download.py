@@ -36,7 +36,10 @@ class ChunkSource(Protocol):
 
     @property
     def prefers_whole_reads(self) -> bool:
-        """Whether a new download should read whole chunks, not slices: with erasure coding, that avoids a slow link."""
+        """Whether a new download should read whole chunks instead of slices, to avoid a slow link.
+
+        With erasure coding, a whole chunk can be decoded from the nearest fragments. It takes more memory than a slice.
+        """
         ...
 
     @property
@@ -183,6 +186,7 @@ class Download:
         return download
 
     def _of_ranges(self, ranges: Sequence[tuple[int, int]]) -> "Download":
+        """Return an unstarted download of other ranges of this version. `DecryptingDownload` overrides this."""
         return Download(self._source, self._name, self._version, ranges, self._client, self._prefetcher)
 
     async def _follow(self, ids: Sequence[bytes], ids_first: int, *, is_paced: bool) -> None:
@@ -293,7 +297,11 @@ class Download:
             await self._fetch_next(reservation)
 
     def _size_bytes(self, spans: list[tuple[int, Span]]) -> int:
-        """Return how much memory to reserve for reading these spans of one chunk."""
+        """Return how much memory to reserve for reading these spans of one chunk.
+
+        A paced read, or one of the entire chunk, reserves its own length. Any other reserves the chunk's size, or that
+        of a slice if the chunk is large.
+        """
         span = _cover(spans)
         return span.stop - span.start if spans[0][1].is_whole or self._is_paced else read_size_bytes(span.size_bytes)
 

@@ -149,6 +149,8 @@ class BlindWriter:
     async def stamped(self, draft: Version, known: Context) -> Record:
         """Stamp a tombstone, and return the record in which it replaces everything in the context `known`.
 
+        The record is not stored yet: `batch_delete` and `quick_delete` send it in requests of their own.
+
         Raises ClockSkewed.
         """
         stamp = await self._stamps.next(above=max(known.values(), default=0))

@@ -108,7 +108,7 @@ class ReadFold:
 
     @property
     def agrees(self) -> bool:
-        """Whether all replies so far have the same digest."""
+        """Whether all replies so far have the same digest. Only tests use this; `plan` decides on read repair."""
         return len(set(self._digests.values())) <= 1
 
     def wanted_records(self) -> tuple[str, ...]:

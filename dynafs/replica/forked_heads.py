@@ -1,8 +1,9 @@
 """Keeps both versions when the history of a versioned object has forked after a loss of disks.
 
 A replica consults this module when it merges records. A head is the record with an object's current version, and a
-version row is that of a noncurrent one. A node whose disk was restored from a snapshot first reviews its records with
-its peers and sweeps out deleted ones (`rejoin.zombies`), then refills: it pulls the records that it lacks.
+version row is that of a noncurrent one. A node whose disk was restored from a snapshot takes three steps. Its sweep
+removes versions that were deleted meanwhile (`rejoin.zombies`). Its review merges the other owners' records into those
+that differ (`rejoin.return_review`). Its refill pulls the records that it lacks.
 
 Problem: a current version exists only in its head. If most owners come back on empty or restored disks, they
 accept writes on top of a missing or outdated head. That is a fork. When the other members return, the later head wins
@@ -84,7 +85,10 @@ class ForkedHeads:
         self._is_ruled_out = False
 
     def rule_out(self) -> None:
-        """Merge as usual although this disk was restored: too few other disks were lost for a fork."""
+        """Merge as usual although this disk was restored: too few other disks were lost for a fork.
+
+        The sweep calls this as it begins, so that writes need not wait until it and the review have ended.
+        """
         self._is_ruled_out = True
 
     @property
@@ -114,7 +118,8 @@ class ForkedHeads:
         """Return version rows for the objects of an unversioned record that must not replace a versioned head.
 
         A node that took the bucket for unversioned, as after a loss of disks, may have acknowledged these writes.
-        If there are any, this node expects forks from now on, and has its heads corrected.
+        If there are any, this node expects forks from now on. The merge keeps the head, but `scrub.histories` then
+        makes the newest version current, which can be one of these rows.
 
         unversioned: the local or the incoming record; `head` is the current version of the other one.
         is_pulled: this node's own review or refill has fetched the incoming record.
@@ -157,6 +162,9 @@ class ForkedHeads:
     def row_to_keep(self, key: bytes, local: Record, incoming: Record, *, is_pulled: bool) -> Row | None:
         """Return the version row that preserves the loser of a merge of two heads, None if none is needed.
 
+        Rows are kept only while forks are expected. Until a restored node knows whether they are, it refuses a merge
+        that would need a row. A pulled record is never refused: the review settles that question before it pulls any.
+
         is_pulled: this node's own review or refill has fetched the incoming record.
         Raises ReplicaIncomplete if the merge has to wait until the review tells whether there was a fork.
         """
@@ -181,7 +189,8 @@ class ForkedHeads:
 def _effect(loser: Version, below: Version) -> Effect:
     """Return what the winner's lineage, the list of its predecessors, shows about the loser.
 
-    TAKEN means that it is a predecessor, and CUT that the list is too short to tell. Causal contexts cannot tell: a
+    TAKEN means that it is a predecessor, and NOT_TAKEN that it is not. The answer is unknown if the list is too short
+    (CUT), or if a later write was made without Paxos and so kept no list (HIDDEN). Causal contexts cannot tell: a
     restored node writes under its old actor name, and so covers the writes that it has lost.
 
     below: the winning version.

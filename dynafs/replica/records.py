@@ -127,6 +127,8 @@ class RecordService(RecordMerger):
     def confirm(self, request: ConfirmRecords, body: bytes) -> Answer[Differing]:
         """Answer a quorum read of many keys: return which records differ from the digests in the body.
 
+        The coordinator of a bulk delete sends the digests of its own records, to learn whether R owners agree on them.
+
         Raises RequestInvalid, ClockSkewed, ReplicaIncomplete, RingOutdated, RingBehind, StoreError.
         """
         items = _digests_in(body)
@@ -198,6 +200,9 @@ class RecordService(RecordMerger):
     def replace(self, peer: str, request: ReplaceRecord, body: bytes | bytearray) -> Storing:
         """Compare and swap: store a record if the only local version is the one that `request.replaces` names.
 
+        A delete in one round trip sends its tombstone this way (`coordinator.quick_delete`): the ack also shows that
+        this owner had the coordinator's version. Clients' conditional writes use Paxos instead.
+
         Raises NewerStored, Replaced, ReplicaIncomplete, and the errors of `store`.
         """
         self._check_replaces(request, body)
@@ -220,7 +225,10 @@ class RecordService(RecordMerger):
         raise NewerStored
 
     def store_writes(self, peer: str, request: StoreWrites, body: bytes | bytearray) -> Storing:
-        """Store each record in the body. The future ends when all have, with the first error if there is one."""
+        """Store each record in the body, such as the tombstones of a bulk delete (`coordinator.batch_delete`).
+
+        The future ends when all writes have, with the first error if there is one. A failure does not undo the others.
+        """
         stored: list[asyncio.Future[None]] = []
         refusals: list[DynafsError] = []
         for key, data in checked_rows(bytes(body), "key and record"):
@@ -266,7 +274,11 @@ class RecordService(RecordMerger):
         return Answer(Differing([i for i, (key, digest) in enumerate(items) if record_digest(read(key)) != digest]))
 
     async def _scan(self, request: ScanRecords) -> Answer[ScannedRecords]:
-        """Return a page of local records: whole, without inline contents ("brief"), or as one digest of the page."""
+        """Return a page of local records: whole, without inline contents ("brief"), or as one digest of the page.
+
+        This is not a quorum read. `admin.census` counts replicas with it, and asks for digests where it expects equal
+        pages. `multipart.stored_parts` uses it to fetch the records of many parts at once.
+        """
         limit = min(request.limit, ROWS_MAX if request.form == "brief" else RAW_ROWS_MAX)
         page = await self._store.scan_records(request.after, limit)
         items = page.rows

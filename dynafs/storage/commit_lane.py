@@ -185,7 +185,10 @@ class CommitLane(Generic[P]):
     def linger(self, can_wait: Callable[[P], bool], patience_s: float) -> None:
         """Wait up to `patience_s` for another write, if the batch has room and all of its writes can wait.
 
-        Only the `commit` callback may call this.
+        On a slow disk, this lets consecutive chunks of one upload or transfer share a sync.
+        Only the `commit` callback may call this, before `join_batch`.
+
+        can_wait: whether a write's sender goes on to its next write without waiting for this one.
         """
         if self._batch_bytes < BATCH_SIZE_BYTES_MAX and all(map(can_wait, self._batch)):
             due_s = self._worker.monotonic_s() + patience_s
@@ -196,6 +199,7 @@ class CommitLane(Generic[P]):
     def join_batch(self, kind: type[P]) -> list[P]:
         """Move newly queued writes into the running batch, as far as it has room, and return them.
 
+        Chunks that arrive while a batch is being written can thus share its sync.
         Only the `commit` callback may call this, and it must then commit these writes too.
 
         kind: the first write that is not of this class stays queued, with all behind it.

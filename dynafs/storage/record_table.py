@@ -76,7 +76,7 @@ class RecordTable:
 
     @property
     def unwritten_count(self) -> int:
-        """Number of records that are not durable yet."""
+        """Number of records that are not durable yet. The simulator checks that none is left after a run."""
         return len(self._unwritten)
 
     def load_record(self, key: bytes) -> asyncio.Future[None] | None:
@@ -112,7 +112,11 @@ class RecordTable:
         return self._find(key) if write is None else write.data
 
     def unwritten_keys(self) -> Collection[bytes]:
-        """Return the keys whose last put_record is not durable yet. Scans and trees may show it all the same."""
+        """Return the keys whose last put_record is not durable yet, although scans and Merkle trees may show it.
+
+        Two users of the trees must not count such a write as stored: a returning peer that checks its records against
+        this node's, and this node when it pulls partitions after a ring change or the loss of its disk.
+        """
         return self._unwritten.keys()
 
     def _find(self, key: bytes) -> bytes:
@@ -211,7 +215,10 @@ class RecordTable:
         return self._lane.put("node", PROMISE + key, data)
 
     async def scan_promises(self, after: bytes, limit: int) -> list[bytes]:
-        """Return up to `limit` keys of records with a promise, after a key."""
+        """Return up to `limit` keys of records with a promise, after a key.
+
+        During a ring change, an owner uses this to find and decide its open Paxos rounds before others copy from it.
+        """
         if not self._promised:
             return []
         return await self._disk.read(scan_promises, self._index, after, limit)
