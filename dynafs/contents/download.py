@@ -198,7 +198,7 @@ class Download:
 
     @property
     def is_memory_scarce(self) -> bool:
-        """Whether another request waits for memory."""
+        """Whether another request waits for memory. If so, the sender frees a slow client's memory sooner."""
         return self._source.is_memory_scarce
 
     async def _read_first(self, *, has_begun: bool) -> None:

@@ -32,7 +32,10 @@ ACTOR = "!backdated"
 
 
 def written_by_ms(stamp: Stamp) -> int:
-    """Return the latest time at which the tombstone with this stamp may have been written."""
+    """Return the latest time at which the tombstone with this stamp may have been written.
+
+    Garbage collection counts the tombstone's grace period from this time.
+    """
     return stamp.wall_ms + (BACKDATED_MS_MAX if stamp.actor == ACTOR else 0)
 
 

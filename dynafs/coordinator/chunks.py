@@ -286,7 +286,10 @@ class ReplicatedChunks:
         return await ChunkSearch(self._sources, chunk_id, is_timed=False).whole(is_likely_coded=is_likely_coded)
 
     def unanswered(self, error: ChunkUnavailable) -> dict[str, str]:
-        """Return {node: error code} for the nodes of a failed read that may still have the chunk."""
+        """Return {node: error code} for the nodes of a failed read that may still have the chunk.
+
+        The search for lost objects (`admin.census`) uses this to name the nodes that it could not check.
+        """
         return {node: code for node, code in error.failures.items() if code not in HedgedChunkRead.LACKING}
 
     def is_lost(self, error: ChunkUnavailable) -> bool:
@@ -300,7 +303,10 @@ class ReplicatedChunks:
 
     @contextmanager
     def reporting_loss(self, chunk_id: bytes, upload_id: bytes, key: bytes) -> Iterator[None]:
-        """Call `on_lost` if a read in this context finds the chunk lost."""
+        """Call `on_lost` if a read in this context finds the chunk lost.
+
+        Repair jobs wrap `read_without_repair` in this, since that does not know which object uses the chunk.
+        """
         try:
             yield
         except ChunkUnavailable as error:

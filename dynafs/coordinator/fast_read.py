@@ -211,7 +211,7 @@ class FastRead:
 
     @property
     def is_decided(self) -> bool:
-        """Whether the fast read has ended, with or without a result."""
+        """Whether the fast read has ended, with or without a result. The hedge timer then skips it."""
         return self._decided.done()
 
     def on_late(self, due_s: float) -> None:

@@ -94,7 +94,10 @@ class LeftOut(Exception):
 
 
 def may_be_written(error: BaseException) -> bool:
-    """Return whether a write that ended with this error or cancellation may take effect."""
+    """Return whether a write that ended with this error or cancellation may take effect.
+
+    If not, the caller can safely repeat it elsewhere, or discard what it has noted about the attempt.
+    """
     if isinstance(error, WriteQuorumLost):
         return error.outcome != "not_written"
     return isinstance(error, OutcomeUnknown) or not isinstance(error, DynafsError | LeftOut)

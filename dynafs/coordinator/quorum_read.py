@@ -180,7 +180,7 @@ class QuorumReader:
 
     @property
     def is_decided(self) -> bool:
-        """Whether the read has ended."""
+        """Whether the read has ended. The hedge timer then skips it."""
         return self._decided.done()
 
     def on_late(self, due_s: float) -> None:

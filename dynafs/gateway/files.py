@@ -165,6 +165,7 @@ class FileGateway:
     async def all_buckets(self) -> AsyncIterator[tuple[str, Version]]:
         """Yield the name of every bucket and the current version of its record.
 
+        It serves checks of all buckets' access rules, such as the search for public ones.
         Raises ReadQuorumLost.
         """
         after: bytes | None = b""

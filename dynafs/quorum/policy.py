@@ -93,7 +93,10 @@ class QuorumPolicy:
 
     @property
     def sources(self) -> int:
-        """How many owners must be read to find every version that was acknowledged or returned to a client."""
+        """How many owners must be read to find every version that was acknowledged or returned to a client.
+
+        Ring changes and recoveries use this to tell whether enough owners are left to copy from.
+        """
         return self.n + 1 - self.copies_min
 
     @property
@@ -113,7 +116,10 @@ class QuorumPolicy:
         return replace(self, r=r, w=max(min(self.w, staying), 1), is_exact=True)
 
     def needed_at(self, n: int) -> int:
-        """Return how many owners must be up to serve both reads and writes in a ring with n replicas."""
+        """Return how many owners must be up to serve both reads and writes in a ring with n replicas.
+
+        It decides, for example, whether the cluster can do without a member that is to be marked out.
+        """
         return self.at(n).needed
 
     def may_hide_writes(self, default: "QuorumPolicy", n: int) -> bool:
@@ -121,6 +127,7 @@ class QuorumPolicy:
 
         A member is absent while it is marked out or returning. Every partition keeps enough other owners for the
         cluster's default quorums, but a write with a smaller or sloppy quorum may have reached none of them.
+        If so, garbage collection and the deletion of a bucket cannot rely on the present members' records alone.
 
         default: the cluster's default policy.
         n: the ring's number of replicas.
@@ -134,7 +141,10 @@ class QuorumPolicy:
 
     @property
     def has_majorities(self) -> bool:
-        """Whether r and w are both majorities, as in every request to a bucket with `is_least_majority`."""
+        """Whether r and w are both majorities, as in every request to a bucket with `is_least_majority`.
+
+        If so, one-round writes may be in flight, so read repair must not count an owner that has a newer version.
+        """
         return 2 * min(self.r, self.w) > self.n
 
     @property

@@ -133,7 +133,10 @@ class ChunkService:
         return self._hints.track(hint, stored)
 
     def _stat(self, request: StatChunks) -> Answer[ChunkStates] | Awaitable[Answer[ChunkStates]]:
-        """Report each chunk as present, missing or quarantined. Chunks are read only if `request.verify` is set."""
+        """Report each chunk as present, missing or quarantined. Chunks are read only if `request.verify` is set.
+
+        Background jobs and operators' inspections use this to check replicas without transferring them.
+        """
         if request.verify:
             return self._verify_chunks(request)
         states = [self._store.chunk_state(chunk_id) for chunk_id in checked_ids(request.chunk_ids)]

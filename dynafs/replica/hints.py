@@ -121,11 +121,17 @@ class HintBook:
         return hint[1:4] in self._pending or any(self._store.stored_hint(hint._replace(target=node)) for node in owners)
 
     def is_current(self, hint: Hint) -> bool:
-        """Return whether a hint that was read earlier is still stored unchanged, with no pending write of it."""
+        """Return whether a hint that was read earlier is still stored unchanged, with no pending write of it.
+
+        The handoff job checks this before it drops an undelivered hint, so as not to drop that of a later write.
+        """
         return hint[1:4] not in self._pending and self._store.stored_hint(hint) == hint
 
     async def has_hints_for(self, is_target: Callable[[str], bool]) -> bool:
-        """Return whether there is a hint for any node that satisfies the predicate."""
+        """Return whether there is a hint for any node that satisfies the predicate.
+
+        A node that is about to stop uses this to wait until its hints for live nodes are delivered.
+        """
         hint_targets = await self._store.hint_targets()
         for target in hint_targets:
             if is_target(target):
@@ -136,6 +142,7 @@ class HintBook:
     async def count(self, key: bytes = b"") -> Answer[HintCounts]:
         """Return (number of hints, bytes, time of the oldest in ms) for each target node.
 
+        It serves only reports for operators (`admin.replicas`).
         key: if given, only the hints of this object are counted.
         """
         totals = {}

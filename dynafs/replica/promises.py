@@ -51,7 +51,10 @@ class PromiseBook:
         return decode_stored("promise", _decoder.decode, data) if data else NONE
 
     def is_used(self, key: bytes, promised: Stamp) -> bool:
-        """Return whether the write behind a promise is over here: this node has its version, or a later one."""
+        """Return whether the write behind a promise is over here: this node has its version, or a later one.
+
+        A proposer on this node polls this while it gives way to another node's attempt.
+        """
         newest = stored_record(self._store.latest_record(key)).newest
         return newest is not None and newest.stamp >= promised
 

@@ -136,6 +136,7 @@ class RecordMerger:
         """Store in one batch those of another owner's records that are new here and need no merge.
 
         Return the future of that write, if any, and the items that still have to go through `merge_record`.
+        This speeds up the bulk copy of a peer's records (`resync.record_stream`).
 
         items: pairs of a key and an encoded record.
         existing_keys: the keys that may have a local record, from `Store.watch_keys`.

@@ -269,7 +269,10 @@ class RecordService(RecordMerger):
         )
 
     def _compare(self, items: list[tuple[bytes, bytes]]) -> Answer[Differing]:
-        """Return the positions of the (key, digest) pairs whose local record has another digest."""
+        """Return the positions of the (key, digest) pairs whose local record has another digest.
+
+        Jobs such as hinted handoff and the collection of tombstones ask this to learn whether this node has a record.
+        """
         read = self._store.read_record
         return Answer(Differing([i for i, (key, digest) in enumerate(items) if record_digest(read(key)) != digest]))
 

@@ -101,6 +101,7 @@ class ReferenceService:
     async def confirm_uploads(self, body: bytes) -> Answer[ChunkStates]:
         """Confirm the references of many committed writes, and return each chunk's state.
 
+        A scrub uses this to check the chunks of many small objects in one request.
         body: a list of (chunk id followed by write id, key).
         Raises RequestInvalid.
         """

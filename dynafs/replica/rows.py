@@ -78,6 +78,7 @@ class RowService:
     async def pages(self, request: ListRanges, body: bytes) -> Answer[RangePages]:
         """Return a page of listing rows for each `PathRange` in the body.
 
+        Listings of versions use this to read the noncurrent versions of many objects in one request.
         Raises RequestInvalid, ReplicaIncomplete, RingOutdated, RingBehind, StoreCorrupt.
         """
         self._fence.check_all_held()
@@ -105,6 +106,7 @@ class RowService:
     async def count(self, request: CountFiles, slices: bytes) -> Answer[FileCounts]:
         """Return the number and total size of this node's objects in each requested bucket.
 
+        These counts serve quotas and reports of a bucket's usage.
         slices: a byte for each slice of the hash space, 0 for those to leave out.
         Raises RequestInvalid, ReplicaIncomplete, RingOutdated, RingBehind, StoreCorrupt.
         """
@@ -121,6 +123,7 @@ class RowService:
         """Return {name: bytes} of the usage counters whose names begin with the requested prefix.
 
         A counter adds up the sizes in a bucket, its noncurrent versions or a multipart upload (`files.counters`).
+        The sums serve the report on disk space, and show how much unfinished multipart uploads take.
 
         slices: a byte for each slice of the hash space, 0 for those to leave out.
         Raises ReplicaIncomplete, StoreCorrupt.

@@ -310,7 +310,10 @@ class StampSource:
 
     @property
     def wrong_time_max(self) -> int:
-        """A hybrid time above all stamps that this node has issued before a rewind, or to exceed a future stamp."""
+        """A hybrid time above all stamps that this node has issued before a rewind, or to exceed a future stamp.
+
+        A scrub uses it to suspect objects dated in the future, and a change of versioning to bound what `peek` misses.
+        """
         return self._rewinds.time_max
 
     def peek(self) -> int:
@@ -354,7 +357,7 @@ class StampSource:
         self._accepted_offset_ms = offset_ms
 
     def note_refused(self) -> None:
-        """Record that another node has rejected a stamp that was too far ahead."""
+        """Record that another node has rejected a stamp that was too far ahead, which suspends one-round writes."""
         self._accepted_offset_ms = -math.inf
 
     def highest_time(self) -> int:

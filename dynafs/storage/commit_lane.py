@@ -114,7 +114,10 @@ class CommitLane(Generic[P]):
             self._worker.wake()
 
     def defer(self, write: P) -> None:
-        """Queue a write that is not urgent. On a busy lane, it waits briefly to share the next write's sync."""
+        """Queue a write that is not urgent. On a busy lane, it waits briefly to share the next write's sync.
+
+        It serves the frequent notes of how far peers' disks have got, which would otherwise need syncs of their own.
+        """
         self._deferred.append(write)
         due_s = self._submitted_s + min(DEFERRED_COMMITS * self._commit_s, DEFERRED_S_MAX)
         wait_s = due_s - self._worker.monotonic_s()
