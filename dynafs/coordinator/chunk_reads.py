@@ -55,7 +55,10 @@ class HedgedChunkRead:
         self._untried.sort(key=node.__ne__)
 
     def postpone(self, is_suspect: Callable[[str], bool]) -> None:
-        """Try suspect nodes last."""
+        """Try suspect nodes last.
+
+        With erasure coding, a read of a whole replica thus avoids nodes that were just late with any fragment.
+        """
         self._untried.sort(key=is_suspect)
 
     @property

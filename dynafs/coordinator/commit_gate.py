@@ -63,6 +63,9 @@ class CommitGate:
     async def drain(self, bucket: str | None) -> None:
         """Wait for the commits that are in flight now, but not for later ones.
 
+        A change of versioning and the deletion of a bucket wait for that bucket's commits. Garbage collection waits for
+        all before it reclaims chunks, and so does a member that was marked out before it returns.
+
         bucket: the bucket whose commits to wait for; None for all buckets.
         """
         in_flight = [commit for commit in self._commits if bucket in (commit.bucket, None)]

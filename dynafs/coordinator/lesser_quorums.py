@@ -23,6 +23,9 @@ def read_quorum(cluster: Cluster, policy: QuorumPolicy) -> QuorumPolicy:
 def upkeep_quorum(cluster: Cluster, key: bytes, policy: QuorumPolicy) -> QuorumPolicy:
     """Return the policy by which a record gets a new stamp, in a bucket with strict quorums.
 
+    The new stamp supersedes an unused Paxos promise, which could make an owner refuse a copy of the record
+    (`promised_records`), or let a write from before a ring change take effect after it (`promise_settlement`).
+
     A ring change waits for that stamp, so the quorum must not need the dead member that the change removes. So W is
     capped at the number of the other owners, and R is lowered too, as far as it still finds every acknowledged write.
     """

@@ -105,7 +105,10 @@ class NonOwnerWriter:
             return await self._write_strong(commit, summary)
 
     async def _write_strong(self, commit: CommitRequest, summary: Summary) -> Receipt | None:
-        """Commit a write in a strong (linearizable) bucket, or return None to leave it to an owner."""
+        """Commit a write in a strong (linearizable) bucket, or return None to leave it to an owner.
+
+        An unconditional write's latency goes to the throttle, which slows background jobs when they delay clients.
+        """
         if not self._stamps.is_clock_accepted:
             return None  # the clock has jumped since the owners checked it
         if commit.condition is None:

@@ -70,7 +70,7 @@ class WriteFold:
 
     @property
     def waiting(self) -> tuple[str, ...]:
-        """Nodes that have neither acked nor failed."""
+        """Nodes that have neither acked nor failed. In a new tally, they tell the caller where to send its request."""
         return tuple(self._waiting)
 
     @property

@@ -63,6 +63,8 @@ def check_incoming(view: RingView, me: str, peer: str, request: Request) -> None
 def check_in(view: RingView, node: str) -> None:
     """Check that a member whose records have just arrived did not become absent while they were in flight.
 
+    Repair and resync jobs call this just before they merge what they have pulled, as `disk_gate` checks no replies.
+
     Raises PeerUnreachable if it is absent.
     """
     if node in view.away:

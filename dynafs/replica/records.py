@@ -141,6 +141,9 @@ class RecordService(RecordMerger):
     async def prepare(self, peer: str, request: PrepareRecord) -> Answer[RecordReply]:
         """Answer a Paxos prepare: promise to store nothing below the stamp, and return the record.
 
+        The reply also has this node's time and, if its clock has gone back, the time that it had reached. In a
+        versioned bucket, the coordinator dates versions and judges Object Lock by the clocks of a majority of owners.
+
         Raises Promised, ClockSkewed, ReplicaIncomplete, RingOutdated, RingBehind, StoreError.
         """
         key = request.key
