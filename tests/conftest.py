@@ -196,16 +196,24 @@ def cluster(request: pytest.FixtureRequest) -> LocalCluster:
     return request.getfixturevalue("_shared_cluster" if runs_in_module_loop(request.node) else "_own_cluster")
 
 
+@pytest.fixture(scope="module")
+def cluster_settings() -> dict[str, object]:
+    """Return the settings in which `cluster` differs from the default. A module may override this fixture."""
+    return {}
+
+
 @pytest.fixture
-async def _own_cluster(make_cluster: Callable[..., LocalCluster]) -> LocalCluster:
-    made = make_cluster()
+async def _own_cluster(make_cluster: Callable[..., LocalCluster], cluster_settings: dict[str, object]) -> LocalCluster:
+    made = make_cluster(**cluster_settings)
     await made.start()
     return made
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def _shared_cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[LocalCluster]:
-    made = LocalCluster(tmp_path_factory.mktemp("shared"))
+async def _shared_cluster(
+    tmp_path_factory: pytest.TempPathFactory, cluster_settings: dict[str, object]
+) -> AsyncIterator[LocalCluster]:
+    made = LocalCluster(tmp_path_factory.mktemp("shared"), **cluster_settings)
     await made.start()
     yield made
     await made.stop()

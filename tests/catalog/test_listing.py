@@ -12,7 +12,7 @@ from dynafs.errors import PeerRefused
 from dynafs.files import FileName, Record, Version, VersionKind
 from dynafs.wire.messages.records import StoreRecord
 from dynafs.wire.records import encode_record
-from tests.support.local_cluster import REQUEST_S
+from tests.support.local_cluster import REQUEST_S, shares_cluster
 
 ALPHABET = ["a", "b", "/", "é", "\U0010ffff"]
 
@@ -28,10 +28,12 @@ def expected(paths: list[str], prefix: str, delimiter: str) -> tuple[list[str], 
     return files, list(prefixes)
 
 
-async def list_all(session, cluster, node: str, prefix: str, delimiter: str, limit: int) -> tuple[list[str], list[str]]:
+async def list_all(
+    session, cluster, bucket: str, node: str, prefix: str, delimiter: str, limit: int
+) -> tuple[list[str], list[str]]:
     files, prefixes, query = [], [], {"prefix": prefix, "delimiter": delimiter, "limit": str(limit)}
     for _ in range(200):
-        async with session.get(cluster.file_url("demo", node), params=query) as response:
+        async with session.get(cluster.file_url(bucket, node), params=query) as response:
             page = await response.json()
             assert response.status == 200, page
         assert len(page["files"]) + len(page["prefixes"]) <= limit
@@ -69,18 +71,21 @@ async def test_listing_equals_the_model(cluster, session: ClientSession, rng: ra
     for _ in range(30):
         prefix = "".join(rng.choices(ALPHABET, k=rng.randint(0, 2)))
         delimiter, limit = rng.choice(["", "/", "a"]), rng.choice([1, 2, 7, 1000])
-        found = await list_all(session, cluster, rng.choice(cluster.names), prefix, delimiter, limit)
+        found = await list_all(session, cluster, "demo", rng.choice(cluster.names), prefix, delimiter, limit)
         assert found == expected(list(alive), prefix, delimiter), (prefix, delimiter, limit)
 
 
-async def test_listing_of_equal_replicas_equals_the_model(cluster, session: ClientSession, rng: random.Random) -> None:
+@shares_cluster
+async def test_listing_of_equal_replicas_equals_the_model(
+    cluster, own_bucket, session: ClientSession, rng: random.Random
+) -> None:
     """Pages that all nodes send alike are not merged, and end and continue at the same places."""
     paths = list({"".join(rng.choices(ALPHABET, k=rng.randint(1, 4))): None for _ in range(25)})
     for path in ["a/a", "a/b", "b/a", *paths]:
-        async with session.put(cluster.file_url("demo/") + path, data=b"", params={"w": "3"}) as response:
+        async with session.put(cluster.file_url(f"{own_bucket}/") + path, data=b"", params={"w": "3"}) as response:
             assert response.status == 201
     for prefix, delimiter, limit in itertools.product(["", "a"], ["", "/"], [1, 3, 1000]):
-        found = await list_all(session, cluster, "n1", prefix, delimiter, limit)
+        found = await list_all(session, cluster, own_bucket, "n1", prefix, delimiter, limit)
         assert found == expected(list({"a/a", "a/b", "b/a", *paths}), prefix, delimiter), (prefix, delimiter, limit)
 
 
@@ -100,21 +105,22 @@ async def test_single_node_shows_and_resolves_siblings(make_cluster, session: Cl
         await cluster.nodes["n1"].store.put_record(FileName("demo", path).key, encode_record(Record.of({}, versions)))
     async with session.get(cluster.file_url("demo"), params={"prefix": "both"}) as response:
         assert [(one["etag"], one["siblings"]) for one in (await response.json())["files"]] == [("2", 1)]
-    assert await list_all(session, cluster, "n1", "gone", "/", 10) == ([], [])
-    assert await list_all(session, cluster, "n1", "", "/", 1) == (["both"], ["one/"])
+    assert await list_all(session, cluster, "demo", "n1", "gone", "/", 10) == ([], [])
+    assert await list_all(session, cluster, "demo", "n1", "", "/", 1) == (["both"], ["one/"])
 
 
-async def test_listing_matches_the_metadata_of_each_file(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_listing_matches_the_metadata_of_each_file(cluster, own_bucket, session: ClientSession) -> None:
     """In every field, with and without user metadata and headers."""
     headers = {"X-Meta-Color": "red", "Cache-Control": "no-cache", "Content-Type": "text/plain"}
     for path, sent in (("a", headers), ("b", {})):
-        async with session.put(cluster.file_url(f"demo/{path}"), data=b"contents", headers=sent) as response:
+        async with session.put(cluster.file_url(f"{own_bucket}/{path}"), data=b"contents", headers=sent) as response:
             assert response.status == 201
-    async with session.get(cluster.file_url("demo", "n2")) as response:
+    async with session.get(cluster.file_url(own_bucket, "n2")) as response:
         rows = (await response.json())["files"]
     assert [row["path"] for row in rows] == ["a", "b"]
     for row in rows:
-        async with session.get(f"{cluster.url('n3')}/v1/metadata/demo/{row['path']}") as response:
+        async with session.get(f"{cluster.url('n3')}/v1/metadata/{own_bucket}/{row['path']}") as response:
             shown = await response.json()
         version = {name: shown[name] for name in row if name != "siblings"}
         assert row == {**version, "siblings": 0}
@@ -153,15 +159,17 @@ async def test_buckets_can_have_their_own_policy(cluster, session: ClientSession
         assert (response.status, await response.read()) == (200, bytes(200_000))
 
 
+@shares_cluster
 @pytest.mark.parametrize("key", [b"demo\0\xfe\xfe", b"\0\xfe", b"demo", b"demo\0a\0b", b"a/b\0c"])
-async def test_record_with_an_invalid_key_is_rejected(cluster, session: ClientSession, key: bytes) -> None:
+async def test_record_with_an_invalid_key_is_rejected(cluster, own_bucket, session: ClientSession, key: bytes) -> None:
     """The peer that sent it gets name_invalid, and listings still work."""
-    async with session.put(cluster.file_url("demo/f?w=3"), data=b"x") as response:
+    async with session.put(cluster.file_url(f"{own_bucket}/f?w=3"), data=b"x") as response:
         assert response.status == 201
-    data = cluster.nodes["n1"].store.read_record(FileName("demo", "f").key)
+    data = cluster.nodes["n1"].store.read_record(FileName(own_bucket, "f").key)
+    key = key.replace(b"demo", own_bucket.encode())
     with pytest.raises(PeerRefused) as caught:
         await cluster.nodes["n1"].pool.call("n2", StoreRecord(key), data, timeout_s=60)
     assert caught.value.remote_code == "name_invalid"
-    for url in (f"{cluster.url('n2')}/v1/files", f"{cluster.url('n2')}/v1/files/demo"):
+    for url in (f"{cluster.url('n2')}/v1/files", f"{cluster.url('n2')}/v1/files/{own_bucket}"):
         async with session.get(url) as response:
             assert response.status == 200

@@ -181,17 +181,18 @@ async def test_folders_that_cannot_be(tmp_path: Path, monkeypatch, arguments: tu
     assert (code, message in err) == (2, True), err
 
 
-async def test_marked_folders_move(cluster, tmp_path: Path) -> None:
+@shares_cluster
+async def test_marked_folders_move(cluster, own_bucket, tmp_path: Path) -> None:
     """Empty files whose names end with a slash stand for folders, as the console and S3 clients make them."""
     url = cluster.url()
     async with DynafsClient(url) as client:
         for name, contents in (("m/", b""), ("m/x", b"x")):
-            await client.put("demo", name, contents)
-    assert (await dynafs("mv", "-r", "demo/m", "demo/n", url=url))[0] == 0
-    assert await names(url, "demo") == ["n/", "n/x"]
-    assert (await dynafs("cp", "-r", "demo/n", "other", url=url))[0] == 0
-    assert await names(url, "other") == ["x"]
-    assert (await dynafs("get", "-r", "demo", tmp_path / "out", url=url))[0] == 0
+            await client.put(own_bucket, name, contents)
+    assert (await dynafs("mv", "-r", f"{own_bucket}/m", f"{own_bucket}/n", url=url))[0] == 0
+    assert await names(url, own_bucket) == ["n/", "n/x"]
+    assert (await dynafs("cp", "-r", f"{own_bucket}/n", f"{own_bucket}-copy", url=url))[0] == 0
+    assert await names(url, f"{own_bucket}-copy") == ["x"]
+    assert (await dynafs("get", "-r", own_bucket, tmp_path / "out", url=url))[0] == 0
     assert files_in(tmp_path / "out") == {"n/x": b"x"}
 
 
@@ -215,24 +216,25 @@ async def test_dry_run_of_rm_deletes_nothing(cluster, own_bucket) -> None:
     assert json.loads((await dynafs("rm", "-r", "--json", f"{own_bucket}/old", url=url))[1]) == json.loads(out)
 
 
-async def test_dot_segments_are_part_of_the_name(cluster, session, tmp_path: Path) -> None:
+@shares_cluster
+async def test_dot_segments_are_part_of_the_name(cluster, own_bucket, session, tmp_path: Path) -> None:
     """Also in printed URLs, which HTTP clients normalize."""
-    url, odd = cluster.url(), ["b", "a/../b", "./b", "../demo/b", "b/."]
+    url, odd = cluster.url(), ["b", "a/../b", "./b", f"../{own_bucket}/b", "b/."]
     async with DynafsClient(url) as client:
         for name in odd:
-            await client.put("demo", name, name.encode())
+            await client.put(own_bucket, name, name.encode())
     for name in odd:
-        assert (await dynafs("get", f"demo/{name}", tmp_path / "got", url=url))[0] == 0
+        assert (await dynafs("get", f"{own_bucket}/{name}", tmp_path / "got", url=url))[0] == 0
         assert (tmp_path / "got").read_text() == name
-        located = (await dynafs("ring", "locate", f"demo/{name}", url=url))[1].split()[-1]
+        located = (await dynafs("ring", "locate", f"{own_bucket}/{name}", url=url))[1].split()[-1]
         async with session.get(located) as response:
             assert await response.text() == name
     (tmp_path / "into").mkdir()
-    assert (await dynafs("get", "-r", "demo/a/..", tmp_path / "into", url=url))[0] == 2
+    assert (await dynafs("get", "-r", f"{own_bucket}/a/..", tmp_path / "into", url=url))[0] == 2
     assert not (tmp_path / "b").exists()
-    assert (await dynafs("mv", "demo/a/../b", "demo/c/../b", url=url))[0] == 0
-    assert (await dynafs("rm", "demo/./b", url=url))[0] == 0
-    assert await names(url, "demo") == ["../demo/b", "b", "b/.", "c/../b"]
+    assert (await dynafs("mv", f"{own_bucket}/a/../b", f"{own_bucket}/c/../b", url=url))[0] == 0
+    assert (await dynafs("rm", f"{own_bucket}/./b", url=url))[0] == 0
+    assert await names(url, own_bucket) == [f"../{own_bucket}/b", "b", "b/.", "c/../b"]
 
 
 async def test_shared_link_keeps_dot_segments(make_cluster, session) -> None:

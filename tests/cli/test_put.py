@@ -13,32 +13,36 @@ from dynafs.errors import Overloaded, SourceChanged
 from dynafs.files.content_type import guess_content_type
 from dynafs.gateway.multipart import MultipartGateway
 from tests.cli.test_commands import dynafs
+from tests.support.local_cluster import shares_cluster
 from tests.support.waiting import until
 
 
-async def stored(cluster, name: str) -> bytes:
+async def stored(cluster, bucket: str, name: str) -> bytes:
     async with DynafsClient(cluster.url()) as client:
-        return await client.get("demo", name)
+        return await client.get(bucket, name)
 
 
-async def test_streams_of_any_name_are_read(cluster, tmp_path: Path) -> None:
+@shares_cluster
+async def test_streams_of_any_name_are_read(cluster, own_bucket, tmp_path: Path) -> None:
     """Standard input by its names, process substitution, a FIFO with a late writer, a device, /proc, and a file as
     standard input, from its current position."""
     url, fifo, source = cluster.url(), tmp_path / "fifo", tmp_path / "source"
     for name in ("-", "/dev/stdin"):
-        assert (await dynafs("put", name, "demo/x", url=url, data=b"in " + name.encode()))[0] == 0
-        assert await stored(cluster, "x") == b"in " + name.encode()
+        assert (await dynafs("put", name, f"{own_bucket}/x", url=url, data=b"in " + name.encode()))[0] == 0
+        assert await stored(cluster, own_bucket, "x") == b"in " + name.encode()
     os.mkfifo(fifo)
-    task = asyncio.create_task(dynafs("put", fifo, "demo/fifo", url=url))
+    task = asyncio.create_task(dynafs("put", fifo, f"{own_bucket}/fifo", url=url))
     contents = os.urandom(300_000)
     await asyncio.to_thread(fifo.write_bytes, contents)
     assert (await task)[0] == 0
-    assert await stored(cluster, "fifo") == contents
+    assert await stored(cluster, own_bucket, "fifo") == contents
     source.write_bytes(b"0123456789")
     script = (
-        'dynafs() { "$PYTHON" -m dynafs "$@"; }; set -e; dynafs put <(printf sub) demo/sub; '
-        f"dynafs put /proc/self/cmdline demo/proc; (dd bs=1 count=4 of=/dev/null; dynafs put - demo/rest) < {source}; "
-        "dynafs put /dev/null demo/null"
+        'dynafs() { "$PYTHON" -m dynafs "$@"; }; set -e; '
+        f"dynafs put <(printf sub) {own_bucket}/sub; "
+        f"dynafs put /proc/self/cmdline {own_bucket}/proc; "
+        f"(dd bs=1 count=4 of=/dev/null; dynafs put - {own_bucket}/rest) < {source}; "
+        f"dynafs put /dev/null {own_bucket}/null"
     )
     environment = {**os.environ, "PYTHON": sys.executable, "DYNAFS_URL": url}
     process = await asyncio.create_subprocess_exec(
@@ -46,8 +50,8 @@ async def test_streams_of_any_name_are_read(cluster, tmp_path: Path) -> None:
     )
     _, err = await process.communicate()
     assert process.returncode == 0, err
-    assert [await stored(cluster, name) for name in ("sub", "rest", "null")] == [b"sub", b"456789", b""]
-    assert b"dynafs\0put\0/proc/self/cmdline" in await stored(cluster, "proc")
+    assert [await stored(cluster, own_bucket, name) for name in ("sub", "rest", "null")] == [b"sub", b"456789", b""]
+    assert b"dynafs\0put\0/proc/self/cmdline" in await stored(cluster, own_bucket, "proc")
 
 
 @pytest.mark.parametrize(
@@ -80,40 +84,46 @@ async def test_remote_names_that_are_not_utf8_are_wrong_usage(command: str) -> N
     assert (code, "is not valid UTF-8" in err, "Traceback" in err) == (2, True, False), err
 
 
-async def test_local_names_that_are_not_utf8_work(cluster, tmp_path: Path) -> None:
+@shares_cluster
+async def test_local_names_that_are_not_utf8_work(cluster, own_bucket, tmp_path: Path) -> None:
     """Any name that the file system accepts; messages escape its bytes."""
     source = tmp_path / "caf\udce9"
     source.write_bytes(b"coffee")
-    assert (await dynafs("put", source, "demo/x", url=cluster.url()))[0] == 0
-    code, _, err = await dynafs("put", f"{source}.none", "demo/x", url=cluster.url())
+    assert (await dynafs("put", source, f"{own_bucket}/x", url=cluster.url()))[0] == 0
+    code, _, err = await dynafs("put", f"{source}.none", f"{own_bucket}/x", url=cluster.url())
     assert (code, "caf\\xe9.none: no such file" in err) == (2, True)
 
 
-async def test_several_files_go_on_when_one_fails(cluster, tmp_path: Path) -> None:
+@shares_cluster
+async def test_several_files_go_on_when_one_fails(cluster, own_bucket, tmp_path: Path) -> None:
     """The others are stored; the exit code is the worst one, and each failure has its message."""
     for name in "ac":
         (tmp_path / name).write_bytes(name.encode())
     files = [tmp_path / "a", tmp_path / "none", tmp_path, tmp_path / "c"]
-    code, out, err = await dynafs("put", *files, "demo/d/", "--json", url=cluster.url())
-    assert [await stored(cluster, f"d/{name}") for name in "ac"] == [b"a", b"c"]
+    code, out, err = await dynafs("put", *files, f"{own_bucket}/d/", "--json", url=cluster.url())
+    assert [await stored(cluster, own_bucket, f"d/{name}") for name in "ac"] == [b"a", b"c"]
     assert (code, "none: no such file" in err, "is a directory" in err) == (2, True, True)
     assert [row.get("path") for row in json.loads(out)] == ["d/a", None, None, "d/c"]
 
 
-async def test_rm_goes_on_when_one_fails(cluster) -> None:
+@shares_cluster
+async def test_rm_goes_on_when_one_fails(cluster, own_bucket) -> None:
     """The others are deleted; exit code 1 and the name of the one that failed."""
     async with DynafsClient(cluster.url()) as client:
         for name in "ac":
-            await client.put("demo", name, b"")
-        code, out, err = await dynafs("rm", "demo/a", "demo/missing", "demo", "demo/c", "--json", url=cluster.url())
-        assert (code, "missing" in err, "'demo': name an object" in err) == (2, True, True), err
+            await client.put(own_bucket, name, b"")
+        code, out, err = await dynafs(
+            "rm", f"{own_bucket}/a", f"{own_bucket}/missing", own_bucket, f"{own_bucket}/c", "--json", url=cluster.url()
+        )
+        assert (code, "missing" in err, f"'{own_bucket}': name an object" in err) == (2, True, True), err
         assert [row.get("path") for row in json.loads(out)] == ["a", None, "c"]
-        assert (await dynafs("rm", "demo/missing", url=cluster.url()))[0] == 1
-        assert [row async for row in client.list("demo")] == []
+        assert (await dynafs("rm", f"{own_bucket}/missing", url=cluster.url()))[0] == 1
+        assert [row async for row in client.list(own_bucket)] == []
 
 
+@shares_cluster
 @pytest.mark.parametrize("change", ["grow", "shrink"])
-async def test_a_file_that_changes_its_size_is_not_stored(cluster, tmp_path: Path, change: str) -> None:
+async def test_a_file_that_changes_its_size_is_not_stored(cluster, own_bucket, tmp_path: Path, change: str) -> None:
     """The client sends exactly the announced size, or fails and stores nothing."""
     source = tmp_path / "log"
     source.write_bytes(bytes(5_000_000))
@@ -122,12 +132,12 @@ async def test_a_file_that_changes_its_size_is_not_stored(cluster, tmp_path: Pat
         os.truncate(source, 5_000_100 if change == "grow" else 2_000_000)
 
     async with DynafsClient(cluster.url()) as client:
-        await client.put("demo", "other", b"")
+        await client.put(own_bucket, "other", b"")
         with pytest.raises(SourceChanged, match="grew" if change == "grow" else "shrank"):
-            await client.put("demo", "log", source, on_progress=disturb)
-        assert [file.path async for file in client.list("demo")] == ["other"]
+            await client.put(own_bucket, "log", source, on_progress=disturb)
+        assert [file.path async for file in client.list(own_bucket)] == ["other"]
         source.write_bytes(b"")
-        assert (await client.put("demo", "log", source)).size_bytes == 0
+        assert (await client.put(own_bucket, "log", source)).size_bytes == 0
 
 
 @pytest.mark.parametrize(
@@ -205,20 +215,21 @@ async def test_a_large_file_goes_on_where_it_was_cut_off(cluster, tmp_path: Path
         assert [*tmp_path.glob("state/dynafs/uploads/*")] == []
 
 
-async def test_conditions_protect_what_others_have_written(cluster) -> None:
+@shares_cluster
+async def test_conditions_protect_what_others_have_written(cluster, own_bucket) -> None:
     """--if-absent creates a file once, --if-match replaces and deletes only what was read."""
     url = cluster.url()
 
     async def put(data: bytes, *options: str) -> int:
-        return (await dynafs("put", "-", "demo/lock", *options, url=url, data=data))[0]
+        return (await dynafs("put", "-", f"{own_bucket}/lock", *options, url=url, data=data))[0]
 
     assert await put(b"first", "--if-absent") == 0
     assert await put(b"second", "--if-absent") == 1
     async with DynafsClient(url) as client:
-        etag = (await client.stat("demo", "lock")).etag
+        etag = (await client.stat(own_bucket, "lock")).etag
     assert await put(b"second", "--if-match", etag) == 0
     assert await put(b"third", "--if-match", etag) == 1
-    assert (await dynafs("rm", "demo/lock", "--if-match", etag, url=url))[0] == 1
-    assert await stored(cluster, "lock") == b"second"
-    code, _, error = await dynafs("rm", "demo/lock", "demo/other", "--if-match", etag, url=url)
+    assert (await dynafs("rm", f"{own_bucket}/lock", "--if-match", etag, url=url))[0] == 1
+    assert await stored(cluster, own_bucket, "lock") == b"second"
+    code, _, error = await dynafs("rm", f"{own_bucket}/lock", f"{own_bucket}/other", "--if-match", etag, url=url)
     assert (code, "--if-match belongs to one object" in error) == (2, True)

@@ -16,6 +16,7 @@ from dynafs.errors import (
     ServerUnreachable,
 )
 from tests.client.serving import answering, json_answer
+from tests.support.local_cluster import shares_cluster
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.everyday
@@ -173,14 +174,15 @@ async def test_any_bytes_are_an_error_of_the_tree() -> None:
                     await call()
 
 
-async def test_whole_files_are_compared_with_their_etag(cluster) -> None:
+@shares_cluster
+async def test_whole_files_are_compared_with_their_etag(cluster, own_bucket) -> None:
     """A byte that changes on the way is an error, in small and large files."""
     async with DynafsClient(cluster.url()) as client:
         for size in (0, 1, 70_000, 4_500_000):
             contents = bytes(size)
-            await client.put("demo", f"f{size}", contents)
-            assert await client.get("demo", f"f{size}") == contents
-            async with client.open("demo", f"f{size}") as file:
+            await client.put(own_bucket, f"f{size}", contents)
+            assert await client.get(own_bucket, f"f{size}") == contents
+            async with client.open(own_bucket, f"f{size}") as file:
                 etag = file.etag
             head = (
                 b'HTTP/1.1 200 OK\r\nX-Dynafs-Version: 1-n1-0\r\nX-Dynafs-Chunk-Size: 4194304\r\nETag: "%s"\r\n'
@@ -191,10 +193,10 @@ async def test_whole_files_are_compared_with_their_etag(cluster) -> None:
                 answer = head % (etag.encode(), len(body)) + body
                 async with answering(answer) as url, DynafsClient(url) as other:
                     if body == contents:
-                        assert await other.get("demo", "x") == contents
+                        assert await other.get(own_bucket, "x") == contents
                     else:
                         with pytest.raises(ContentMismatch):
-                            await other.get("demo", "x")
+                            await other.get(own_bucket, "x")
 
 
 @pytest.mark.parametrize("head", [b"Content-Type: text/html\r\n", b'ETag: "5f3a-1b2c"\r\n'])
@@ -217,6 +219,7 @@ async def test_other_protocols_are_reported_in_one_line(answer: bytes) -> None:
     assert caught.value.message == f"{url} does not speak HTTP; is it a dynafs node?"
 
 
+@shares_cluster
 async def test_connection_errors_have_plain_messages(cluster) -> None:
     """Refused, closed, without TLS, broken off: not in the words of a library."""
     async with answering(b"") as url, DynafsClient(url) as client:
@@ -270,13 +273,14 @@ def test_urls_are_checked(url: str) -> None:
         DynafsClient(url)
 
 
-async def test_names_and_headers_are_checked(cluster) -> None:
+@shares_cluster
+async def test_names_and_headers_are_checked(cluster, own_bucket) -> None:
     """Lone surrogates, newlines in metadata and empty ranges never reach the network."""
     async with DynafsClient(cluster.url()) as client:
         with pytest.raises(NameInvalid):
-            await client.get("demo", "\ud800")
+            await client.get(own_bucket, "\ud800")
         with pytest.raises(NameInvalid):
-            await _all(client.list("demo", "\ud800"))
+            await _all(client.list(own_bucket, "\ud800"))
         for bad in (
             {"metadata": {"a": "x\ny"}},
             {"metadata": {"a\n": "x"}},
@@ -284,12 +288,12 @@ async def test_names_and_headers_are_checked(cluster) -> None:
             {"context": "\n"},
         ):
             with pytest.raises(RequestInvalid):
-                await client.put("demo", "x", b"", **bad)
+                await client.put(own_bucket, "x", b"", **bad)
         for start, stop in ((5, 5), (-1, None), (0, 0), (3, 2)):
             with pytest.raises(RequestInvalid):
-                async with client.open("demo", "x", start=start, stop=stop):
+                async with client.open(own_bucket, "x", start=start, stop=stop):
                     pass
-        await client.put("demo", "x", b"0123456789")
-        async with client.open("demo", "x", start=8) as file:
+        await client.put(own_bucket, "x", b"0123456789")
+        async with client.open(own_bucket, "x", start=8) as file:
             assert isinstance(file, RemoteFile)
             assert [piece async for piece in file.pieces()] == [b"89"]

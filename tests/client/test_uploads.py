@@ -13,6 +13,7 @@ from dynafs.api.uploads import NewUpload, UploadPart
 from dynafs.client import DynafsClient, part_upload
 from dynafs.client.part_upload import plan_parts
 from dynafs.errors import ServerRefused, SourceChanged
+from tests.support.local_cluster import shares_cluster
 
 KIB = 1 << 10
 
@@ -67,16 +68,19 @@ async def test_an_upload_survives_a_node_and_goes_on(cluster, tmp_path: Path, sm
         assert len(begun) == 1, "an upload that is complete does not go on"
 
 
-async def test_type_comes_from_the_name_unless_it_is_given(cluster, tmp_path: Path, small_parts: int) -> None:
+@shares_cluster
+async def test_type_comes_from_the_name_unless_it_is_given(
+    cluster, own_bucket, tmp_path: Path, small_parts: int
+) -> None:
     """By whichever way a file is stored."""
     source = tmp_path / "source"
     source.write_bytes(os.urandom(small_parts + 1))
     async with DynafsClient(cluster.url("n1")) as client:
-        await client.put("demo", "a.jpg", b"x")
-        await client.upload("demo", "b.jpg", source)
-        begun = await client.begin_upload(NewUpload(bucket="demo", path="c.jpg"))
-        await client.put("demo", "d.jpg", b"x", content_type="a/b")
-        found = [(await client.describe("demo", path)).content_type for path in ("a.jpg", "b.jpg", "d.jpg")]
+        await client.put(own_bucket, "a.jpg", b"x")
+        await client.upload(own_bucket, "b.jpg", source)
+        begun = await client.begin_upload(NewUpload(bucket=own_bucket, path="c.jpg"))
+        await client.put(own_bucket, "d.jpg", b"x", content_type="a/b")
+        found = [(await client.describe(own_bucket, path)).content_type for path in ("a.jpg", "b.jpg", "d.jpg")]
         assert [*found, begun.content_type] == ["image/jpeg", "image/jpeg", "a/b", "image/jpeg"]
 
 
@@ -84,7 +88,8 @@ async def pieces(part: bytes) -> AsyncIterator[bytes]:
     yield part
 
 
-async def test_a_file_that_changes_is_not_stored(cluster, tmp_path: Path, small_parts: int) -> None:
+@shares_cluster
+async def test_a_file_that_changes_is_not_stored(cluster, own_bucket, tmp_path: Path, small_parts: int) -> None:
     """Neither half of one state nor half of the other; the parts are deleted."""
     source, begun = tmp_path / "log", []
     source.write_bytes(os.urandom(5 * small_parts))
@@ -94,20 +99,22 @@ async def test_a_file_that_changes_is_not_stored(cluster, tmp_path: Path, small_
 
     async with DynafsClient(cluster.url()) as client:
         with pytest.raises(SourceChanged):
-            await client.upload("demo", "log", source, on_begin=begun.append, on_progress=change)
-        for wanted in (client.show_upload(begun[0]), client.get("demo", "log")):
+            await client.upload(own_bucket, "log", source, on_begin=begun.append, on_progress=change)
+        for wanted in (client.show_upload(begun[0]), client.get(own_bucket, "log")):
             with pytest.raises(ServerRefused) as caught:
                 await wanted
             assert caught.value.status == 404
 
 
-async def test_copies_and_moves(cluster) -> None:
+@shares_cluster
+async def test_copies_and_moves(cluster, own_bucket) -> None:
     """A copy leaves the source, a move does not; a missing source is an error."""
     async with DynafsClient(cluster.url()) as client:
-        await client.put("demo", "a", b"contents", content_type="text/plain")
-        await client.copy("demo", "a", "other", "b")
-        await client.move("demo", "a", "demo", "c")
-        assert [await client.get(*name) for name in (("other", "b"), ("demo", "c"))] == [b"contents"] * 2
+        await client.put(own_bucket, "a", b"contents", content_type="text/plain")
+        await client.copy(own_bucket, "a", f"{own_bucket}-copy", "b")
+        await client.move(own_bucket, "a", own_bucket, "c")
+        assert await client.get(f"{own_bucket}-copy", "b") == b"contents"
+        assert await client.get(own_bucket, "c") == b"contents"
         with pytest.raises(ServerRefused) as caught:
-            await client.move("demo", "a", "demo", "d")
+            await client.move(own_bucket, "a", own_bucket, "d")
         assert caught.value.remote_code == "not_found"

@@ -13,6 +13,7 @@ from dynafs.api.operating.ring_changes import Leave
 from dynafs.cli.operating.census import take_census
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
+from tests.support.local_cluster import shares_cluster
 
 
 async def test_results_are_the_dictionaries_of_their_json(cluster, session) -> None:
@@ -114,6 +115,7 @@ async def test_bucket_listings(cluster, session) -> None:
     assert (first["buckets"], rest) == (["b-1"], {"buckets": ["b-2"], "cursor": None})
 
 
+@shares_cluster
 async def test_reads_without_parameters_ignore_the_query(cluster, session) -> None:
     for path in ("ring", "ring/plan", "ring/history", "ring/status", "ring/transfers", "cluster", "hints"):
         async with session.get(f"{cluster.url()}/v1/{path}?cache=1&cache=2") as response:
@@ -123,19 +125,21 @@ async def test_reads_without_parameters_ignore_the_query(cluster, session) -> No
             assert response.status == 400
 
 
-async def test_s3_metadata_is_ignored(cluster, session) -> None:
+@shares_cluster
+async def test_s3_metadata_is_ignored(cluster, own_bucket, session) -> None:
     headers = {"X-Amz-Meta-Colour": "red", "X-Meta-By": "me"}
-    async with session.put(cluster.file_url("demo/f"), data=b"x", headers=headers) as response:
+    async with session.put(cluster.file_url(f"{own_bucket}/f"), data=b"x", headers=headers) as response:
         assert response.status == 201
-    async with session.get(f"{cluster.url()}/v1/metadata/demo/f") as response:
+    async with session.get(f"{cluster.url()}/v1/metadata/{own_bucket}/f") as response:
         assert (await response.json())["metadata"] == {"by": "me"}
 
 
-async def test_64_ranges(cluster, session) -> None:
-    async with session.put(cluster.file_url("demo/f"), data=bytes(128_000)) as response:
+@shares_cluster
+async def test_64_ranges(cluster, own_bucket, session) -> None:
+    async with session.put(cluster.file_url(f"{own_bucket}/f"), data=bytes(128_000)) as response:
         assert response.status == 201
     ranges = ",".join(f"{start}-{start}" for start in range(0, 128_000, 2000))
-    async with session.get(cluster.file_url("demo/f"), headers={"Range": f"bytes={ranges}"}) as response:
+    async with session.get(cluster.file_url(f"{own_bucket}/f"), headers={"Range": f"bytes={ranges}"}) as response:
         assert (response.status, (await response.read()).count(b"Content-Range")) == (206, 64)
 
 

@@ -10,7 +10,7 @@ from aiohttp import ClientSession
 from yarl import URL
 
 from dynafs.http.native.zip_stream import inside
-from tests.support.local_cluster import LocalCluster
+from tests.support.local_cluster import LocalCluster, shares_cluster
 
 FILES = {
     "trip/a.txt": b"a", "trip/day one/large.bin": bytes(range(256)) * 12_000, "trip/day one/\u6e56.txt": b"lake",
@@ -18,54 +18,64 @@ FILES = {
 }  # fmt: skip
 
 
-async def fetch(session: ClientSession, cluster: LocalCluster, **query: str) -> dict[str, bytes]:
+async def fetch(session: ClientSession, cluster: LocalCluster, bucket: str, **query: str) -> dict[str, bytes]:
     """Return {name: contents} of an archive, which has to be whole."""
-    async with session.get(f"{cluster.url()}/v1/archives/b", params=query) as response:
+    async with session.get(f"{cluster.url()}/v1/archives/{bucket}", params=query) as response:
         assert (response.status, response.content_type) == (200, "application/zip")
         archive = zipfile.ZipFile(io.BytesIO(await response.read()))
     assert archive.testzip() is None
     return {name: archive.read(name) for name in archive.namelist()}
 
 
-async def test_folder_comes_as_an_archive(cluster: LocalCluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_folder_comes_as_an_archive(cluster: LocalCluster, own_bucket, session: ClientSession) -> None:
     """With its folders, from the prefix on; a file in chunks and an empty one are whole, too."""
     for path, data in FILES.items():
-        async with session.put(cluster.file_url(f"b/{path}"), data=data) as response:
+        async with session.put(cluster.file_url(f"{own_bucket}/{path}"), data=data) as response:
             assert response.status == 201
-    async with session.put(cluster.file_url("b/trip/no files/")) as response:
+    async with session.put(cluster.file_url(f"{own_bucket}/trip/no files/")) as response:
         assert response.status == 201
     expected = {path.removeprefix("trip/"): data for path, data in FILES.items() if path.startswith("trip/")}
-    assert await fetch(session, cluster, prefix="trip/") == expected
-    chosen = await fetch(session, cluster, prefix="trip/", names=json.dumps(["a.txt", "day one/", "deleted.txt"]))
+    assert await fetch(session, cluster, own_bucket, prefix="trip/") == expected
+    chosen = await fetch(
+        session, cluster, own_bucket, prefix="trip/", names=json.dumps(["a.txt", "day one/", "deleted.txt"])
+    )
     assert chosen == {name: data for name, data in expected.items() if name != "empty"}
     repeated = await fetch(
-        session, cluster, prefix="trip/", names=json.dumps(["a.txt", "a.txt", "day one/", "day one/large.bin"])
+        session,
+        cluster,
+        own_bucket,
+        prefix="trip/",
+        names=json.dumps(["a.txt", "a.txt", "day one/", "day one/large.bin"]),
     )
     assert repeated == chosen
     reader, writer = await asyncio.open_connection("127.0.0.1", cluster.http_ports["n1"])
-    head, end = b"HEAD /v1/archives/b HTTP/1.1\r\nHost: localhost\r\n", b"Connection: close\r\n\r\n"
+    head = f"HEAD /v1/archives/{own_bucket} HTTP/1.1\r\nHost: localhost\r\n".encode()
+    end = b"Connection: close\r\n\r\n"
     writer.write(head + end)
     assert (await reader.read()).partition(b"\r\n\r\n")[2] == b""
     writer.close()
-    assert await fetch(session, cluster) == FILES
+    assert await fetch(session, cluster, own_bucket) == FILES
 
 
-async def test_no_file_is_in_an_archive_twice(cluster: LocalCluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_no_file_is_in_an_archive_twice(cluster: LocalCluster, own_bucket, session: ClientSession) -> None:
     """A file that is named twice, or with its folder, is there once; two whose names become the same both are."""
     for path in ("a/b", "x/_/y", "x/%2E%2E/y"):
-        url = URL(cluster.file_url(f"b/{path}"), encoded=True)
+        url = URL(cluster.file_url(f"{own_bucket}/{path}"), encoded=True)
         async with session.put(url, data=path.encode()) as response:
             assert response.status == 201
-    assert await fetch(session, cluster, names=json.dumps(["a/", "a/b", "a/b"])) == {"a/b": b"a/b"}
-    assert await fetch(session, cluster, prefix="x/") == {"_/y": b"x/%2E%2E/y", "_/y_": b"x/_/y"}
+    assert await fetch(session, cluster, own_bucket, names=json.dumps(["a/", "a/b", "a/b"])) == {"a/b": b"a/b"}
+    assert await fetch(session, cluster, own_bucket, prefix="x/") == {"_/y": b"x/%2E%2E/y", "_/y_": b"x/_/y"}
 
 
-async def test_errors_come_before_the_archive(cluster: LocalCluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_errors_come_before_the_archive(cluster: LocalCluster, own_bucket, session: ClientSession) -> None:
     """Nothing found is a 404, and names that cannot be read a 400."""
-    async with session.put(cluster.file_url("b/a"), data=b"a") as response:
+    async with session.put(cluster.file_url(f"{own_bucket}/a"), data=b"a") as response:
         assert response.status == 201
     for query, status in (("prefix=none/", 404), ("names=%5B%22none%22%5D", 404), ("names=a", 400)):
-        async with session.get(f"{cluster.url()}/v1/archives/b?{query}") as response:
+        async with session.get(f"{cluster.url()}/v1/archives/{own_bucket}?{query}") as response:
             assert response.status == status
 
 

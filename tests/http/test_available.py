@@ -6,6 +6,7 @@ import os
 import pytest
 from aiohttp import ClientSession
 
+from tests.support.local_cluster import shares_cluster
 from tests.support.waiting import WAIT_S_MAX
 
 MIB = 1 << 20
@@ -35,13 +36,14 @@ async def is_whole(session: ClientSession, url: str) -> bool:
         return response.status == 200 and (await response.json())["is_whole"]
 
 
+@shares_cluster
 @pytest.mark.everyday
-async def test_siblings_stand_until_a_writer_has_seen_them(cluster, session: ClientSession) -> None:
+async def test_siblings_stand_until_a_writer_has_seen_them(cluster, own_bucket, session: ClientSession) -> None:
     """300 lists them, ?version= picks one, a PUT with the context replaces what was seen and nothing else."""
-    await make_bucket(session, cluster.url(), "both", consistency="available", conflict="keep-both")
-    url = cluster.file_url("both/f")
+    await make_bucket(session, cluster.url(), own_bucket, consistency="available", conflict="keep-both")
+    url = cluster.file_url(f"{own_bucket}/f")
     assert await put(session, url, b"one") == 201
-    assert await put(session, cluster.file_url("both/f", "n2"), b"two" * MIB) == 201
+    assert await put(session, cluster.file_url(f"{own_bucket}/f", "n2"), b"two" * MIB) == 201
     async with session.get(url) as response:
         reply = await response.json()
         assert response.status == 300
@@ -53,7 +55,7 @@ async def test_siblings_stand_until_a_writer_has_seen_them(cluster, session: Cli
     assert (await get(session, url + "?version=none"))[0] == 404
     assert await put(session, url, b"three", **{"X-Dynafs-Context": "!"}) == 400
     assert await put(session, url, b"three", **{"X-Dynafs-Context": context}) == 201
-    status, body, headers = await get(session, cluster.file_url("both/f", "n2"))
+    status, body, headers = await get(session, cluster.file_url(f"{own_bucket}/f", "n2"))
     assert (status, body) == (200, b"three")
     assert await put(session, url, b"late", **{"X-Dynafs-Context": context}) == 201
     assert (await get(session, url))[0] == 300
@@ -63,10 +65,11 @@ async def test_siblings_stand_until_a_writer_has_seen_them(cluster, session: Cli
     assert headers["X-Dynafs-Context"]
 
 
-async def test_equal_contents_are_no_siblings(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_equal_contents_are_no_siblings(cluster, own_bucket, session: ClientSession) -> None:
     """Two clients that write the same leave one version."""
-    await make_bucket(session, cluster.url(), "both", consistency="available", conflict="keep-both")
-    urls = [cluster.file_url("both/f", name) for name in cluster.names]
+    await make_bucket(session, cluster.url(), own_bucket, consistency="available", conflict="keep-both")
+    urls = [cluster.file_url(f"{own_bucket}/f", name) for name in cluster.names]
     assert await asyncio.gather(*(put(session, url, b"same") for url in urls)) == [201] * 3
     assert (await get(session, urls[0]))[:2] == (200, b"same")
 
@@ -116,10 +119,11 @@ async def test_what_cannot_be_promised_is_refused(cluster, session: ClientSessio
         assert "available" in (await response.json())["error"]["message"]
 
 
-async def test_first_mistakes_with_curl_name_the_way_out(cluster, session: ClientSession) -> None:
-    async with session.put(f"{cluster.url()}/demo/f.bin", data=b"x") as response:
+@shares_cluster
+async def test_first_mistakes_with_curl_name_the_way_out(cluster, own_bucket, session: ClientSession) -> None:
+    async with session.put(f"{cluster.url()}/{own_bucket}/f.bin", data=b"x") as response:
         assert (response.status, "/v1/files/BUCKET/PATH" in await response.text()) == (404, True)
-    url = cluster.file_url("demo/f.bin")
+    url = cluster.file_url(f"{own_bucket}/f.bin")
     await put(session, f"{url}?w=3", b"x")
     assert b"consistency=available" in (await get(session, f"{url}?r=1"))[1]
     assert (await get(session, f"{url}?r=1&consistency=available"))[:2] == (200, b"x")

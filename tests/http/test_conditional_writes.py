@@ -75,41 +75,44 @@ async def test_one_client_of_many_creates_a_file(cluster, own_bucket, session: C
         assert (await write(session, "DELETE", urls[0], None))[0] == 204
 
 
-async def test_counter_loses_no_increment(cluster) -> None:
+@shares_cluster
+async def test_counter_loses_no_increment(cluster, own_bucket) -> None:
     """Clients that replace only what they have read count to the right number, with blind writes of others beside."""
 
     async def count_up(client: DynafsClient) -> None:
         for _ in range(8):
             while True:
-                async with client.open("demo", "counter") as file:
+                async with client.open(own_bucket, "counter") as file:
                     value, etag = int(b"".join([piece async for piece in file.pieces()])), file.etag
                 try:
-                    await client.put("demo", "counter", b"%d" % (value + 1), if_match=etag)
+                    await client.put(own_bucket, "counter", b"%d" % (value + 1), if_match=etag)
                     break
                 except ServerRefused as error:
                     if error.remote_code != "precondition_failed":
                         raise
 
     async with DynafsClient(cluster.url()) as first, DynafsClient(cluster.url("n3")) as second:
-        await first.put("demo", "counter", b"0", is_new=True)
+        await first.put(own_bucket, "counter", b"0", is_new=True)
         await asyncio.gather(*(count_up(client) for client in (first, second, first, second)))
-        assert await first.get("demo", "counter") == b"32"
+        assert await first.get(own_bucket, "counter") == b"32"
 
 
-async def test_available_bucket_has_no_conditions(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_available_bucket_has_no_conditions(cluster, own_bucket, session: ClientSession) -> None:
     """Its nodes may hold different versions, so no answer would be certain."""
-    async with session.put(f"{cluster.url()}/v1/buckets/loose", json={"consistency": "available"}) as response:
+    async with session.put(f"{cluster.url()}/v1/buckets/{own_bucket}", json={"consistency": "available"}) as response:
         assert response.status == 201
-    url = cluster.file_url("loose/f")
+    url = cluster.file_url(f"{own_bucket}/f")
     for size_bytes in (1, 200_000):
         assert await write(session, "PUT", url, bytes(size_bytes), If_None_Match="*") == (501, "not_supported")
     assert await write(session, "DELETE", url, None, If_Match="*") == (501, "not_supported")
 
 
-async def test_copy_replaces_only_what_the_condition_allows(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_copy_replaces_only_what_the_condition_allows(cluster, own_bucket, session: ClientSession) -> None:
     """The condition is about the target. The copy of a conditional write does not inherit its history."""
-    names = {"from_bucket": "demo", "from_path": "source", "to_bucket": "demo", "to_path": "target"}
-    source, target = cluster.file_url("demo/source"), cluster.file_url("demo/target")
+    names = {"from_bucket": own_bucket, "from_path": "source", "to_bucket": own_bucket, "to_path": "target"}
+    source, target = cluster.file_url(f"{own_bucket}/source"), cluster.file_url(f"{own_bucket}/target")
     for contents in (b"1", b"2"):
         await write(session, "DELETE", source, None)
         assert (await write(session, "PUT", source, contents, If_None_Match="*"))[0] == 201
@@ -118,12 +121,12 @@ async def test_copy_replaces_only_what_the_condition_allows(cluster, session: Cl
             assert response.status == status
     async with session.post(f"{cluster.url()}/v1/copies", json=names) as response:
         copy = await response.json()
-    key = FileName("demo", "target").key
+    key = FileName(own_bucket, "target").key
     for node in copy["stored_on"]:
         assert stored_record(cluster.nodes[node].store.read_record(key)).newest.lineage is None
     assert (await write(session, "PUT", target, b"3", If_Match=f'"{copy["etag"]}"'))[0] == 201
     # A move can change the type on the way.
-    move = {"from_bucket": "demo", "from_path": "target", "to_bucket": "demo", "to_path": "moved", "is_move": True}
+    move = {**names, "from_path": "target", "to_path": "moved", "is_move": True}
     async with session.post(f"{cluster.url()}/v1/copies", json={**move, "content_type": "text/x-own"}) as response:
         assert response.status == 201
     async with session.get(target) as response:

@@ -11,20 +11,29 @@ from aiohttp import ClientSession
 from dynafs.http.connections import connection, connection_events, listener
 from dynafs.node import Node
 from tests.http.clocks import stop_clock
+from tests.support.local_cluster import shares_cluster
 from tests.support.waiting import WAIT_S_MAX, until
 
 MIB = 1 << 20
 HOST = b"Host: 127.0.0.1\r\n"
 
 
+@pytest.fixture(scope="module")
+def cluster_settings() -> dict[str, object]:
+    return {"http": {"header_timeout_s": 600.0, "idle_timeout_s": 600.0, "body_stall_timeout_s": 600.0}}
+
+
 @pytest.fixture
-async def cluster(make_cluster, monkeypatch: pytest.MonkeyPatch):
-    """Return nodes whose timers end no connection: not under a client that is late, nor in place of a prompt close."""
+def _long_linger(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Lengthen the linger time. This must precede `cluster`, because a listener reads it when it starts."""
     for module in (connection, listener):
         monkeypatch.setattr(module, "LINGER_S", 600.0)
-    made = make_cluster(http={"header_timeout_s": 600.0, "idle_timeout_s": 600.0, "body_stall_timeout_s": 600.0})
-    await made.start()
-    return made
+
+
+@pytest.fixture
+def cluster(_long_linger, cluster):
+    """Return nodes whose timers end no connection: not under a client that is late, nor in place of a prompt close."""
+    return cluster
 
 
 async def exchange(port: int, *pieces: bytes, half_close: bool = False) -> bytes:
@@ -87,6 +96,7 @@ LINES = [
 ]
 
 
+@shares_cluster
 async def test_forms_of_the_request_line(cluster) -> None:
     """Absolute targets are read like paths, and the response always names HTTP/1.1."""
     for line, headers, status in LINES:
@@ -96,13 +106,14 @@ async def test_forms_of_the_request_line(cluster) -> None:
         assert fields(answer)["server"] == "dynafs"
 
 
-async def test_absolute_target_stores_the_same_file(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_absolute_target_stores_the_same_file(cluster, own_bucket, session: ClientSession) -> None:
     """A client that speaks as to a proxy writes and reads what all others do."""
     port = cluster.http_ports["n1"]
-    target = b"http://127.0.0.1:%d/v1/files/d/x%%20y" % port
+    target = f"http://127.0.0.1:{port}/v1/files/{own_bucket}/x%20y".encode()
     put = b"PUT " + target + b" HTTP/1.1\r\n" + HOST + b"Content-Length: 3\r\n" + CLOSE + b"abc"
     assert statuses(await exchange(port, put)) == [201]
-    async with session.get(cluster.file_url("d/x%20y")) as response:
+    async with session.get(cluster.file_url(f"{own_bucket}/x%20y")) as response:
         assert await response.read() == b"abc"
 
 
@@ -147,12 +158,12 @@ async def test_body_of_a_refused_request_is_no_request(cluster) -> None:
         assert b"alive" in answer
 
 
-async def test_client_that_sends_on_after_an_upgrade_gets_its_response(cluster) -> None:
+@shares_cluster
+async def test_client_that_sends_on_after_an_upgrade_gets_its_response(cluster, own_bucket) -> None:
     """The response to a refused upgrade ends the connection, but no reset takes it away."""
     reader, writer = await asyncio.open_connection("127.0.0.1", cluster.http_ports["n1"])
-    writer.write(
-        b"GET /v1/files/d/none HTTP/1.1\r\n" + HOST + b"Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n" + bytes(99)
-    )
+    line = f"GET /v1/files/{own_bucket}/none HTTP/1.1\r\n".encode()
+    writer.write(line + HOST + b"Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n" + bytes(99))
     async with asyncio.timeout(WAIT_S_MAX):
         assert await reader.readline() == b"HTTP/1.1 404 Not Found\r\n"
         for _ in range(3):
@@ -162,19 +173,21 @@ async def test_client_that_sends_on_after_an_upgrade_gets_its_response(cluster) 
     writer.close()
 
 
-async def test_expect_is_answered_by_version(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_expect_is_answered_by_version(cluster, own_bucket, session: ClientSession) -> None:
     """100 Continue comes before the body is needed, never to HTTP/1.0, and nothing else can be expected."""
     port = cluster.http_ports["n1"]
-    head = b"PUT /v1/files/d/%s HTTP/1.%d\r\n" + HOST + b"Expect: %s\r\nContent-Length: 3\r\n" + CLOSE
+    line = f"PUT /v1/files/{own_bucket}/%s HTTP/1.%d\r\n".encode()
+    head = line + HOST + b"Expect: %s\r\nContent-Length: 3\r\n" + CLOSE
     answer = await exchange(port, head % (b"a", 1, b"100-continue"), b"abc")
     assert statuses(answer) == [100, 201]
     answer = await exchange(port, head % (b"b", 0, b"100-continue") + b"abc")
     assert answer.startswith(b"HTTP/1.0 201"), answer
-    assert await exists(session, cluster, "d/b")
+    assert await exists(session, cluster, f"{own_bucket}/b")
     answer = await exchange(port, head % (b"c", 1, b"a-miracle"), b"abc")
     assert statuses(answer) == [417]
     assert fields(answer)["connection"] == "close"
-    assert not await exists(session, cluster, "d/c")
+    assert not await exists(session, cluster, f"{own_bucket}/c")
     for others, expected in (
         (b"100-continue\r\nExpect: a-miracle", [417]),
         (b"a-miracle\r\nExpect: 100-continue", [417]),
@@ -184,7 +197,7 @@ async def test_expect_is_answered_by_version(cluster, session: ClientSession) ->
     ):
         answer = await exchange(port, head % (b"d", 1, others), b"abc")
         assert statuses(answer) == expected, others
-        assert await exists(session, cluster, "d/d") == (expected != [417])
+        assert await exists(session, cluster, f"{own_bucket}/d") == (expected != [417])
 
 
 async def test_half_closed_client_gets_its_answers(cluster) -> None:
@@ -240,17 +253,19 @@ async def test_half_close_in_mid_body_stores_nothing(
     assert [e for e in events if e["log_level"] in ("warning", "error")] == []
 
 
+@shares_cluster
 @pytest.mark.parametrize("data", [b"", b"GET / HTTP/1.1\r\nHos"], ids=["nothing", "half a header"])
 async def test_half_close_without_a_request_ends_the_connection(cluster, data: bytes) -> None:
     """There is nothing to answer."""
     assert await exchange(cluster.http_ports["n1"], data, half_close=True) == b""
 
 
-async def test_malformed_body_is_answered_at_once(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_malformed_body_is_answered_at_once(cluster, own_bucket, session: ClientSession) -> None:
     """A body whose framing breaks in the middle is refused when it breaks, and its connection ends."""
     head = b" HTTP/1.1\r\n" + HOST + b"Expect: 100-continue\r\nTransfer-Encoding: chunked\r\n\r\n"
     for start, first, last in (
-        (b"PUT /v1/files/d/bad", b"HTTP/1.1 100 ", b"body_incomplete"),
+        (f"PUT /v1/files/{own_bucket}/bad".encode(), b"HTTP/1.1 100 ", b"body_incomplete"),
         (b"POST /nowhere", b"HTTP/1.1 404 ", b"not_found"),
     ):
         reader, writer = await asyncio.open_connection("127.0.0.1", cluster.http_ports["n1"])
@@ -260,7 +275,7 @@ async def test_malformed_body_is_answered_at_once(cluster, session: ClientSessio
             writer.write(b"3\r\nabc\r\nzz\r\n")
             assert last in await reader.read()
         writer.close()
-    assert not await exists(session, cluster, "d/bad")
+    assert not await exists(session, cluster, f"{own_bucket}/bad")
 
 
 async def test_client_that_is_gone_in_mid_body_is_no_fault_of_the_node(cluster, session, events: list) -> None:
@@ -306,22 +321,23 @@ async def test_malformed_request_is_answered_in_our_form_and_logged_by_kind(
     assert "a-long-token" not in str([e for e in events if e["log_level"] != "debug"])
 
 
-async def test_every_response_has_the_same_headers(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_every_response_has_the_same_headers(cluster, own_bucket, session: ClientSession) -> None:
     """Small and streamed files, ranges, JSON, errors and 304 alike."""
-    async with session.put(cluster.file_url("d/big"), data=bytes(3 * MIB)) as response:
+    async with session.put(cluster.file_url(f"{own_bucket}/big"), data=bytes(3 * MIB)) as response:
         etag = response.headers["ETag"]
-    async with session.put(cluster.file_url("d/small"), data=b"x"):
+    async with session.put(cluster.file_url(f"{own_bucket}/small"), data=b"x"):
         pass
     seen = set()
     for method, path, headers in (
-        ("GET", "/v1/files/d/big", {}),
-        ("HEAD", "/v1/files/d/big", {}),
-        ("GET", "/v1/files/d/big", {"Range": "bytes=0-1"}),
-        ("GET", "/v1/files/d/big", {"Range": "bytes=0-1,5-9"}),
-        ("GET", "/v1/files/d/big", {"If-None-Match": etag}),
-        ("GET", "/v1/files/d/small", {}),
-        ("DELETE", "/v1/files/d/small", {}),
-        ("GET", "/v1/files/d", {}),
+        ("GET", f"/v1/files/{own_bucket}/big", {}),
+        ("HEAD", f"/v1/files/{own_bucket}/big", {}),
+        ("GET", f"/v1/files/{own_bucket}/big", {"Range": "bytes=0-1"}),
+        ("GET", f"/v1/files/{own_bucket}/big", {"Range": "bytes=0-1,5-9"}),
+        ("GET", f"/v1/files/{own_bucket}/big", {"If-None-Match": etag}),
+        ("GET", f"/v1/files/{own_bucket}/small", {}),
+        ("DELETE", f"/v1/files/{own_bucket}/small", {}),
+        ("GET", f"/v1/files/{own_bucket}", {}),
         ("GET", "/v1/ring", {}),
         ("GET", "/metrics", {}),
         ("GET", "/healthz", {}),
@@ -340,6 +356,7 @@ async def test_every_response_has_the_same_headers(cluster, session: ClientSessi
             seen.add(got["X-Request-Id"])
 
 
+@shares_cluster
 async def test_bytes_above_127_in_headers_are_refused_like_others(cluster) -> None:
     """They are quoted in the error as question marks."""
     for header in (b"Origin: http://evil\xff.example", b"Origin: http://127.0.0.1\xe9"):

@@ -17,6 +17,7 @@ from dynafs.ring import file_hash
 from dynafs.wire.messages.records import ReadRecord
 from dynafs.wire.records import decode_context, decode_record, encode_record
 from dynafs.wire.segments import chunk_id_of
+from tests.support.local_cluster import shares_cluster
 from tests.support.waiting import until
 
 HEADER = "X-Dynafs-Context"
@@ -92,23 +93,25 @@ async def test_context_that_the_cluster_did_not_issue_is_a_clients_mistake(clust
     assert all("zz" not in record.context for record in records(cluster, "f"))
 
 
-async def test_context_sent_twice_is_refused(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_context_sent_twice_is_refused(cluster, own_bucket, session: ClientSession) -> None:
     """No rule says which of the two holds."""
-    await make_bucket(session, cluster.url())
-    url = cluster.file_url("both/f")
+    await make_bucket(session, cluster.url(), own_bucket)
+    url = cluster.file_url(f"{own_bucket}/f")
     assert (await put(session, url, b"one"))[0] == 201
     token = await token_of(session, url)
     async with session.put(url, data=b"two", headers=[(HEADER, token), (HEADER, token)]) as response:
         assert response.status == 400
 
 
-async def test_delete_with_a_context_deletes_what_was_seen(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_delete_with_a_context_deletes_what_was_seen(cluster, own_bucket, session: ClientSession) -> None:
     """What was written since stays; without a context all goes."""
-    await make_bucket(session, cluster.url())
-    url = cluster.file_url("both/f")
+    await make_bucket(session, cluster.url(), own_bucket)
+    url = cluster.file_url(f"{own_bucket}/f")
     assert (await put(session, url, b"one"))[0] == 201
     token = await token_of(session, url)
-    assert (await put(session, cluster.file_url("both/f", "n2"), b"two"))[0] == 201
+    assert (await put(session, cluster.file_url(f"{own_bucket}/f", "n2"), b"two"))[0] == 201
     async with session.delete(url, headers={HEADER: token}) as response:
         assert response.status == 204
     async with session.get(url) as response:

@@ -32,20 +32,21 @@ async def post(session: ClientSession, url: str, body: bytes, **headers: str) ->
         return response.status, await response.json()
 
 
-async def test_file_field_left_empty_is_no_file(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_file_field_left_empty_is_no_file(cluster, own_bucket, session: ClientSession) -> None:
     """Browsers send every file field; one without a choice has an empty name and no bytes."""
     empty = part('name="f"; filename=""', b"", "Content-Type: application/octet-stream")
-    url = cluster.file_url("demo/photos")
+    url = cluster.file_url(f"{own_bucket}/photos")
     status, reply = await post(session, url, form(empty, part('name="f"; filename="a"', b"A"), empty))
     assert (status, [one["path"] for one in reply["files"]]) == (201, ["photos/a"])
-    for target in (url, cluster.file_url("demo")):
+    for target in (url, cluster.file_url(own_bucket)):
         status, reply = await post(session, target, form(empty))
         assert (status, reply["error"]["field"]) == (400, "body")
     status, reply = await post(session, url, form(part('name="f"; filename=""', b"bytes")))
     assert (status, reply["error"]["field"]) == (400, "filename")
     status, reply = await post(session, url, form(part('name="f"; filename="dir/"', b"bytes")))
     assert (status, reply["error"]["field"]) == (400, "filename")
-    async with session.get(cluster.file_url("demo")) as response:
+    async with session.get(cluster.file_url(own_bucket)) as response:
         assert [one["path"] for one in (await response.json())["files"]] == ["photos/a"]
 
 
@@ -73,9 +74,10 @@ async def test_header_of_one_file_is_refused_on_a_form(
         assert await response.read() == b"old"
 
 
-async def test_headers_of_a_part_are_honoured_or_refused(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_headers_of_a_part_are_honoured_or_refused(cluster, own_bucket, session: ClientSession) -> None:
     """Digests are checked and metadata is kept for each file; what cannot be done names its field."""
-    url = cluster.file_url("demo")
+    url = cluster.file_url(own_bucket)
     good = (
         "Content-MD5: " + base64.b64encode(hashlib.md5(b"A").digest()).decode(),
         "X-Content-Blake3: " + blake3(b"A").hexdigest(),
@@ -87,7 +89,7 @@ async def test_headers_of_a_part_are_honoured_or_refused(cluster, session: Clien
     )
     status, _ = await post(session, url, form(part('name="f"; filename="a"', b"A", *good)))
     assert status == 201
-    async with session.get(cluster.file_url("demo/a")) as response:
+    async with session.get(cluster.file_url(f"{own_bucket}/a")) as response:
         assert (response.headers["X-Meta-Color"], response.content_type) == ("blue", "text/plain")
         assert response.headers["Content-Encoding"] == "gzip"
         assert "Content-Disposition" not in response.headers
@@ -103,26 +105,27 @@ async def test_headers_of_a_part_are_honoured_or_refused(cluster, session: Clien
         status, reply = await post(session, url, body)
         assert (status, reply["error"]["field"]) == (expected, header.partition(":")[0])
         assert [one["path"] for one in reply["error"]["stored"]] == ["first"]
-    async with session.get(cluster.file_url("demo/a")) as response:
+    async with session.get(cluster.file_url(f"{own_bucket}/a")) as response:
         assert await response.read() == b"A"
 
 
-async def test_form_resolves_siblings_by_the_context_of_its_part(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_form_resolves_siblings_by_the_context_of_its_part(cluster, own_bucket, session: ClientSession) -> None:
     """In a bucket that keeps both, a form adds a version, or replaces those that its part has seen."""
     async with session.put(
-        f"{cluster.url()}/v1/buckets/both", json={"consistency": "available", "conflict": "keep-both"}
+        f"{cluster.url()}/v1/buckets/{own_bucket}", json={"consistency": "available", "conflict": "keep-both"}
     ):
         pass
-    url = cluster.file_url("both")
+    url = cluster.file_url(own_bucket)
     for contents in (b"one", b"two"):
         status, _ = await post(session, url, form(part('name="f"; filename="f"', contents)))
         assert status == 201
-    async with session.get(cluster.file_url("both/f")) as response:
+    async with session.get(cluster.file_url(f"{own_bucket}/f")) as response:
         assert response.status == 300
         context = response.headers["X-Dynafs-Context"]
     status, _ = await post(session, url, form(part('name="f"; filename="f"', b"three", f"X-Dynafs-Context: {context}")))
     assert status == 201
-    async with session.get(cluster.file_url("both/f")) as response:
+    async with session.get(cluster.file_url(f"{own_bucket}/f")) as response:
         assert (response.status, await response.read()) == (200, b"three")
 
 

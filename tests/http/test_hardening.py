@@ -156,12 +156,13 @@ async def test_every_documented_path_exists(cluster, session: ClientSession) -> 
             assert response.status == status
 
 
-async def test_metadata_and_chunk_routes(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_metadata_and_chunk_routes(cluster, own_bucket, session: ClientSession) -> None:
     """A file's chunks can be found and read one by one from any node."""
     contents = bytes(range(256)) * 8192
-    async with session.put(cluster.file_url("demo/f"), data=contents, headers={"X-Meta-A": "b"}):
+    async with session.put(cluster.file_url(f"{own_bucket}/f"), data=contents, headers={"X-Meta-A": "b"}):
         pass
-    async with session.get(f"{cluster.url('n2')}/v1/metadata/demo/f") as response:
+    async with session.get(f"{cluster.url('n2')}/v1/metadata/{own_bucket}/f") as response:
         found = await response.json()
     assert found["size_bytes"] == len(contents)
     assert found["metadata"] == {"a": "b"}
@@ -173,9 +174,9 @@ async def test_metadata_and_chunk_routes(cluster, session: ClientSession) -> Non
     assert b"".join(pieces) == contents
     async with session.get(f"{cluster.url()}/v1/chunks/xyz") as response:
         assert response.status == 400
-    async with session.get(f"{cluster.url()}/v1/metadata/demo/none") as response:
+    async with session.get(f"{cluster.url()}/v1/metadata/{own_bucket}/none") as response:
         assert response.status == 404
-    async with session.get(f"{cluster.url()}/v1/ring/locate/demo/none") as response:
+    async with session.get(f"{cluster.url()}/v1/ring/locate/{own_bucket}/none") as response:
         roles = [node["role"] for node in (await response.json())["nodes"]]
         assert roles == ["owner"] * 3
 

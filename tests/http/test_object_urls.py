@@ -2,7 +2,10 @@
 
 import pytest
 
+from tests.support.local_cluster import shares_cluster
 
+
+@shares_cluster
 @pytest.mark.parametrize(
     ("query", "status"),
     [
@@ -24,6 +27,7 @@ async def test_a_read_without_a_key_ignores_cache_busters_but_no_typos(cluster, 
     assert (await session.delete(f"{url}?{query}")).status == 400
 
 
+@shares_cluster
 @pytest.mark.parametrize("query", ["", "?r=2"], ids=["fast", "general"])
 @pytest.mark.parametrize(
     ("path", "status", "listing"), [("", 400, ""), ("dir/", 404, "?prefix=dir/"), ("a+b/", 404, "?prefix=a%2Bb/")]

@@ -17,17 +17,22 @@ from dynafs.multipart.upload_records import LIFETIME_S
 from dynafs.storage.index.stored import stored_record
 from dynafs.wire.segments import chunk_id_of
 from tests.support.clocks import let_time_pass
+from tests.support.local_cluster import shares_cluster
 from tests.support.waiting import until
 
 KIB = 1 << 10
 CHUNK = 64 * KIB
 
 
+async def make_bucket(session: ClientSession, url: str, name: str) -> None:
+    async with session.put(f"{url}/v1/buckets/{name}", json={"chunk_size_bytes": CHUNK}) as response:
+        assert response.status == 201
+
+
 @pytest.fixture
 async def bucket(cluster, session: ClientSession) -> str:
     """Return a bucket with small chunks."""
-    async with session.put(f"{cluster.url()}/v1/buckets/films", json={"chunk_size_bytes": CHUNK}) as response:
-        assert response.status == 201
+    await make_bucket(session, cluster.url(), "films")
     return "films"
 
 
@@ -52,11 +57,15 @@ async def stored_chunks(cluster) -> set[bytes]:
     return {chunk.chunk_id for page in pages for chunk in page}
 
 
+@shares_cluster
 @pytest.mark.parametrize("sizes", [(2 * CHUNK, CHUNK, 10), (CHUNK, 3 * CHUNK), (1000,), (0,), (5 * CHUNK + 1,)])
-async def test_parts_become_the_same_file_as_one_put(cluster, session, bucket, sizes: tuple[int, ...]) -> None:
+async def test_parts_become_the_same_file_as_one_put(cluster, own_bucket, session, sizes: tuple[int, ...]) -> None:
     """Sent in any order through any node; one that is sent again replaces the first. The ETag is that of one PUT."""
+    await make_bucket(session, cluster.url(), own_bucket)
     data = contents(sum(sizes))
-    upload = await begin(session, cluster.url("n1"), "a/b.mp4", content_type="video/mp4", metadata={"Author": "Ada"})
+    upload = await begin(
+        session, cluster.url("n1"), "a/b.mp4", bucket=own_bucket, content_type="video/mp4", metadata={"Author": "Ada"}
+    )
     starts = [sum(sizes[:i]) for i in range(len(sizes))]
     urls = [cluster.url(name) for name in cluster.names]
     for number in reversed(range(len(sizes))):
@@ -69,11 +78,11 @@ async def test_parts_become_the_same_file_as_one_put(cluster, session, bucket, s
         async with session.post(f"{url}/v1/uploads/{upload['id']}/complete") as response:
             assert response.status == 201, await response.text()
             etag = (await response.json())["etag"]
-    async with session.get(cluster.file_url("films/a/b.mp4")) as response:
+    async with session.get(cluster.file_url(f"{own_bucket}/a/b.mp4")) as response:
         assert await response.read() == data
         assert response.headers["Content-Type"] == "video/mp4"
         assert response.headers["X-Meta-author"] == "Ada"
-    async with session.put(cluster.file_url("films/whole"), data=data) as response:
+    async with session.put(cluster.file_url(f"{own_bucket}/whole"), data=data) as response:
         assert (await response.json())["etag"] == etag
 
 
@@ -117,9 +126,11 @@ async def test_small_parts_share_chunks(cluster, session, bucket) -> None:
     assert len(await stored_chunks(cluster)) == 2
 
 
-async def test_incomplete_uploads_are_refused(cluster, session, bucket) -> None:
+@shares_cluster
+async def test_incomplete_uploads_are_refused(cluster, own_bucket, session) -> None:
     """A missing part is named; nothing becomes visible."""
-    upload = await begin(session, cluster.url(), "a")
+    await make_bucket(session, cluster.url(), own_bucket)
+    upload = await begin(session, cluster.url(), "a", bucket=own_bucket)
     address = f"{cluster.url()}/v1/uploads/{upload['id']}"
 
     async def refusal() -> str:
@@ -132,7 +143,7 @@ async def test_incomplete_uploads_are_refused(cluster, session, bucket) -> None:
     assert "part 1 is missing" in await refusal()
     await put(session, cluster.url(), upload["id"], 1, b"x" * CHUNK)
     assert "part 2 is missing" in await refusal()
-    async with session.get(cluster.file_url("films/a")) as response:
+    async with session.get(cluster.file_url(f"{own_bucket}/a")) as response:
         assert response.status == 404
     for path in ("parts/0", "parts/10001", "parts/x"):
         async with session.put(f"{address}/{path}", data=b"x") as response:
@@ -193,26 +204,29 @@ async def test_copies_share_their_chunks(cluster, session, bucket) -> None:
             assert response.status == 400
 
 
-async def test_move_loses_no_concurrent_version(cluster, session) -> None:
+@shares_cluster
+async def test_move_loses_no_concurrent_version(cluster, own_bucket, session) -> None:
     """Only one of them would arrive: like a GET, a copy or a move does not choose."""
     policy = {"consistency": "available", "conflict": "keep-both"}
-    async with session.put(f"{cluster.url()}/v1/buckets/both", json=policy) as response:
+    async with session.put(f"{cluster.url()}/v1/buckets/{own_bucket}", json=policy) as response:
         assert response.status == 201
     for data in (b"one", b"two"):
-        async with session.put(cluster.file_url("both/a"), data=data) as response:
+        async with session.put(cluster.file_url(f"{own_bucket}/a"), data=data) as response:
             assert response.status == 201
-    move = {"from_bucket": "both", "from_path": "a", "to_bucket": "both", "to_path": "b", "is_move": True}
+    move = {"from_bucket": own_bucket, "from_path": "a", "to_bucket": own_bucket, "to_path": "b", "is_move": True}
     async with session.post(f"{cluster.url()}/v1/copies", json=move) as response:
         assert response.status == 400
         assert "2 concurrent versions" in await response.text()
-    async with session.get(cluster.file_url("both/a")) as response:
+    async with session.get(cluster.file_url(f"{own_bucket}/a")) as response:
         assert response.status == 300
         context = response.headers["X-Dynafs-Context"]
-    async with session.put(cluster.file_url("both/a"), data=b"two", headers={"X-Dynafs-Context": context}) as response:
+    async with session.put(
+        cluster.file_url(f"{own_bucket}/a"), data=b"two", headers={"X-Dynafs-Context": context}
+    ) as response:
         assert response.status == 201
     async with session.post(f"{cluster.url()}/v1/copies", json=move) as response:
         assert response.status == 201
-    for path, status in (("both/a", 404), ("both/b", 200)):
+    for path, status in ((f"{own_bucket}/a", 404), (f"{own_bucket}/b", 200)):
         async with session.get(cluster.file_url(path)) as response:
             assert response.status == status
 
@@ -398,10 +412,12 @@ async def test_abort_just_before_the_commit_wins(cluster, session, bucket, monke
     assert await status_of(session.get(cluster.file_url("films/a"))) == 404
 
 
-async def test_only_an_incomplete_upload_can_be_aborted(cluster, session, bucket) -> None:
+@shares_cluster
+async def test_only_an_incomplete_upload_can_be_aborted(cluster, own_bucket, session) -> None:
     """A complete one keeps its result for retries. One whose condition has failed is still open."""
+    await make_bucket(session, cluster.url(), own_bucket)
     for completion, abort, retry in (201, 404, 201), (412, 204, 404):
-        upload = await begin(session, cluster.url(), "a")
+        upload = await begin(session, cluster.url(), "a", bucket=own_bucket)
         await put(session, cluster.url(), upload["id"], 1, contents(CHUNK))
         url, headers = f"{cluster.url()}/v1/uploads/{upload['id']}", {"If-None-Match": "*"}
         assert await status_of(session.post(f"{url}/complete", headers=headers)) == completion

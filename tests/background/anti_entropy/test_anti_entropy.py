@@ -15,6 +15,7 @@ from dynafs.files import FileName
 from dynafs.ring import LEAF_COUNT
 from dynafs.wire.messages.trees import CompareTrees, ReadLeaves
 from tests.support.file_requests import put, stored_time
+from tests.support.local_cluster import shares_cluster
 from tests.support.returning_nodes import PATIENT, launch_prepared, shorten_wait_after_loss, until_records_agree
 from tests.support.waiting import until
 
@@ -47,6 +48,7 @@ async def test_lost_trees_are_rebuilt(make_cluster, session: ClientSession) -> N
     assert store.listed_digest(FileName("demo", "f0").key)
 
 
+@shares_cluster
 @pytest.mark.parametrize(
     ("request_", "rows", "problem"),
     [
