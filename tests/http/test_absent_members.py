@@ -222,3 +222,20 @@ async def test_the_status_says_when_a_rebuild_begins(make_cluster):
     await run(cluster, "ring out n4")
     found = await wait_for(cluster, "status", "will be rebuilt on the others, at about (.{16}) UTC")
     assert timedelta(minutes=58) < datetime.fromisoformat(f"{found[1]}Z") - datetime.now(UTC) <= timedelta(hours=1)
+
+
+async def test_the_status_promises_no_self_healing_without_a_majority(make_cluster):
+    cluster = make_cluster(count=5)
+    await cluster.start()
+    # Every partition keeps two replicas without the large zone, so only the votes are missing.
+    await coding.change_ring(cluster, *map(SetZone, cluster.names, "abccc"))
+    await cluster.stop("n5")
+    await run(cluster, "ring out n5")
+    await cluster.stop("n3", "n4")
+    text = (await wait_for(cluster, "status", "the ring cannot change")).string
+    assert [promise for promise in ("steps in", "ring out", "will be rebuilt") if promise in text] == []
+    assert "wait for n3, n4; no member can go out without a majority" in text
+    assert "the data of n5 cannot be rebuilt without a majority" in text
+
+    await cluster.start("n3")
+    await wait_for(cluster, "status", "wait for n4 until self-healing steps in")

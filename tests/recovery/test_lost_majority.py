@@ -39,6 +39,7 @@ async def test_sole_survivor_becomes_the_source_of_a_new_ring(tmp_path):
         assert "being recovered" in await run(cluster, "ring check", code=2)
         assert "cannot be cancelled" in await run(cluster, "ring cancel --yes", code=1)
         await cluster.kill("n4")
+        assert "ring out" not in (await wait_for(cluster, "status", "bring back n4")).string
         await cluster.launch("n4")
         await run(cluster, "ring transfers --wait")
         await cluster.wait_ready("n1", "n4", "n5")

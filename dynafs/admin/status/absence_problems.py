@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from dynafs.admin.ring_changes.ring_report import has_voting_majority
 from dynafs.admin.status.bucket_problems import needs_recovery, removal_of
 from dynafs.admin.survey.node_health import NodeHealth, Survey
 from dynafs.admin.survey.remedies import NAMED_BUCKETS_MAX, named_buckets
@@ -36,7 +37,9 @@ def absence_problems(survey: Survey, rules: HealingRules) -> Iterator[Problem]:
     gone = [node for node in gone if node not in rules.unmet]
     if able := [node for node in gone if not why_needed(state, node, rules.quorum.needed_at)]:
         text = f"garbage collection and some changes of settings wait for {', '.join(able)}"
-        if rules.is_on:
+        if obstacle := _obstacle(survey):
+            yield Problem("warning", f"{text}; no member can go out {obstacle}")
+        elif rules.is_on:
             when = _about(max(map(survey.timetables.out_at_ms, able)))
             yield Problem("warning", f"{text} until self-healing steps in{when}, or `dynafs ring out {able[0]}`")
         else:
@@ -58,6 +61,15 @@ def _rebuild_problem(survey: Survey, nodes: list[str], rules: HealingRules) -> P
         return Problem("degraded", f"{data} is not rebuilt, since the cluster has never met {', '.join(unmet)}")
     if not can_vacate(view.ring, view.out):
         return Problem("degraded", f"{data} cannot be rebuilt: too few disks are left", "add a disk or a machine")
+    return _pending_rebuild_problem(survey, nodes, rules)
+
+
+def _pending_rebuild_problem(survey: Survey, nodes: list[str], rules: HealingRules) -> Problem | None:
+    """Return when a rebuild for which there are enough disks begins, or what it waits for."""
+    view = survey.view
+    data = f"the data of {', '.join(nodes)}"
+    if obstacle := _obstacle(survey):
+        return Problem("degraded", f"{data} cannot be rebuilt {obstacle}")
     if not rules.is_on:
         return Problem("degraded", f"{data} is not rebuilt, since self-healing is off", TURN_ON)
     if any(_is_blocked(health, nodes) for health in survey.healths.values()):
@@ -67,6 +79,13 @@ def _rebuild_problem(survey: Survey, nodes: list[str], rules: HealingRules) -> P
         return Problem("degraded", f"{data} is not rebuilt: it may include the only copy of an object in {at_risk}")
     when = _about(survey.timetables.rebuild_at_ms()) if view.is_stable else " when the ring has finished its change"
     return Problem("degraded", f"{data} will be rebuilt on the others{when}")
+
+
+def _obstacle(survey: Survey) -> str:
+    """Return what rules out every step of self-healing, as the end of a sentence; empty if nothing does."""
+    if survey.view.state.is_recovery:
+        return "during a recovery"
+    return "" if has_voting_majority(survey.view.state, survey.reports) else "without a majority"
 
 
 def _about(unix_ms: int) -> str:
