@@ -11,6 +11,7 @@ from dynafs.client import DynafsClient
 from dynafs.client.requests import routing
 from dynafs.filesystem import DynafsFileSystem
 from tests.client.nodes import serving_node
+from tests.support.file_requests import sender_of
 from tests.support.stored_files import running
 
 BOUND_S = 3.0
@@ -83,7 +84,7 @@ async def test_a_download_goes_on_when_its_node_freezes(nodes, client, stop):
     async with client.open("demo", "large", start=start, stop=stop) as file:
         pieces = file.pieces()
         received = [await anext(pieces)]
-        with nodes.frozen(file._response.headers["X-Request-Id"].rpartition("-")[0]):
+        with nodes.frozen(sender_of(file)):
             began_s = time.monotonic()
             while piece := await asyncio.wait_for(anext(pieces, b""), BOUND_S):
                 received.append(piece)

@@ -23,7 +23,7 @@ S3_PART_SIZE_BYTES = 5 << 20
 class Written(NamedTuple):
     """What a writer asked for, and the ETag that it was given, if any."""
 
-    content_type: str = "text/plain"
+    content_type: str = "text/plain; charset=utf-8"
     metadata: dict[str, str] = {}  # noqa: RUF012
     native_etag: str | None = None
     s3_etag: str | None = None

@@ -11,12 +11,13 @@ import pytest
 
 from dynafs.contents.files import FileReader
 from dynafs.coordinator.stripes.read import StripeReader
-from dynafs.ring.fragments import DATA_SLOTS, fragment_id, slot_of
+from dynafs.ring.fragments import fragment_id
 from dynafs.wire.segments import chunk_id_of
 from tests.support.coding import pieces, turn_code_on
 from tests.support.compression import text
 from tests.support.encryption import ENCRYPTION, turn_encryption_on
 from tests.support.file_requests import get, put
+from tests.support.planted_faults import read_wrong_parity
 from tests.support.tls_switch import TLS
 from tests.support.waiting import WAIT_S_MAX, until, until_equal
 
@@ -108,12 +109,6 @@ async def test_small_reads_without_a_holder_decode_a_chunk_once(
     """In a crowd, the decoded chunk is gone before the next read. What is rebuilt instead is verified, too."""
     decodings = []
     decode = StripeReader.decode
-    read_part = StripeReader._read_part
-
-    async def read_wrong_parity(self, request, lacking):
-        part = await read_part(self, request, lacking)
-        return part if slot_of(request.chunk_id) < DATA_SLOTS else memoryview(bytes(len(part)))
-
     cluster = make_cluster()
     await cluster.start()
     await turn_code_on(cluster)
@@ -127,7 +122,7 @@ async def test_small_reads_without_a_holder_decode_a_chunk_once(
     monkeypatch.setattr("dynafs.coordinator.stripes.decoded.KEPT_BYTES_MAX", 0)
     monkeypatch.setattr(StripeReader, "decode", lambda *arguments: decodings.append(1) or decode(*arguments))
     if is_parity_wrong:
-        monkeypatch.setattr(StripeReader, "_read_part", read_wrong_parity)
+        read_wrong_parity(monkeypatch)
     for start in range(0, len(body), 200_000):
         async with session.get(url, headers={"Range": f"bytes={start}-{start + 199_999}"}) as response:
             assert await response.read() == body[start : start + 200_000]

@@ -18,6 +18,7 @@ from botocore.credentials import Credentials
 from yarl import URL
 
 from dynafs.client import DynafsClient
+from tests.support.file_requests import without_retries
 from tests.support.ports import free_port
 from tests.support.processes import ProcessCluster
 from tests.support.reverse_proxies import PROXIES, printed, running
@@ -60,8 +61,7 @@ async def stack():
 @pytest.fixture
 async def session():
     async with ClientSession(connector=TCPConnector(limit=0, force_close=True)) as session:
-        session._retry_connection = False  # or aiohttp would repeat requests itself
-        yield session
+        yield without_retries(session)
 
 
 @pytest.fixture

@@ -24,3 +24,14 @@ def stored_time(cluster: LocalCluster, node: str, path: str) -> int | None:
     """Return the hybrid time of the newest version of demo/path that a node has stored durably."""
     record = decode_record(cluster.nodes[node].store.read_record(FileName("demo", path).key))
     return record.newest.stamp.time if record.newest else None
+
+
+def without_retries(session):
+    """Return the session, in which aiohttp no longer repeats a request whose connection broke."""
+    session._retry_connection = False
+    return session
+
+
+def sender_of(file) -> str:
+    """Return the name of the node that is sending a file which the Python client has opened."""
+    return file._response.headers["X-Request-Id"].rpartition("-")[0]

@@ -5,8 +5,10 @@ import msgspec
 
 from dynafs.admin.survey.node_health import HealthSurvey
 from dynafs.background.compaction.job import Compactor
+from dynafs.coordinator.stripes.read import StripeReader
 from dynafs.peers.lanes import Dialer
 from dynafs.ports import Answer
+from dynafs.ring.fragments import DATA_SLOTS, slot_of
 
 #: Python code that imitates an aiohttp which has renamed something that a node needs.
 OTHER_AIOHTTP = "from aiohttp import web; del web.BaseRequest._prepare_hook"
@@ -58,3 +60,14 @@ def block_route(monkeypatch, node, peer, reason):
     monkeypatch.setattr(Dialer, "open", blocked)
     for connection in node.pool.connections_to(peer):
         connection.abort()
+
+
+def read_wrong_parity(monkeypatch):
+    """Have range reads of parity fragments return zeros, as if they had passed their checksums."""
+
+    async def zeroed(self, request, lacking):
+        part = await read_part(self, request, lacking)
+        return part if slot_of(request.chunk_id) < DATA_SLOTS else memoryview(bytes(len(part)))
+
+    read_part = StripeReader._read_part
+    monkeypatch.setattr(StripeReader, "_read_part", zeroed)
