@@ -29,7 +29,7 @@ from dynafs.sim.scenarios.stage import (
 )
 from dynafs.wire.messages.chunks import StoreChunk, StoreHint
 from dynafs.wire.messages.reclaim import ConfirmTransfers
-from dynafs.wire.messages.records import CommitVersion
+from dynafs.wire.messages.records import CommitVersion, ProbeCommit
 from dynafs.wire.messages.references import ConfirmReferences
 from dynafs.wire.messages.scans import ScanUses
 
@@ -302,7 +302,10 @@ async def reclaim_after_a_power_cut(stage: Stage) -> None:
     """All members lose their power, and find the chunks of an upload in their segments. The upload goes on at a node
     that no reclaim asks."""
     async with long_grace(stage) as client:
+        # A probe would sync the index of an owner, which then need not recover the chunks from its segments.
+        probes = Obstacle(stage, "fails", lambda _, request: isinstance(request, ProbeCommit))
         upload, late = await _hold_commit(stage, client)
+        probes.lift()
         stage.world.cut_power(*stage.owners(FILE.path))
         stage.world.start()
         await stage.world.wait_connected()

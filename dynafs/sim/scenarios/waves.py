@@ -6,8 +6,10 @@ import random
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.sim.aging import apply_rules, grow_old, set_rules
 from dynafs.sim.client import SimClient, Target
+from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.conditions import SMALL_WORLD, restart_some, trouble
 from dynafs.sim.scenarios.stage import Stage, expect, resume_jobs, scenario, stop_jobs, until
+from dynafs.wire.messages.batches import AcceptWrites
 
 #: Seconds in which a run of the job ends.
 RUN_S = 2.0
@@ -104,3 +106,20 @@ async def rule_removed_between_waves(stage: Stage) -> None:
     resume_jobs(stage)
     await asyncio.sleep(RUN_S)
     expect(await _left(stage, judge, paths) == paths[1:], "a rule has deleted files after its removal")
+
+
+@scenario(SMALL_WORLD)
+async def writes_between_the_rounds_of_a_wave(stage: Stage) -> None:
+    """Files are replaced between the prepare and the accept of a wave, through a node whose clock is behind. The new
+    versions stay."""
+    judge, paths = await _old_files(stage, 5)
+    writer = _others(stage, judge)[0]
+    stage.world.nodes[writer].clock.offset_ms -= 5000
+    accepts = Obstacle(stage, "holds", lambda _, request: isinstance(request, AcceptWrites))
+    apply_rules(stage.world, judge)
+    await accepts.met()
+    written = await asyncio.gather(*(stage.put(writer, path, f"new {path}", 30) for path in paths))
+    expect(all(written), "a write fails during a wave")
+    accepts.lift()
+    await asyncio.sleep(RUN_S)
+    expect(await _left(stage, writer, paths) == paths, "a wave has deleted a new version")

@@ -21,10 +21,6 @@ def _never(*_):
     return False
 
 
-def _always(*_):
-    return True
-
-
 async def _ask_one_owner(cluster, key, policy, wall_ms):
     """Take one owner's word for what a write must exceed."""
     return await summary.read_summary(cluster, key, QuorumPolicy(3, 1, 3, is_exact=True), wall_ms)
@@ -90,24 +86,65 @@ async def _send_with_the_whole_limit(self, node, commit, timeout_s):
     return await _send(self, node, commit, self._cluster.limits.forwarding_s)
 
 
+def _never_coordinate(*_):
+    """Forward every write to an owner."""
+    return False
+
+
+def _always_coordinate(*_):
+    """Coordinate writes even at a node outside the ring."""
+    return True
+
+
+def _overlook_contention(*_):
+    """Keep competing for a busy object instead of leaving it to an owner."""
+    return False
+
+
+def _assume_room(*_):
+    """Add this node to a causal context of any size."""
+    return True
+
+
+def _need_no_replica(*_):
+    """Write a sibling at a node that lacks its own earlier writes."""
+    return False
+
+
+def _assume_unwritten(*_):
+    """Forward a write that may already have taken effect."""
+    return False
+
+
+def _overlook_split(*_):
+    """Wait for a silent owner although the others disagree."""
+    return False
+
+
 NON_OWNER_PLANTS = {
     "probes-take-extra-time": [(forwarding.CommitForwarder, "_send", _send_with_the_whole_limit)],
     "non-owner-waits-for-its-disk": [(StampSource, "is_ready_within", _assume_ready)],
     "delete-needs-a-right-clock": [(Committer, "read_to_replace", _read_with_clock)],
-    "every-write-forwarded": [(NonOwnerWriter, "may_coordinate", property(_never))],
-    "outsider-coordinates": [(NonOwnerWriter, "may_coordinate", property(_always))],
+    "every-write-forwarded": [(NonOwnerWriter, "may_coordinate", property(_never_coordinate))],
+    "outsider-coordinates": [(NonOwnerWriter, "may_coordinate", property(_always_coordinate))],
     "summary-of-one-owner": [(non_owner, "read_summary", _ask_one_owner)],
     "summary-hides-versions": [(non_owner, "read_summary", _overlook_versions)],
     "summary-of-former-owners": [(summary, "ReadSummary", _without_ring_version)],
     "summary-skips-the-clock": [(summary, "ReadSummary", _without_clock)],
     "switch-misses-a-non-owner": [(NonOwnerWriter, "__init__", _commit_outside_the_gate)],
     "deletion-misses-a-non-owner": [(NonOwnerWriter, "__init__", _commit_outside_the_gate)],
-    "non-owners-compete": [(NonOwnerWriter, "_is_contended", _never), (HeadGoal, "gives_up", property(_never, _never))],
-    "context-unbounded": [(NonOwnerWriter, "_has_room", _always)],
-    "siblings-without-a-replica": [(NonOwnerWriter, "_needs_replica", _never), (ActorNames, "name", _keep_own_name)],
-    "begun-write-forwarded": [(forwarding, "may_be_written", _never)],
+    "non-owners-compete": [
+        (NonOwnerWriter, "_is_contended", _overlook_contention),
+        (HeadGoal, "gives_up", property(_never, _never)),
+    ],
+    "context-unbounded": [(NonOwnerWriter, "_has_room", _assume_room)],
+    "siblings-without-a-replica": [
+        (NonOwnerWriter, "_needs_replica", _need_no_replica),
+        (ActorNames, "name", _keep_own_name),
+    ],
+    "begun-write-forwarded": [(forwarding, "may_be_written", _assume_unwritten)],
     "forwarded-without-a-probe": [(OwnerProbe, "choose", _choose_first)],
     "probe-skips-the-disk": [(StampSource, "probe_disk", _skip_disk)],
-    "split-promises-wait": [(rounds, "is_split", _never)],
-    "split-acks-wait": [(quorum_write, "is_split", _never)],
+    "split-promises-wait": [(rounds, "is_split", _overlook_split)],
+    "split-acks-wait": [(quorum_write, "is_split", _overlook_split)],
 }

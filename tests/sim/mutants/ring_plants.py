@@ -106,8 +106,8 @@ def _old_owners(self: RingState, partition: int) -> Sequence[str]:
     return self.ring.owners[partition]
 
 
-async def _one_source(self: Rebalancer, state: RingState) -> tuple[int, int]:
-    return 1, 1
+async def _one_source(self: Rebalancer, state: RingState) -> tuple[int, list[int]]:
+    return 1, [1] * state.ring.partition_count
 
 
 #: {name: [(class, method, replacement)]}
