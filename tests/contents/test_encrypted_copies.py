@@ -56,11 +56,12 @@ async def test_copy_with_a_new_etag_is_no_multipart_object(make_cluster):
 async def test_cut_off_node_does_not_wait_for_the_default_at_each_write(make_cluster, monkeypatch):
     cluster, services = await available(make_cluster)
     await cluster.stop("n2", "n3")
-    settings, reads = services.bucket_settings, []
+    read = services.records.read
+    reads = []
     monkeypatch.setattr("dynafs.catalog.bucket_settings.LIFETIME_S", 60)
-    monkeypatch.setattr(settings, "read", lambda bucket, read=settings.read: reads.append(bucket) or read(bucket))
+    monkeypatch.setattr(services.records, "read", lambda key, *rest: reads.append(key) or read(key, *rest))
     assert [await services.keyring.is_default("demo") for _ in range(3)] == [True] * 3
-    assert reads == ["demo"]
+    assert reads.count(FileName.of_bucket("demo").key) == 1
 
 
 def test_export_tries_both_keys_that_a_recovery_has_given_one_id():

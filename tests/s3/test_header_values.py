@@ -102,14 +102,11 @@ async def test_unicode_space_does_not_pass_for_a_space_in_the_name_of_a_file(sto
     assert (await request.with_header("x-amz-copy-source", "own/a\xa0b").send(url)).status == 403
 
 
-@pytest.mark.parametrize(
-    ("value", "stored"), [("text/plain\xa0", "text/plain\xa0"), ("\u3000text/plain", "binary/octet-stream")]
-)
-async def test_value_in_a_query_keeps_unicode_spaces_at_its_ends(store, value, stored):
-    """With such a space at its start, it is no media type."""
+@pytest.mark.parametrize("value", ["text/plain\xa0", "\u3000text/plain"])
+async def test_value_in_a_query_keeps_unicode_spaces_at_its_ends(store, value):
     url = store[0]
     assert (await signed("v4-query", "PUT", f"/own/k?content-type={quote(value, safe='')}").send(url)).status == 200
-    assert await taken(url, "Content-Type") == stored
+    assert await taken(url, "Content-Type") == value
 
 
 @pytest.mark.parametrize(

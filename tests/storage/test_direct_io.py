@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from dynafs.config import StorageSettings
 from dynafs.errors import StoreFull
 from dynafs.storage import direct_io
 from dynafs.storage.direct_io import ALIGNMENT_BYTES, BODY_SIZE_BYTES_MIN, BUFFER_SIZE_BYTES
@@ -121,7 +122,9 @@ def test_next_append_need_not_read_the_last_page(mounted: Path) -> None:
 
 
 @pytest.mark.parametrize("mounted", ["larger ext4"], indirect=True)
-async def test_preallocated_space_is_free_until_nothing_else_is(mounted: Path) -> None:
+async def test_preallocated_space_is_free_until_nothing_else_is(mounted: Path, monkeypatch) -> None:
+    # This disk is the test's own, so the default watermarks apply.
+    monkeypatch.setattr("tests.support.disks.SETTINGS", StorageSettings(segment_size_bytes_max=MIB))
     box = PosixBox(mounted)
     store = box.open()
     before = store.space().free_bytes
