@@ -29,6 +29,9 @@ class Neighbour(NamedTuple):
     needs: str = ""
     unit: str = "req"
     is_refused: bool = False
+    #: The client repeats its small requests and its download until the neighbour has done this much. A single sample
+    #: would always meet the same phase of a program that opens hundreds of connections at each start.
+    measured_units: int = 0
 
 
 def _wrk(store: Store, connections: int, method: str, urls: Sequence[str], *options: str) -> list[str]:
@@ -93,7 +96,12 @@ NEIGHBOURS = {
         "rclone syncs 1,000 unchanged files", _repeated("rclone -q sync --combined - tree s:$AT"), 500, "tree", "obj"
     ),
     "s5cmd_down_tree": Neighbour(
-        "s5cmd downloads 1,000 small files", _repeated('s5cmd cp "s3://$AT/*" out/'), 500, "tree", "obj"
+        "s5cmd downloads 1,000 small files",
+        _repeated('s5cmd cp "s3://$AT/*" out/'),
+        burst=500,
+        needs="tree",
+        unit="obj",
+        measured_units=2000,
     ),
 }
 

@@ -2,12 +2,13 @@
 
 import os
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from functools import partial
 from http.client import HTTPException
 from pathlib import Path
+from statistics import mean
 from typing import NamedTuple
 
 from tools.bench.deployed.jobs import renew
@@ -21,7 +22,7 @@ from tools.bench.shared.crowd_turns import beside_crowd, beside_light
 from tools.bench.shared.crowds import CROWDS, LIGHT, Crowd, provide_clips, provide_film
 from tools.bench.shared.load import Load
 from tools.bench.shared.neighbours import NEIGHBOURS, Neighbour, provide
-from tools.bench.shared.results import Rates, Results, Turn, heading, row
+from tools.bench.shared.results import Rates, Results, Transfer, Turn, heading, row
 from tools.checkout import ROOT
 
 WARM_UP_S = 0.5
@@ -135,18 +136,26 @@ class Turns:
         with closing(Load(neighbour.command(client.store, client.signer), environment, self._files)) as load:
             warm = load.mark(WARM_UP_S, 2 * neighbour.burst)
             joined = load.mark(self._options.seconds, warm.units + 2 * neighbour.burst)
-            turn = self._measure(client)
+            last_unit = joined.units + neighbour.measured_units
+            turn = self._measure(client, lambda: neighbour.measured_units > 0 and load.mark().units < last_unit)
             turn.rates = Rates(joined.rate_since(warm), load.mark().rate_since(joined), load.finish())
         if (turn.rates.error_share == 1) != neighbour.is_refused:
             raise CaseFailed(f"{turn.rates.error_share:.1%} of the neighbour's requests failed")
         return turn
 
-    def _measure(self, client: Client) -> Turn:
-        """The upload comes last, because it leaves work behind."""
+    def _measure(self, client: Client, should_repeat: Callable[[], bool] = lambda: False) -> Turn:
+        """The upload comes last and only once, because it leaves work behind."""
+        gets_ms: list[float] = []
+        puts_ms: list[float] = []
+        downs: list[Transfer] = []
+        while not downs or should_repeat():
+            gets_ms += client.latencies_ms("GET", self._options.seconds)
+            puts_ms += client.latencies_ms("PUT", self._options.seconds)
+            downs.append(client.download())
         return Turn(
-            gets_ms=client.latencies_ms("GET", self._options.seconds),
-            puts_ms=client.latencies_ms("PUT", self._options.seconds),
-            down=client.download(),
+            gets_ms=gets_ms,
+            puts_ms=puts_ms,
+            down=Transfer(mean(one.time_s for one in downs), any(one.is_cut_off for one in downs)),
             up=client.upload(),
             peak_mib=max(map(peak_resident_bytes, client.store.pids())) // MIB,
         )
