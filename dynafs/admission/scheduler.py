@@ -42,19 +42,19 @@ class Account:
     """One client. used_s: its virtual time, which grows by what its requests take. firsts, pieces: the turns that wait
     to begin a request, and to go on with a large one."""
 
-    __slots__ = ("_averaged_s", "_is_piece_next", "_turn_s", "firsts", "pieces", "turns", "used_s")
+    __slots__ = ("_averaged_s", "_firsts_in_a_row", "_turn_s", "firsts", "pieces", "turns", "used_s")
 
     def __init__(self) -> None:
         self.used_s = self._averaged_s = -math.inf
         self._turn_s, self.turns = SHORT_QUOTA_S, 0
         self.firsts: deque[asyncio.Future[None]] = deque()
         self.pieces: deque[asyncio.Future[None]] = deque()
-        self._is_piece_next = False
+        self._firsts_in_a_row = 0
 
     def next_queue(self) -> "deque[asyncio.Future[None]]":
-        """Return the queue to serve. The two kinds alternate, so that neither waits for all of the other."""
-        queue = self.pieces if self.pieces and (self._is_piece_next or not self.firsts) else self.firsts
-        self._is_piece_next = queue is self.firsts
+        """Return the queue to serve. A piece follows three firsts: unlike a new viewer, its client has a buffer."""
+        queue = self.pieces if self.pieces and (self._firsts_in_a_row >= 3 or not self.firsts) else self.firsts
+        self._firsts_in_a_row = self._firsts_in_a_row + 1 if queue is self.firsts else 0
         return queue
 
     def move_to(self, used_s: float) -> None:
@@ -145,7 +145,8 @@ class Scheduler:
             return
         is_serving = self.served is not None and now_s < self._served_s + SHARED_S
         is_short = is_serving or now_s < self._short_until_s or self._threads.is_moving()
-        self._quota_s = SHORT_QUOTA_S if is_short else SHARED_QUOTA_S if is_shared else ALONE_QUOTA_S
+        is_crowd = is_shared or any(one.pieces for one in self._waiting)  # many viewers can be one client
+        self._quota_s = SHORT_QUOTA_S if is_short else SHARED_QUOTA_S if is_crowd else ALONE_QUOTA_S
         self._grant(max(self._quota_s, ITERATION_SHARE * (now_s - self._iteration_began_s)))
         if self._waiting:
             self._dispatch_next(loop)

@@ -100,6 +100,20 @@ async def test_small_requests_and_pieces_of_a_client_alternate(transfers, small,
     assert 10 <= node.order[:40].count("piece") <= 30
 
 
+async def test_new_viewers_of_one_client_get_short_iterations_and_most_turns():
+    node = Node()
+    viewers = [node.request("one", pieces=9) for _ in range(200)]
+    await iterate_until(lambda: node.order.count("one") == 200)
+    newcomers = [node.request("one") for _ in range(200)]
+    await iterate_until(lambda: node.order.count("one") > 200)
+    node.order.clear()
+    for _ in range(10):
+        await asyncio.sleep(0)
+    assert len(node.order) < 100
+    assert node.order.count("one") > 2 * node.order.count("piece") > 0
+    await outcomes([*viewers, *newcomers])
+
+
 async def test_requests_that_wait_hold_nothing_and_cost_nothing():
     node, disk = Node(), asyncio.Event()
     waiting = [node.request("one", then=disk.wait) for _ in range(200)]

@@ -54,6 +54,7 @@ def test_slow_upload_finishes_while_nobody_waits(pauses_s) -> None:
     [
         ({"body_rate_window_s": 30}, [31], BodyTooSlow),
         ({"body_rate_bytes_per_s_min": 16384}, [1] * 120, BodyTooSlow),
+        ({"body_rate_bytes_per_s_min": 1 << 30}, [29.9995, 1], BodyTooSlow),
         ({"body_stall_timeout_s": 60}, [61], BodyIncomplete),
         ({}, [601], BodyIncomplete),
     ],

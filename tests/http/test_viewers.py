@@ -9,10 +9,14 @@ from http.client import HTTPResponse
 
 import pytest
 
+from dynafs.admission.tickets import Ticket
 from dynafs.contents.files import FileReader
 from dynafs.coordinator.stripes.read import StripeReader
+from dynafs.files import FileName
+from dynafs.http.connections import connection_limits
 from dynafs.ring.fragments import fragment_id
 from dynafs.wire.segments import chunk_id_of
+from tests.http.test_listing_cost import record
 from tests.support.coding import pieces, turn_code_on
 from tests.support.compression import text
 from tests.support.encryption import ENCRYPTION, turn_encryption_on
@@ -22,6 +26,7 @@ from tests.support.tls_switch import TLS
 from tests.support.waiting import WAIT_S_MAX, until, until_equal
 
 MIB = 1 << 20
+ETHERNET_SEGMENT_BYTES = 1460
 PATH = "/v1/files/demo/film"
 
 
@@ -29,8 +34,9 @@ PATH = "/v1/files/demo/film"
 def view():
     """Begin a download from n1 with a small receive buffer, and return its response after the head."""
 
-    def begin(cluster, path=PATH, ranges=""):
+    def begin(cluster, path=PATH, ranges="", segment_bytes=0):
         connection = stack.enter_context(socket.socket())
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, segment_bytes)
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 32 << 10)
         connection.settimeout(WAIT_S_MAX)
         connection.connect(("127.0.0.1", cluster.http_ports["n1"]))
@@ -100,6 +106,56 @@ async def test_viewer_in_a_crowd_has_each_byte_read_once(make_cluster, session, 
     assert sum(sizes) <= 0.6 * MIB
     assert await asyncio.to_thread(response.read) == body
     assert len(body) <= sum(sizes) < 1.01 * len(body)
+
+
+async def test_new_viewer_gets_seconds_of_video_before_it_queues_without_memory(
+    make_cluster, session, view, monkeypatch, rng
+):
+    monkeypatch.setattr("dynafs.http.download.CROWD_COUNT", 0)
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    body = rng.randbytes(2 * MIB)
+    assert await put(session, cluster.file_url("demo/film"), body) == 201
+    turn = asyncio.Event()
+    monkeypatch.setattr(Ticket, "next_turn", lambda *_: turn.wait())
+    response = await view(cluster, segment_bytes=ETHERNET_SEGMENT_BYTES)
+    first = await asyncio.to_thread(response.read, 160 << 10)
+    await until(lambda: not cluster.nodes["n1"].services.downloads.held_bytes)
+    turn.set()
+    assert first + await asyncio.to_thread(response.read) == body
+
+
+async def test_open_ended_range_looks_its_object_up_once(make_cluster, session, view, monkeypatch):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    assert await put(session, cluster.file_url("demo/film"), bytes(9 * MIB)) == 201
+    lookups = []
+    read = FileReader.read
+    monkeypatch.setattr(FileReader, "read", lambda *given, **named: lookups.append(1) or read(*given, **named))
+    assert (await view(cluster, ranges="0-")).status == 206
+    assert len(lookups) == 1
+
+
+@pytest.mark.parametrize("is_scarce", [False, True])
+async def test_unread_listing_makes_room_for_another_but_a_paused_viewer_does_not(
+    make_cluster, session, view, monkeypatch, is_scarce
+):
+    monkeypatch.setattr(connection_limits, "LAG_S_MAX", 0)
+    monkeypatch.setattr(connection_limits, "RANKING_INTERVAL_S", 0)
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    assert await put(session, cluster.file_url("demo/film"), bytes(9 * MIB)) == 201
+    node = cluster.nodes["n1"]
+    await asyncio.gather(*(node.store.put_record(FileName("demo", f"{n:0900}").key, record(n)) for n in range(1000)))
+    viewer = await view(cluster)
+    await until(lambda: not node.services.downloads.held_bytes)
+    listings = [await view(cluster, "/v1/files/demo?limit=1000", segment_bytes=ETHERNET_SEGMENT_BYTES)]
+    if is_scarce:
+        monkeypatch.setattr(connection_limits, "UNREAD_SIZE_BYTES_MAX", listings[0].length, raising=False)
+    listings.append(await view(cluster, "/v1/files/demo?limit=1000", segment_bytes=ETHERNET_SEGMENT_BYTES))
+    pages = await asyncio.gather(*(asyncio.to_thread(one.read) for one in listings), return_exceptions=True)
+    assert sum(isinstance(page, bytes) for page in pages) == (1 if is_scarce else 2)
+    assert await asyncio.to_thread(viewer.read) == bytes(9 * MIB)
 
 
 @pytest.mark.parametrize("is_parity_wrong", [False, True])

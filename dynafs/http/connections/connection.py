@@ -362,7 +362,7 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         super().pause_writing()
         assert self._socket is not None
         self._reading = ReadingWatch(self._socket, self._settings, self.drop)
-        self.wait_for(self._reading)
+        self._limits.add_unread(self, self._reading, self.unsent_bytes, time.monotonic())
 
     def wait_for(self, transfer: Transfer) -> None:
         """Note that a transfer waits for the client. If it is too slow, a new connection may take this one's place."""

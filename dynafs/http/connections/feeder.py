@@ -34,8 +34,14 @@ SLOW_IF_SCARCE_S = 0.1
 FAST_S = 0.05
 #: After a wait of this length for room, a shorter queue in the kernel is enough to bridge a read.
 LONG_WAIT_S = 0.25
-#: Paced reads end at multiples of this size, and exceed the room by no more.
+#: Paced reads end at multiples of this size.
 STEP_BYTES = 64 << 10
+#: They exceed the room by at most this. The kernel takes more than its limit, and must leave a tail to wait for.
+EXCESS_BYTES = 96 << 10
+#: Paced reads count on this much of a send buffer. A new one has half of it, and grows only when it has been full.
+SEND_BUFFER_BYTES_MIN = 2 * STEP_BYTES
+#: The most that the transport keeps, so that no paced read has to wait with its reservation.
+BUFFERED_BYTES_MAX = SEND_BUFFER_BYTES_MIN // 2 + EXCESS_BYTES + TAIL_SIZE_BYTES
 
 #: Is awaited before each piece, with its likely size, and may raise to end the response.
 TakeTurn = Callable[[int], Awaitable[None]]
@@ -106,8 +112,9 @@ class Feeder:
                 async with aclosing(self._copy_download()) as copies:
                     async for copy in copies:
                         yield Piece(self._range_count - len(self._unsent), memoryview(copy))
-            if not await self._read_on():
+            if not await self._wait_for_room():
                 return
+            await self._read_on()
 
     async def _copy_download(self) -> AsyncGenerator[bytes, None]:
         """Yield copies, because a view in the transport would keep its whole slice in memory."""
@@ -125,7 +132,11 @@ class Feeder:
     async def send(self, take_turn: TakeTurn) -> None:
         """Write the bytes to the connection as they are. Requires a single range."""
         await self._send_download(take_turn)
-        while await self._read_on():
+        while await self._wait_for_room():
+            if self._is_paced:
+                # The turn comes before the read, so that a crowd queues without holding memory.
+                await take_turn(PACED_UNSENT_SIZE_BYTES_MAX // 2)
+            await self._read_on()
             await self._send_download(take_turn)
         if self._outflow.buffered_bytes:
             await self._flush()
@@ -141,7 +152,8 @@ class Feeder:
             send_cached = partial(self._send_cached, take_turn) if self._outflow.has_outlet else None
             async with aclosing(self._download.pieces(send_cached)) as pieces:
                 async for _, data in pieces:
-                    await take_turn(len(data))
+                    if not self._is_paced:
+                        await take_turn(len(data))
                     await self._write(data, may_use_thread=not self._is_paced)
                     del data  # its reservation now covers other bytes
 
@@ -168,7 +180,7 @@ class Feeder:
     async def _wait_holding(self, size_bytes: int) -> None:
         """Wait for room for some bytes that are in memory, unless they are few. Raises _ClientIsSlowError."""
         outflow = self._outflow
-        if outflow.buffered_bytes and outflow.buffered_bytes + size_bytes > STEP_BYTES + TAIL_SIZE_BYTES:
+        if outflow.buffered_bytes and outflow.buffered_bytes + size_bytes > BUFFERED_BYTES_MAX:
             began_s = outflow.waited_s() if self._is_paced else self._waited_before_s
             # A task, because a cancelled wait of aiohttp cannot be repeated.
             self._flushing = asyncio.create_task(outflow.flush())
@@ -207,22 +219,24 @@ class Feeder:
         self._measured_bytes = 0
         self._waited_before_s = waited_s
 
-    async def _read_on(self) -> bool:
-        """Wait for room while holding nothing, and begin the next read; return False if all is sent."""
+    async def _wait_for_room(self) -> bool:
+        """Wait for room while holding nothing; return False if all is sent."""
         if all(start == stop for start, stop in self._unsent):
             return False
         began_s = self._outflow.waited_s()
         await self._flush()
         if self._is_paced and self._outflow.waited_s() - began_s >= LONG_WAIT_S:
             self._outflow.limit_unsent(PACED_UNSENT_SIZE_BYTES_MAX)
-        self._download = await self._download.resume(self._next_ranges(), is_paced=self._is_paced)
         return True
+
+    async def _read_on(self) -> None:
+        self._download = await self._download.resume(self._next_ranges(), is_paced=self._is_paced)
 
     def _next_ranges(self) -> Sequence[tuple[int, int]]:
         if not self._is_paced:
             return list(self._unsent)
         start, stop = self._unsent[0]
-        end = start + self._outflow.room_bytes() + STEP_BYTES
+        end = start + self._outflow.room_bytes(SEND_BUFFER_BYTES_MIN) + EXCESS_BYTES
         if end >= stop:
             return [(start, stop)]
         # A block that a read ends in would be read again by the next one.

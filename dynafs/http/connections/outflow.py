@@ -159,10 +159,12 @@ class Outflow(Pace):
         transport = self._connection.transport
         return 0 if transport is None else transport.get_write_buffer_size()
 
-    def room_bytes(self) -> int:
-        """Return about how much can be written without being buffered."""
+    def room_bytes(self, buffer_bytes_min: int = 0) -> int:
+        """Return about how much can be written without being buffered; see `outlet.room_bytes`."""
         transport = self._connection.transport
-        return 0 if transport is None or transport.is_closing() else room_bytes(transport, self._unsent_bytes_max)
+        if transport is None or transport.is_closing():
+            return 0
+        return room_bytes(transport, self._unsent_bytes_max, buffer_bytes_min)
 
     def limit_unsent(self, size_bytes: int) -> None:
         """Set how much the kernel keeps for the client."""
@@ -193,6 +195,7 @@ class Outflow(Pace):
         if transport.get_write_buffer_size():
             low, high = transport.get_write_buffer_limits()
             transport.set_write_buffer_limits(high=0)
+            self._connection.wait_for(self)
             self.begin_wait()
             try:
                 await StreamWriter(self._connection, asyncio.get_running_loop()).drain()
@@ -254,15 +257,20 @@ class Outflow(Pace):
     def _schedule(self) -> None:
         self._timer = asyncio.get_running_loop().call_later(self.next_look_s(), self._look)
 
-    def _look(self) -> None:
+    def _note_progress(self) -> None:
         transport = self._connection.transport
-        if transport is None or self.is_cut:
+        if transport is None:
             return
         taken_bytes = self._offered_bytes - transport.get_write_buffer_size() - unacknowledged_bytes(transport)
         if taken_bytes > self._taken_bytes:
             self.move(taken_bytes - self._taken_bytes)
         # It can fall: the kernel's queue may hold an earlier response.
         self._taken_bytes = taken_bytes
+
+    def _look(self) -> None:
+        if self._connection.transport is None or self.is_cut:
+            return
+        self._note_progress()
         if self.is_waited_for:
             self._connection.wait_for(self)
             if self.is_too_slow or self.has_stalled:

@@ -47,15 +47,16 @@ def send_data(transport: asyncio.Transport, data: Data) -> "asyncio.Future[Sent]
     return None if lender is None else lender.lend(_send_data, memoryview(data))
 
 
-def room_bytes(transport: asyncio.Transport, unsent_bytes_max: int) -> int:
+def room_bytes(transport: asyncio.Transport, unsent_bytes_max: int, buffer_bytes_min: int = 0) -> int:
     """Return a low estimate of how much the kernel takes at once.
 
     unsent_bytes_max: the value of `limit_unsent` for this connection.
+    buffer_bytes_min: a smaller send buffer counts as this large.
     """
     if transport.get_write_buffer_size() or (socket := transport.get_extra_info("socket")) is None:
         return 0
     # The kernel counts its own overhead against the size of the buffer.
-    buffer_bytes: int = socket.getsockopt(SOL_SOCKET, SO_SNDBUF) * 7 // 8
+    buffer_bytes: int = max(socket.getsockopt(SOL_SOCKET, SO_SNDBUF) * 7 // 8, buffer_bytes_min)
     return max(min(buffer_bytes, unsent_bytes_max) - unacknowledged_bytes(transport), 0)
 
 

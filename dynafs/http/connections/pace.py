@@ -11,8 +11,10 @@ from dynafs.peers.waking import UNWATCHED, Waking
 TIMER_RESOLUTION_S = 0.001
 #: Interval of checks how much a client has read.
 LOOK_EVERY_S = 0.5
-#: The interval grows to this while a client reads nothing, which thousands may do for minutes.
-STALLED_LOOK_EVERY_S = 4.0
+#: The interval grows to this for a slow client, of which there may be thousands.
+SLOW_LOOK_EVERY_S = 4.0
+#: A timeout that is set to a few seconds still gets this many checks.
+LOOKS_PER_TIMEOUT = 8
 
 
 class Pace:
@@ -96,7 +98,8 @@ class Pace:
     @property
     def is_too_slow(self) -> bool:
         """Whether the client is further behind than the operator's window allows."""
-        return self.lag_s() >= self._window_s
+        self._count()
+        return self._lag_s >= self._window_s
 
     @property
     def has_stalled(self) -> bool:
@@ -108,8 +111,9 @@ class Pace:
         return self.waited_s() - self._moved_at_s
 
     def next_look_s(self) -> float:
-        """Return the delay until the next check how much the client has read."""
-        return min(max((self._waited_s - self._moved_at_s) / 2, LOOK_EVERY_S), STALLED_LOOK_EVERY_S)
+        """Return the delay until the next check how much the client has read. It grows with the wait."""
+        timeout_s = min(self._stall_timeout_s, self._window_s)
+        return max(min(4 * self._waited_s, SLOW_LOOK_EVERY_S, timeout_s / LOOKS_PER_TIMEOUT), LOOK_EVERY_S)
 
     def waited_s(self) -> float:
         """Return how long the node has waited for the client in total."""
@@ -118,8 +122,12 @@ class Pace:
 
     def lag_s(self) -> float:
         """Return how far the client is behind the least rate."""
+        self._note_progress()
         self._count()
         return self._lag_s
+
+    def _note_progress(self) -> None:
+        """Count progress that no event reports. Subclasses for responses ask the kernel."""
 
     def cut(self) -> None:
         """Stop waiting for the client, because others need the room. Subclasses for downloads override this."""
@@ -154,8 +162,8 @@ class Pace:
         """End the wait for the client at a time of `Waking.awake_s`."""
         loop = asyncio.get_running_loop()
         left_s = due_s - self._waking.awake_s()
-        if left_s > TIMER_RESOLUTION_S:
-            self._expiry = loop.call_later(left_s, self._expire_at, due_s)
+        if left_s > 0:  # timers can fire early, and `_error` would then name the wrong limit
+            self._expiry = loop.call_later(max(left_s, TIMER_RESOLUTION_S), self._expire_at, due_s)
         else:
             self._end_receive()
 

@@ -29,33 +29,37 @@ def limit_unsent(transport: asyncio.BaseTransport, size_bytes: int = UNSENT_SIZE
 class ReadingWatch(Pace):
     """Watches a connection whose write buffer is full, and drops it when the client reads nothing for too long."""
 
-    __slots__ = ("_queued_bytes", "_timer", "buffered_bytes")
+    __slots__ = ("_queued_bytes", "_timer", "_transport", "buffered_bytes")
 
     def __init__(self, transport: asyncio.Transport, settings: HttpSettings, drop: Callable[[str], None]) -> None:
         """drop: see `ClientConnection.drop`. Only the timer refers to it, so that a stopped watch makes no cycle."""
         super().__init__("", settings)
+        self._transport = transport
         #: what the kernel had not taken at the latest check
         self.buffered_bytes = transport.get_write_buffer_size()
         self._queued_bytes = unacknowledged_bytes(transport)
         self.begin_wait()
-        self._schedule(transport, drop)
+        self._schedule(drop)
 
-    def _schedule(self, transport: asyncio.Transport, drop: Callable[[str], None]) -> None:
-        self._timer = asyncio.get_running_loop().call_later(self.next_look_s(), self._check, transport, drop)
+    def _schedule(self, drop: Callable[[str], None]) -> None:
+        self._timer = asyncio.get_running_loop().call_later(self.next_look_s(), self._check, drop)
 
-    def _check(self, transport: asyncio.Transport, drop: Callable[[str], None]) -> None:
-        buffered_bytes = transport.get_write_buffer_size()
-        queued_bytes = unacknowledged_bytes(transport)
+    def _note_progress(self) -> None:
+        buffered_bytes = self._transport.get_write_buffer_size()
+        queued_bytes = unacknowledged_bytes(self._transport)
         # The kernel's queue was full, so it also grows only after a read.
         if buffered_bytes < self.buffered_bytes or queued_bytes != self._queued_bytes:
             self.move(max(self.buffered_bytes + self._queued_bytes - buffered_bytes - queued_bytes, 0))
         self.buffered_bytes = buffered_bytes
         self._queued_bytes = queued_bytes
+
+    def _check(self, drop: Callable[[str], None]) -> None:
+        self._note_progress()
         # Later than the timeout of a download, whose log event has more details.
         if self.stalled_s() >= 1.25 * self._stall_timeout_s + LOOK_EVERY_S:
             drop("client_stalled")
         else:
-            self._schedule(transport, drop)
+            self._schedule(drop)
 
     def stop(self) -> None:
         """Check no more."""

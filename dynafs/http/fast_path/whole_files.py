@@ -114,7 +114,10 @@ class WholeFiles(Generic[Read]):
     def take(self, data: bytes) -> Callable[[ClientConnection], Awaitable[WholeResponse | None]] | None:
         """Return a handler for the request in `data` if it is a fast-path read, and None otherwise."""
         read = self._api.parse(data)
-        return None if read is None else partial(self.respond, read)
+        # Video players ask for open-ended ranges, of objects that would be declined only after a quorum read.
+        if read is None or ("Range" in read.headers and read.headers["Range"].endswith("-")):
+            return None
+        return partial(self.respond, read)
 
     async def respond(self, read: Read, connection: ClientConnection) -> WholeResponse | None:
         """Carry out a read and build its response, which may report an error.
