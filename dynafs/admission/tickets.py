@@ -117,6 +117,13 @@ async def next_turn() -> None:
         await ticket.next_turn(_MIB)
 
 
+def count_apart(kind: str) -> None:
+    """Charge the rest of the current request to an account that its client has for requests of this kind."""
+    if (ticket := _current()) is not None:
+        ticket.account = ticket.scheduler.account_of(f"{ticket.client} {kind}")
+        OWNER.set(ticket.account)
+
+
 def is_shared() -> bool:
     """Return whether others would wait for the steps of the current request, which should then be short."""
     return (ticket := _current()) is not None and ticket.scheduler.is_shared

@@ -4,7 +4,8 @@ Problem: a page takes megabytes while it waits for disks, peers and turns, and c
 
 Rule: a request holds a slot from before its first row is read until its response is rendered, and never while it waits
 for its client. A client gets a further slot only if it holds fewer than are free. So a lone client can have half of
-them, and a newcomer finds one free unless dozens of clients are listing.
+them, and a newcomer finds one free unless dozens of clients are listing. Listings that have to wait are a crowd,
+and take their turns apart from the other requests of their client.
 """
 
 import asyncio
@@ -12,6 +13,7 @@ from collections import Counter, deque
 from collections.abc import AsyncIterator, Hashable
 from contextlib import asynccontextmanager
 
+from dynafs.admission.tickets import count_apart
 from dynafs.errors import Overloaded
 from dynafs.threads.pool import OWNER
 
@@ -39,6 +41,8 @@ class ListingSlots:
         self._queues.setdefault(client, deque()).append(granted)
         self._grant()
         try:
+            if not granted.done():
+                count_apart("listings")
             await granted
             yield
         finally:

@@ -14,6 +14,7 @@ import pytest
 from dynafs.admission.scheduler import Scheduler
 from dynafs.admission.thread_share import PAUSE_FACTOR, PAUSE_S_MAX, ThreadShare
 from dynafs.admission.tickets import Metered, Ticket, charged, next_turn, used_s
+from dynafs.catalog.listing_slots import ListingSlots
 from dynafs.errors import Overloaded
 from dynafs.observe.supervision import name_of
 from tests.support.waiting import WAIT_S_MAX
@@ -112,6 +113,24 @@ async def test_new_viewers_of_one_client_get_short_iterations_and_most_turns():
     assert len(node.order) < 100
     assert node.order.count("one") > 2 * node.order.count("piece") > 0
     await outcomes([*viewers, *newcomers])
+
+
+async def test_download_does_not_queue_behind_a_crowd_of_listings_of_its_client():
+    node = Node()
+    slots = ListingSlots(connections_max=4096)
+
+    async def list_page():
+        async with slots.hold():
+            for _ in range(4):
+                await next_turn()
+                node.work("rows", 0.003)
+
+    crowd = [node.request("one", 0, then=list_page) for _ in range(200)]
+    await iterate_until(lambda: node.order.count("rows") >= 300)
+    node.order.clear()
+    await outcomes([node.request("one", pieces=4)])
+    assert node.order.count("rows") < 30
+    await outcomes(crowd)
 
 
 async def test_requests_that_wait_hold_nothing_and_cost_nothing():
