@@ -16,6 +16,7 @@ from dynafs.files.layout import SLICE_SIZE_BYTES
 from dynafs.files.ranges import ByteRange
 from dynafs.gateway import FileGateway
 from dynafs.http.access.audit import subject_of
+from dynafs.http.access.permit import recheck
 from dynafs.http.connections.feeder import Feeder
 from dynafs.http.connections.outflow import Outflow
 from dynafs.http.connections.outlet import Data
@@ -114,7 +115,8 @@ class Sender:
             with closing(feeder):
                 if frame is None:
                     take_turn = partial(outflow.take_turn, request)
-                    return await outflow.respond(request, response, partial(feeder.send, take_turn))
+                    write_body = partial(feeder.send, take_turn, partial(recheck, request))
+                    return await outflow.respond(request, response, write_body)
                 return await outflow.send(request, response, _framed(feeder, frame))
         finally:
             self._feeders.remove(feeder)

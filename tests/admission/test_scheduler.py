@@ -91,8 +91,7 @@ async def test_nobody_starves_beside_floods(seed):
 
 
 @pytest.mark.parametrize(("transfers", "small"), [(4, 400), (60, 20)])
-async def test_small_requests_and_pieces_of_a_client_alternate(transfers, small, monkeypatch):
-    monkeypatch.setattr("dynafs.admission.scheduler.ALONE_QUOTA_S", 0.008)  # so that 40 turns span several iterations
+async def test_small_requests_and_pieces_of_a_client_take_turns(transfers, small):
     node = Node()
     large = [node.request("one", 0.005, pieces=20) for _ in range(transfers)]
     await iterate_until(lambda: node.order.count("one") == transfers)

@@ -13,7 +13,7 @@ from dynafs.admission.tickets import Ticket
 from dynafs.contents.files import FileReader
 from dynafs.coordinator.stripes.read import StripeReader
 from dynafs.files import FileName
-from dynafs.http.connections import connection_limits
+from dynafs.http.connections import reading_watch
 from dynafs.ring.fragments import fragment_id
 from dynafs.wire.segments import chunk_id_of
 from tests.http.test_listing_cost import record
@@ -140,8 +140,8 @@ async def test_open_ended_range_looks_its_object_up_once(make_cluster, session, 
 async def test_unread_listing_makes_room_for_another_but_a_paused_viewer_does_not(
     make_cluster, session, view, monkeypatch, is_scarce
 ):
-    monkeypatch.setattr(connection_limits, "LAG_S_MAX", 0)
-    monkeypatch.setattr(connection_limits, "RANKING_INTERVAL_S", 0)
+    monkeypatch.setattr(reading_watch, "LAG_S_MAX", 0.3, raising=False)
+    monkeypatch.setattr("dynafs.http.connections.pace.SLOW_LOOK_EVERY_S", 0.5, raising=False)
     cluster = make_cluster(count=1, n=1, r=1, w=1)
     await cluster.start()
     assert await put(session, cluster.file_url("demo/film"), bytes(9 * MIB)) == 201
@@ -151,11 +151,13 @@ async def test_unread_listing_makes_room_for_another_but_a_paused_viewer_does_no
     await until(lambda: not node.services.downloads.held_bytes)
     listings = [await view(cluster, "/v1/files/demo?limit=1000", segment_bytes=ETHERNET_SEGMENT_BYTES)]
     if is_scarce:
-        monkeypatch.setattr(connection_limits, "UNREAD_SIZE_BYTES_MAX", listings[0].length, raising=False)
+        monkeypatch.setattr(reading_watch, "UNREAD_SIZE_BYTES_MAX", listings[0].length, raising=False)
     listings.append(await view(cluster, "/v1/files/demo?limit=1000", segment_bytes=ETHERNET_SEGMENT_BYTES))
+    await asyncio.sleep(2)
     pages = await asyncio.gather(*(asyncio.to_thread(one.read) for one in listings), return_exceptions=True)
     assert sum(isinstance(page, bytes) for page in pages) == (1 if is_scarce else 2)
     assert await asyncio.to_thread(viewer.read) == bytes(9 * MIB)
+    await until(lambda: not node.http.limits.unread_size_bytes)
 
 
 @pytest.mark.parametrize("is_parity_wrong", [False, True])

@@ -81,7 +81,8 @@ async def test_whole_files_are_sent_as_in_the_general_way(start_s3, taken: list[
             for method, name, wanted, is_taken in (
                 ("GET", "small", "1-2", True),
                 ("GET", "small", "0-99", True),
-                ("GET", "chunk", "0-", True),
+                ("GET", "chunk", "0-", False),
+                ("GET", "chunk", f"0-{MIB}", True),
                 ("GET", "chunk", "-5", True),
                 ("GET", "chunks", f"{MIB - 9}-{MIB + 9}", True),
                 ("GET", "chunks", f"1-{MIB}", True),

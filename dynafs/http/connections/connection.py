@@ -63,6 +63,7 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         "_socket",
         "address",
         "has_large_headers",
+        "is_downloading",
         "is_ending",
         "loop",
         "ticket",
@@ -92,6 +93,8 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         self._is_admitted = self._is_busy = self._is_counted = self._is_cut = self._is_half_closed = False
         #: the node stops, so the next response is the last one
         self.is_ending = False
+        #: an `Outflow` sends the current response, and limits its memory
+        self.is_downloading = False
         self._head_size_bytes = 0
         self._header_timer: asyncio.TimerHandle | None = None
         self._reading: ReadingWatch | None = None
@@ -361,8 +364,9 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         """Start to check that the client reads."""
         super().pause_writing()
         assert self._socket is not None
-        self._reading = ReadingWatch(self._socket, self._settings, self.drop)
-        self._limits.add_unread(self, self._reading, self.unsent_bytes, time.monotonic())
+        limits = None if self.is_downloading else self._limits
+        self._reading = ReadingWatch(self._socket, self._settings, self.drop, limits)
+        self.wait_for(self._reading)
 
     def wait_for(self, transfer: Transfer) -> None:
         """Note that a transfer waits for the client. If it is too slow, a new connection may take this one's place."""

@@ -3,8 +3,7 @@
 Rule: a connection without a request holds nothing that its client would miss, so at a limit the oldest of them is
 closed for the new one: first those that never sent a whole request, then those that wait between requests. Next is
 the slowest of the transfers that are behind the minimum rate. Only when every connection has a request that keeps up,
-the new one is refused. Header sections under way share one budget of bytes. So do the responses that were
-written in one piece, such as listings: beyond it, the slowest of their readers are closed by the same rule.
+the new one is refused. Header sections under way share one budget of bytes.
 
 Pure bookkeeping: `ClientConnection` reports what happens to it, and closes when its `drop` is called.
 """
@@ -22,8 +21,6 @@ REFUSED_MAX = 64
 FIRST_REQUEST_GRACE_S = 1.0
 #: Transfers are ranked at most this often, so that a flood of new connections does not sort thousands for each.
 RANKING_INTERVAL_S = 0.5
-#: The budget for unread responses. Each of their bytes can be in memory three times: as body, response and ciphertext.
-UNREAD_SIZE_BYTES_MAX = 16 << 20
 
 
 class Limited(Protocol):
@@ -89,10 +86,8 @@ class ConnectionLimits:
         #: {connection: bytes of its unfinished header section}, the oldest first
         self._pending: dict[Limited, int] = {}
         self.pending_size_bytes = 0
-        #: the readers of responses that wait in memory, and how many bytes each had left when its wait began
-        self._readers = _Group()
-        self._unread: dict[Limited, int] = {}
-        self._unread_size_bytes = 0
+        #: what responses other than downloads keep in memory for their clients; see `ReadingWatch`
+        self.unread_size_bytes = 0
         self._refused: dict[Limited, None] = {}
         #: connections with a request whose body was still to come when it began
         self.receiving: set[Limited] = set()
@@ -144,19 +139,6 @@ class ConnectionLimits:
         if (address := self._members.get(connection)) is not None:
             for group in self._groups(address):
                 group.transfers[connection] = transfer
-        self._forget_unread(connection)  # a download limits its memory by itself
-
-    def add_unread(self, connection: Limited, reader: Transfer, size_bytes: int, now_s: float) -> None:
-        """Like `add_transfer`, for a response that waits in memory. Closes slow readers while too much is unread."""
-        self.add_transfer(connection, reader)
-        if connection not in self._members:
-            return
-        self._readers.transfers[connection] = reader
-        self._unread[connection] = size_bytes
-        self._unread_size_bytes += size_bytes
-        while self._unread_size_bytes > UNREAD_SIZE_BYTES_MAX:
-            if not self._make_room(self._readers, now_s):
-                return
 
     def end_request(self, connection: Limited) -> None:
         """Count the connection as idle, the youngest of them: all its requests have responses."""
@@ -169,7 +151,6 @@ class ConnectionLimits:
             group.idle[connection] = None
             if connection in group.transfers:
                 del group.transfers[connection]
-                self._forget_unread(connection)
 
     def add_pending(self, connection: Limited, size_bytes: int) -> None:
         """Count a part of a header section; close the oldest such connections while all parts are too large."""
@@ -186,7 +167,6 @@ class ConnectionLimits:
         if address is None:
             return
         self._forget_pending(connection)
-        self._forget_unread(connection)
         self.receiving.discard(connection)
         for group in self._groups(address):
             group.count -= 1
@@ -213,10 +193,6 @@ class ConnectionLimits:
 
     def _forget_pending(self, connection: Limited) -> None:
         self.pending_size_bytes -= self._pending.pop(connection, 0)
-
-    def _forget_unread(self, connection: Limited) -> None:
-        self._readers.transfers.pop(connection, None)
-        self._unread_size_bytes -= self._unread.pop(connection, 0)
 
     def _make_room(self, group: _Group, now_s: float) -> bool:
         """Close the connection of the group that is the first to go; return whether there was one."""

@@ -45,6 +45,8 @@ BUFFERED_BYTES_MAX = SEND_BUFFER_BYTES_MIN // 2 + EXCESS_BYTES + TAIL_SIZE_BYTES
 
 #: Is awaited before each piece, with its likely size, and may raise to end the response.
 TakeTurn = Callable[[int], Awaitable[None]]
+#: Raises if the client has lost its right to the download.
+Recheck = Callable[[], Awaitable[None]]
 #: Starts a download of some ranges of the version.
 BeginDownload = Callable[[Sequence[tuple[int, int]]], Awaitable[Download]]
 
@@ -129,15 +131,18 @@ class Feeder:
                     start = stop
                 del data  # its reservation now covers other bytes
 
-    async def send(self, take_turn: TakeTurn) -> None:
-        """Write the bytes to the connection as they are. Requires a single range."""
-        await self._send_download(take_turn)
+    async def send(self, take_turn: TakeTurn, recheck: Recheck | None = None) -> None:
+        """Write the bytes to the connection as they are. Requires a single range.
+
+        recheck: is awaited after each paced read, which may end long after its turn.
+        """
+        await self._send_download(take_turn, recheck)
         while await self._wait_for_room():
             if self._is_paced:
                 # The turn comes before the read, so that a crowd queues without holding memory.
                 await take_turn(PACED_UNSENT_SIZE_BYTES_MAX // 2)
             await self._read_on()
-            await self._send_download(take_turn)
+            await self._send_download(take_turn, recheck)
         if self._outflow.buffered_bytes:
             await self._flush()
 
@@ -147,13 +152,15 @@ class Feeder:
             for part in parts:
                 await self._write(part, may_use_thread=False)
 
-    async def _send_download(self, take_turn: TakeTurn) -> None:
+    async def _send_download(self, take_turn: TakeTurn, recheck: Recheck | None) -> None:
         with suppress(_ClientIsSlowError):
             send_cached = partial(self._send_cached, take_turn) if self._outflow.has_outlet else None
             async with aclosing(self._download.pieces(send_cached)) as pieces:
                 async for _, data in pieces:
                     if not self._is_paced:
                         await take_turn(len(data))
+                    elif recheck is not None:
+                        await recheck()
                     await self._write(data, may_use_thread=not self._is_paced)
                     del data  # its reservation now covers other bytes
 

@@ -102,7 +102,7 @@ class Outflow(Pace):
         """Like `send`, with a function that writes the body."""
         assert isinstance(request, ClientRequest)
         has_ended = request.method == "HEAD"
-        self._schedule()
+        self._start_watching()
         try:
             await response.prepare(request)
             if request.method == "HEAD":
@@ -123,8 +123,7 @@ class Outflow(Pace):
             raise
         finally:
             request.delivery = self._delivery(response, has_ended=has_ended)
-            if self._timer is not None:
-                self._timer.cancel()
+            self._stop_watching()
         return response
 
     @property
@@ -195,7 +194,6 @@ class Outflow(Pace):
         if transport.get_write_buffer_size():
             low, high = transport.get_write_buffer_limits()
             transport.set_write_buffer_limits(high=0)
-            self._connection.wait_for(self)
             self.begin_wait()
             try:
                 await StreamWriter(self._connection, asyncio.get_running_loop()).drain()
@@ -216,7 +214,7 @@ class Outflow(Pace):
         offered_bytes: how much of it is already written to the connection.
         """
         self._offered_bytes = offered_bytes
-        self._schedule()
+        self._start_watching()
         try:
             await write_rest()
         except DynafsError as error:
@@ -230,8 +228,7 @@ class Outflow(Pace):
             self._abort("internal_error")
             raise
         finally:
-            if self._timer is not None:
-                self._timer.cancel()
+            self._stop_watching()
         return not (self.is_cut or self._has_lost_data)
 
     async def _write(self, request: web.BaseRequest, data: Data) -> None:
@@ -253,6 +250,15 @@ class Outflow(Pace):
     def _check(self) -> None:
         if self.is_cut:
             raise ConnectionResetError("the client was cut off: it read too slowly")
+
+    def _start_watching(self) -> None:
+        self._connection.is_downloading = True
+        self._schedule()
+
+    def _stop_watching(self) -> None:
+        self._connection.is_downloading = False
+        if self._timer is not None:
+            self._timer.cancel()
 
     def _schedule(self) -> None:
         self._timer = asyncio.get_running_loop().call_later(self.next_look_s(), self._look)

@@ -5,7 +5,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from socket import IPPROTO_TCP
 
+from dynafs.admission.reservation import LAG_S_MAX
 from dynafs.config import HttpSettings
+from dynafs.http.connections.connection_limits import ConnectionLimits
 from dynafs.http.connections.pace import LOOK_EVERY_S, Pace
 from dynafs.threads.sockets import unacknowledged_bytes
 
@@ -15,6 +17,8 @@ from dynafs.threads.sockets import unacknowledged_bytes
 UNSENT_SIZE_BYTES_MAX = 768 << 10
 #: The same for a client that is known to be slow: a second of video.
 PACED_UNSENT_SIZE_BYTES_MAX = 256 << 10
+#: The budget for unread responses, such as listings. A byte can be in memory as body, as response and as ciphertext.
+UNREAD_SIZE_BYTES_MAX = 16 << 20
 _TCP_NOTSENT_LOWAT = 25
 
 
@@ -27,13 +31,28 @@ def limit_unsent(transport: asyncio.BaseTransport, size_bytes: int = UNSENT_SIZE
 
 
 class ReadingWatch(Pace):
-    """Watches a connection whose write buffer is full, and drops it when the client reads nothing for too long."""
+    """Watches a connection whose write buffer is full, and drops it when the client reads nothing for too long.
 
-    __slots__ = ("_queued_bytes", "_timer", "_transport", "buffered_bytes")
+    While the node's unread responses exceed their budget, it also drops a client that is behind the minimum rate.
+    """
 
-    def __init__(self, transport: asyncio.Transport, settings: HttpSettings, drop: Callable[[str], None]) -> None:
-        """drop: see `ClientConnection.drop`. Only the timer refers to it, so that a stopped watch makes no cycle."""
+    __slots__ = ("_charged_bytes", "_limits", "_queued_bytes", "_timer", "_transport", "buffered_bytes")
+
+    def __init__(
+        self,
+        transport: asyncio.Transport,
+        settings: HttpSettings,
+        drop: Callable[[str], None],
+        limits: ConnectionLimits | None,
+    ) -> None:
+        """Start to watch.
+
+        drop: see `ClientConnection.drop`. Only the timer refers to it, so that a stopped watch makes no cycle.
+        limits: where the unread bytes count; None for a download, which keeps only a small buffer.
+        """
         super().__init__("", settings)
+        self._limits = limits
+        self._charged_bytes = 0
         self._transport = transport
         #: what the kernel had not taken at the latest check
         self.buffered_bytes = transport.get_write_buffer_size()
@@ -55,13 +74,24 @@ class ReadingWatch(Pace):
 
     def _check(self, drop: Callable[[str], None]) -> None:
         self._note_progress()
+        self._charge(self.buffered_bytes)
+        is_scarce = self._limits is not None and self._limits.unread_size_bytes > UNREAD_SIZE_BYTES_MAX
         # Later than the timeout of a download, whose log event has more details.
         if self.stalled_s() >= 1.25 * self._stall_timeout_s + LOOK_EVERY_S:
             drop("client_stalled")
+        elif is_scarce and self.lag_s() >= LAG_S_MAX:
+            self._charge(0)
+            drop("made_room")
         else:
             self._schedule(drop)
+
+    def _charge(self, size_bytes: int) -> None:
+        if self._limits is not None:
+            self._limits.unread_size_bytes += size_bytes - self._charged_bytes
+            self._charged_bytes = size_bytes
 
     def stop(self) -> None:
         """Check no more."""
         self._timer.cancel()
+        self._charge(0)
         self.end_wait()
