@@ -311,6 +311,14 @@ async def test_download_lasts_as_long_as_its_rights(one, kind, change, monkeypat
             await request
 
 
+async def test_paced_read_that_outlasts_its_rights_is_not_sent(one, monkeypatch) -> None:
+    monkeypatch.setattr("dynafs.http.download.CROWD_COUNT", 0)
+    monkeypatch.setattr("dynafs.http.download.SLICE_SIZE_BYTES", 0)
+    await put(one)
+    with pytest.raises(ClientPayloadError):
+        await during(one, download(one, "native"), services_of(one).files, "read_span", revoke)
+
+
 async def test_download_from_the_page_cache_lasts_as_long_as_its_rights(one, monkeypatch) -> None:
     monkeypatch.setattr("dynafs.contents.cached_runs.RUN_CHUNKS", 2)
     await put(one._replace(data=OLD))
