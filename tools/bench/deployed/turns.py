@@ -133,10 +133,11 @@ def _clocks(store: Store) -> list[float]:
     return [time.monotonic(), cpu_s(store.pids()), *(main_thread_s([pid]) for pid in store.loop_pids())]
 
 
-def settle(store: Store, wait_s_max: float = SETTLE_S_MAX) -> None:
-    """Wait for the work that a store has left, which would slow the next one's turn."""
+def settle(store: Store, wait_s_max: float = SETTLE_S_MAX) -> bool:
+    """Wait for the work that a store has left, which would slow the next one's turn; return whether it has ended."""
     for _ in range(round(wait_s_max / IDLE_S)):
         before_s = cpu_s(store.pids())
         time.sleep(IDLE_S)
         if cpu_s(store.pids()) - before_s < IDLE_SHARE * IDLE_S:
-            return
+            return True
+    return False

@@ -106,7 +106,14 @@ class Turns:
                     print(self._add_turn(client, name), file=sys.stderr)
                 finally:
                     store.check_running()
-                    settle(store, SETTLE_S_MAX)
+                    if name in CROWDS or not settle(store, SETTLE_S_MAX):
+                        self._restart(store)
+
+    def _restart(self, store: Store) -> None:
+        """After its viewers have left, MinIO can fill the processors for a minute, during the next store's turn."""
+        store.stop()
+        store.start(is_proxied=self._options.is_proxied)
+        settle(store, SETTLE_S_MAX)
 
     def _add_turn(self, client: Client, name: str) -> str:
         """Measure one turn, and return a line with its figures."""
