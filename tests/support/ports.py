@@ -10,6 +10,7 @@ import os
 import random
 import socket
 import tempfile
+import threading
 from collections.abc import Sequence
 from itertools import chain
 from pathlib import Path
@@ -75,9 +76,12 @@ def _is_free(port: int) -> bool:
 
 
 _allocator = PortAllocator(CLAIMS)
+#: Benchmarks start their stores in threads, which the file locks do not tell apart.
+_allocator_lock = threading.Lock()
 
 
 def free_port(count: int = 1, also: Sequence[int] = ()) -> int:
     """Return the first of `count` neighbouring ports, now reserved for this process, with those at the offsets
     `also`."""
-    return _allocator.take(count, also)
+    with _allocator_lock:
+        return _allocator.take(count, also)
