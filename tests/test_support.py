@@ -5,6 +5,7 @@ import importlib
 import re
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -24,6 +25,12 @@ allocator = PortAllocator(Path(sys.argv[1]), range(int(sys.argv[2]), int(sys.arg
 print(*[allocator.take() for _ in range(10)], flush=True)
 sys.stdin.read()
 """
+
+
+def test_threads_get_different_ports() -> None:
+    with ThreadPoolExecutor(8) as threads:
+        ports = list(threads.map(free_port, [1] * 100))
+    assert len(set(ports)) == len(ports)
 
 
 def test_every_import_of_free_port_is_the_same_allocator() -> None:
