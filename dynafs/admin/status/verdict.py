@@ -11,6 +11,7 @@ from dynafs.admin.ring_changes.ring_report import unreadable_partitions
 from dynafs.admin.ring_changes.weights.advice import shrinking_cures, weight_advice, weight_problems
 from dynafs.admin.status.absence_problems import TURN_ON, HealingRules, absence_problems
 from dynafs.admin.status.background import LONG_JOBS, background_work
+from dynafs.admin.status.census_problems import census_losses, census_shortfall
 from dynafs.admin.status.clock_problems import clock_problems, setback_problems
 from dynafs.admin.status.failure_problems import failure_problems
 from dynafs.admin.status.link_problems import link_problems
@@ -23,7 +24,7 @@ from dynafs.admin.status.ring_problems import ring_blockers, ring_problems, room
 from dynafs.admin.status.slow_nodes import slow_nodes
 from dynafs.admin.survey.disk_status import disk_problems, has_index_fault
 from dynafs.admin.survey.node_health import Directory, Survey, newest_census
-from dynafs.admin.survey.remedies import RESTORE_LOST, REVIEW_STAGED, WAIT_FOR_RING, named_buckets
+from dynafs.admin.survey.remedies import REVIEW_STAGED, WAIT_FOR_RING, named_buckets
 from dynafs.api.operating.coding import Tolerance
 from dynafs.api.operating.jobs import Census
 from dynafs.api.operating.status import ClusterStatus, Disk, LatestCensus, Problem
@@ -143,11 +144,13 @@ def _problems(survey: Survey, standards: Standards, census: Census | None) -> li
     ]
     found += failure_problems(survey, found)
     found += _missed_writes(survey)
+    if census is not None:
+        found += census_losses(census, survey.silent)
     # While a node is away or catching up, another count would only say so again, and the ring cannot change.
     if any(one.level != "warning" for one in found):
         return found
     if census is not None and not census.is_whole:
-        found.append(_census_problem(census))
+        found.append(census_shortfall(census))
     disks = len(by_file_system(survey.reports))
     if survey.view.ring.n == 1 and disks > 1:
         text = f"every object has one replica only: losing any of the {disks} disks loses data"
@@ -238,22 +241,6 @@ def _job_problems(survey: Survey, without: Collection[str] = ()) -> Iterator[Pro
                 yield Problem("warning", text, f"report the bug in `job.failed` in the log of {node}, and {start}")
             elif job.is_paused and job.name not in EXPIRING_JOBS:
                 yield Problem("warning", f"the job {job.name} is paused on {node}", start)
-
-
-def _census_problem(census: Census) -> Problem:
-    again = "run `dynafs census` to count again; it names the objects that still lack replicas"
-    if census.silent:
-        return Problem(
-            "warning", f"the latest census ran while {', '.join(sorted(census.silent))} did not answer", again
-        )
-    if lost := census.files.get(0, 0) + census.chunks.get(0, 0):
-        action = (
-            "run `dynafs census`, and fix any error that it shows for a node, such as store_failed; only if all "
-            f"replicas are missing or damaged, {RESTORE_LOST}"
-        )
-        return Problem("unavailable", f"the latest census found no good replica of {lost} objects or chunks", action)
-    short = sum(count for one in (census.files, census.chunks) for copies, count in one.items() if copies < census.n)
-    return Problem("degraded", f"the latest census found {short} objects or chunks with missing replicas", again)
 
 
 def _survives(survey: Survey, census: Census | None) -> Tolerance | None:
