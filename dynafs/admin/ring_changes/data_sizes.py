@@ -28,8 +28,13 @@ class PartitionSize(NamedTuple):
 
 def partition_size(ring: Ring, reports: Mapping[str, NodeReport], *, needs_forms: bool = True) -> PartitionSize:
     """Return the mean over the members that have their data. needs_forms: prefer those that have counted it."""
-    intact = {node: one for node, one in reports.items() if node in ring.loads and one.is_intact}
-    intact = {node: one for node, one in intact.items() if one.status.disk.forms or not needs_forms} or intact
+    # A member without partitions may still hold the bytes of its former ones.
+    loaded = {node: one for node, one in reports.items() if ring.loads.get(node) or ring.slot_loads[node]}
+    answering = {node: one for node, one in loaded.items() if not one.problem}
+    intact = {node: one for node, one in answering.items() if one.is_intact} or answering
+    counted = {node: one for node, one in intact.items() if one.status.disk.forms}
+    if needs_forms and any(ring.loads[node] for node in counted):
+        intact = counted
     copies, slots = (max(sum(loads[node] for node in intact), 1) for loads in (ring.loads, ring.slot_loads))
     return PartitionSize(
         sum(one.copy_bytes for one in intact.values()) // copies,

@@ -179,7 +179,7 @@ def _returns(survey: Survey) -> Iterator[Problem]:
     if survey.view.n > 1 and (nodes := sorted(survey.behind)):
         who = f"{', '.join(nodes)} {'was' if len(nodes) == 1 else 'were'}"
         text = f"{who} away, and may lack recent writes until the job anti-entropy has run on the other nodes"
-        peers = [peer for peer, one in survey.healths.items() if not set(nodes).isdisjoint(one.behind)]
+        peers = [peer for peer, one in survey.comparing.items() if not set(nodes).isdisjoint(one.behind)]
         yield Problem("degraded", text, _compare_now(peers))
 
 

@@ -159,9 +159,16 @@ class Survey(NamedTuple):
         return {node for node, one in self.reports.items() if one.problem and node in refused}
 
     @property
+    def comparing(self) -> dict[str, NodeHealth]:
+        """The health of the members that take part in anti-entropy. One that is away or vacated compares nothing, so
+        nobody can wait for it."""
+        resting = {*self.view.away, *self.view.vacated}
+        return {node: one for node, one in self.healths.items() if node not in resting}
+
+    @property
     def behind(self) -> set[str]:
         """The members that are back with their disks, and that some node has yet to compare its data with."""
-        named = {node for health in self.healths.values() for node in health.behind}
+        named = {node for health in self.comparing.values() for node in health.behind}
         return {node for node, one in self.reports.items() if node in named and one.is_intact and not one.is_refilling}
 
     @property
@@ -170,8 +177,8 @@ class Survey(NamedTuple):
         found: dict[str, list[str]] = {}
         missed = {node: one.missed_ago_s for node, one in self.healths.items() if one.missed_ago_s is not None}
         for node, missed_ago_s in missed.items():
-            for peer, other in self.healths.items():
-                if other.compared_ago_s > missed_ago_s and peer != node and peer not in self.view.away:
+            for peer, other in self.comparing.items():
+                if other.compared_ago_s > missed_ago_s and peer != node:
                     found.setdefault(node, []).append(peer)
         return found
 
