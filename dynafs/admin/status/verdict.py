@@ -269,6 +269,10 @@ def _advice(survey: Survey, standards: Standards, waiting: Mapping[str, NodeInfo
     if survey.view.ring.n == 1 and survey.view.is_stable:
         first = "add disks or machines" if disk_count(survey.view.ring.members) < 3 else "give each node its own disk"
         return f"to survive the loss of a disk, {first} and run {RAISE_COPIES.format(n=3)}"
+    if survey.view.ring.n == 2 and survey.view.is_stable and standards.quorum.needed_at(2) == 2:
+        first = "add a third disk or machine, and " if disk_count(survey.view.ring.members) < 3 else ""
+        third = f"to keep serving while a node is down, {first}run {RAISE_COPIES.format(n=3)}"
+        return weight_advice(survey) or third
     if not standards.is_healing and standards.quorum.needed_at(survey.view.n) < survey.view.n:
         first = f"upgrade {', '.join(standards.too_old)}, then " if standards.too_old else ""
         return f"to let the cluster go on without a dead disk, and rebuild its data by itself, {first}{TURN_ON}"

@@ -57,3 +57,14 @@ async def test_plans_with_two_replicas_say_that_reads_need_both(cluster):
     assert "reads and writes need both" in await run(cluster, "ring stage copies 2")
     await follow(cluster)
     assert "reads and writes need both" in await run(cluster, "ring stage weight n2 2")
+
+
+async def test_two_replicas_are_not_the_end_of_the_advice(cluster):
+    await start(cluster, "n2")
+    await follow(cluster)
+    assert "add a third" in (await wait_for(cluster, "status", "^healthy.*Next: (.*)"))[1]
+    await start(cluster, "n3")
+    await change_ring(cluster, "join n3")
+    assert "add a third" not in (await wait_for(cluster, "status", "Next: (.*copies 3.*)"))[1]
+    await follow(cluster)
+    assert cluster.nodes["n1"].services.ring.n == 3
