@@ -273,7 +273,8 @@ class Chunks(Protocol):
         ...
 
     def damaged_chunks(self) -> int:
-        """Return how many chunks are in quarantine, without the accepted ones. Raises StoreError."""
+        """Return how many chunks are in quarantine, without the accepted ones. While they are few, those of deleted
+        objects are left out too. Raises StoreError."""
         ...
 
     def accept_damage(self, chunk_id: bytes) -> Future[None]:

@@ -49,6 +49,6 @@ def disk_problems(node: str, disk: DiskStatus) -> list[Problem]:
         count = f"{disk.quarantined}{' or more' if disk.quarantined >= QUARANTINED_MAX else ''}"
         retry = f"`dynafs jobs --node {node} --start scrub`"
         text = f"{node} has damaged chunks ({count}): {retry} retries them, `dynafs lost` lists lost objects"
-        rest = f"if some stay damaged, {RESTORE_LOST}"
+        rest = f"if some stay damaged, {RESTORE_LOST}; if nothing is listed, run `dynafs space reclaim`"
         found.append(Problem("degraded", text, f"run {retry}, and check the disk of {node}; {rest}"))
     return found

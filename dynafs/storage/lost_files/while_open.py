@@ -10,7 +10,8 @@ from dynafs.errors import StoreFailed
 from dynafs.observe.events import get_logger
 from dynafs.ports.rows import LostFile
 from dynafs.storage.chunk_batch import AcceptDamage, Adopt, ChunkWrite, NoteEnd, Quarantine
-from dynafs.storage.disk import ChunkPlace, Disk, decode_place, segment_name
+from dynafs.storage.disk import ChunkPlace, Disk, decode_place, is_accepted_row, segment_name
+from dynafs.storage.index.scans import references_to
 from dynafs.storage.os_errors import translate
 from dynafs.storage.progress import DiskProgress
 from dynafs.storage.recovery import FoundEntry, indexed_end, indexed_ends, unindexed_entries
@@ -21,6 +22,8 @@ log = get_logger()
 
 #: Rows of the index, and entries of a file, that are read in one go.
 PAGE_ROWS, PAGE_ENTRIES = 1024, 16
+#: Quarantined chunks, and references of each, that are read to tell damaged data from damaged garbage.
+EXAMINED_ROWS_MAX = 64
 
 
 class FileCheck:
@@ -51,7 +54,18 @@ class FileCheck:
 
     def damaged_chunks(self) -> int:
         """See the port."""
-        return sum(held.chunks for held in self._table.damage.by_segment().values())
+        count = sum(held.chunks for held in self._table.damage.by_segment().values())
+        # A lost file can leave millions of rows, which are too many to look up for each status.
+        if not 0 < count <= EXAMINED_ROWS_MAX:
+            return count
+        rows = list(islice(self._index.scan("quarantine", b""), EXAMINED_ROWS_MAX))
+        deleted = sum(self._is_deleted(chunk_id) for chunk_id, row in rows if not is_accepted_row(row))
+        return max(count - deleted, 0)
+
+    def _is_deleted(self, chunk_id: bytes) -> bool:
+        """Return whether every use of a chunk is known to have ended. Missing references prove nothing."""
+        references = references_to(self._index, [chunk_id], EXAMINED_ROWS_MAX)
+        return 0 < len(references) < EXAMINED_ROWS_MAX and all(one.has_ended for one in references)
 
     def accept_damage(self, chunk_id: bytes) -> asyncio.Future[None]:
         """See the port."""
