@@ -174,13 +174,13 @@ class ClockSkewed(DynafsError):
 
 class ReplicaIncomplete(DynafsError):
     """This node's disk was empty or may have gone back in time, and has not caught up yet. missing: the peers that
-    it waits for."""
+    it waits for. reason: replaces the message if no peer can help."""
 
     code = "replica_incomplete"
     retryable = True
 
-    def __init__(self, missing: Sequence[str]) -> None:
+    def __init__(self, missing: Sequence[str], reason: str = "") -> None:
         super().__init__(
-            f"this node's disk may lack records, and has yet to catch up with {', '.join(missing)}",
+            reason or f"this node's disk may lack records, and has yet to catch up with {', '.join(missing)}",
             missing=list(missing),
         )

@@ -28,6 +28,29 @@ USED_FACT, REFILLED_FACT = PEER_POSITION_FACT, PEER_POSITION_FACT + "refilled:"
 _COPIES = (Doubt.COLD_COPY, Doubt.LIVE_COPY)
 
 
+class Loss(msgspec.Struct, omit_defaults=True):
+    """What is known about the latest loss of a disk; see `lost_writes`.
+
+    has_records: only chunks are missing.
+    is_index_behind: the index lacks writes that the rest of the directory has seen.
+    missing: positions that the node had reached, and this disk has not.
+    companions: peers that have lacked records at the same time.
+    is_shared: a peer has lacked records or chunks at the same time.
+    witnesses: peers that have been running since they last heard from the lost disk.
+    is_undone: this is the real disk, and the lost one only stood in for it.
+    is_outdated: clients may have written to that stand-in.
+    """
+
+    has_records: bool = False
+    is_index_behind: bool = False
+    missing: list[tuple[str, int]] = []
+    companions: list[str] = []
+    is_shared: bool = False
+    witnesses: list[str] = []
+    is_undone: bool = False
+    is_outdated: bool = False
+
+
 class RefillState(msgspec.Struct):
     """The durable state of a refill. pulled: peers whose records are all copied. is_lost: an earlier disk was lost.
     lost_before: see `DiskHistory`. is_rolled_back: the disk still has its old data. is_swept: without zombies.
@@ -47,6 +70,7 @@ class RefillState(msgspec.Struct):
     is_compared: bool = False
     first_start_ms: int = 0
     is_loss_total: bool = False
+    loss: Loss = msgspec.field(default_factory=Loss)
 
 
 def first_state(*, is_new: bool) -> bytes:
@@ -134,6 +158,11 @@ class DiskHistory:
         return self._state.is_lost
 
     @property
+    def loss(self) -> Loss:
+        """The evidence on the latest loss. Changes to it become durable with the next step of the refill."""
+        return self._state.loss
+
+    @property
     def lost_before(self) -> int:
         """The hybrid time above all stamps that the lost disk may have contained, 0 if no disk was lost."""
         return self._state.lost_before
@@ -205,6 +234,10 @@ class DiskHistory:
         """Treat the disk as lost from now on, and restart the refill: records copied so far may be stale. `keep_loss`
         makes it durable. lost_before: None if there is no peer to refill from."""
         self.loss_reason, self.generation, self._is_loss_kept = reason, generation, False
+        loss = Loss(has_records=True)
+        if self.must_refill:
+            # What the unfinished refill was to bring back is still missing.
+            loss = msgspec.structs.replace(self.loss, witnesses=[], is_undone=False)
         if lost_before is not None:
             lost_before = max(lost_before, self.lost_before)
             self._state = RefillState(
@@ -215,6 +248,7 @@ class DiskHistory:
                 used_until=self._state.used_until if self.is_rolled_back else self._ceiling_at_start,
                 used_ms=self._state.used_ms if self.is_rolled_back else self._used_ms_at_start,
             )
+        self._state.loss = loss
         for on_loss in self._observers:
             on_loss()
 

@@ -8,20 +8,26 @@ import msgspec
 from dynafs.errors import StoreError
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.disk_history import DiskHistory
+from dynafs.membership.facts import put_fact_soon
+from dynafs.membership.lost_writes import LostWrites, decode_predecessor
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Store
 from dynafs.ports.progress import PEER_POSITION_FACT, Position
 from dynafs.storage.index.stored import decode_stored
-from dynafs.wire.messages.positions import KnownPosition, ReportPosition
+from dynafs.wire.messages.positions import KnownPosition, Predecessor, ReportPosition
 
+PREDECESSOR_FACT = PEER_POSITION_FACT + "predecessor:"
 _decoder = msgspec.json.Decoder(Position)
 
 
 class PeerPositions:
     """The last known position of each peer, durable in this node's store."""
 
-    def __init__(self, cluster: Cluster, store: Store, disk: DiskHistory) -> None:
+    def __init__(self, cluster: Cluster, store: Store, disk: DiskHistory, lost_writes: LostWrites) -> None:
         self._cluster, self._store, self._disk = cluster, store, disk
+        self._lost_writes = lost_writes
+        #: peers that have reported their last known position since the start
+        self._witnessed: set[str] = set()
         #: positions received since the start, durable or not
         self._received: dict[str, Position] = {}
         #: peers whose position could not be stored; an idle one will only ever repeat it
@@ -70,10 +76,33 @@ class PeerPositions:
         stored.add_done_callback(lambda done: self._unstored.add(peer) if done.exception() else None)
         return stored
 
+    def _note_predecessor(self, peer: str, predecessor: Predecessor | None) -> None:
+        data = b"" if predecessor is None else msgspec.json.encode(predecessor)
+        with suppress(StoreError):  # every report repeats it
+            if not self._store.progress.failure and (self._store.fact(PREDECESSOR_FACT + peer) or b"") != data:
+                put_fact_soon(self._store, PREDECESSOR_FACT + peer, data)
+
+    def _predecessor_of(self, peer: str) -> Predecessor | None:
+        with suppress(StoreError):
+            return decode_predecessor(self._store.fact(PREDECESSOR_FACT + peer))
+        return None
+
     async def _serve(self, peer: str, request: ReportPosition) -> Answer[KnownPosition]:
         self.note_generation(peer, request.generation)
+        self._lost_writes.note_peer(peer, request.refilling)
         if request.position is not None:
             stored = self.note(peer, Position(*request.position), request.replaces)
+            if self.of(peer) == request.position:
+                self._witnessed.add(peer)
+                self._note_predecessor(peer, request.predecessor)
             if stored is not None and request.is_stopping:
                 await asyncio.wait([stored])
-        return Answer(KnownPosition(self.of(peer), self._store.progress.position, self.own_generation))
+        known = KnownPosition(
+            self.of(peer),
+            self._store.progress.position,
+            self.own_generation,
+            self._lost_writes.refilling,
+            self._predecessor_of(peer),
+            is_witness=peer in self._witnessed,
+        )
+        return Answer(known)

@@ -24,6 +24,7 @@ from contextlib import suppress
 from dynafs.errors import DynafsError, StoreError
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.disk_history import DiskHistory
+from dynafs.membership.lost_writes import LostWrites
 from dynafs.membership.peer_positions import PeerPositions
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import cancel_and_wait, reporting, supervised
@@ -55,6 +56,7 @@ class RollbackWatch:
         clock: Clock,
         highest_time: Callable[[], int],
         keep_old_data: Callable[[], Awaitable[None]],
+        lost_writes: LostWrites,
     ) -> None:
         """highest_time: returns a hybrid time above all stamps that this node can have accepted. keep_old_data: sets
         the store aside."""
@@ -62,7 +64,8 @@ class RollbackWatch:
         self._clock, self._highest_time, self._keep_old_data = clock, highest_time, keep_old_data
         #: False for an empty disk and its refill, whose peers remember the runs of its predecessor
         self._has_old_data = not disk.must_refill or disk.is_rolled_back
-        self.positions = PeerPositions(cluster, store, disk)
+        self._lost_writes = lost_writes
+        self.positions = PeerPositions(cluster, store, disk, lost_writes)
         disk.on_refilled = self._report_refill
         self._task: asyncio.Task[None] | None = None
         #: {peer: report in flight}
@@ -128,6 +131,7 @@ class RollbackWatch:
 
     async def _report_changes(self) -> None:
         self._progress.check_in_place()
+        self._lost_writes.update_file()
         await self._disk.keep_loss()
         self._clear_doubt()
         if self._progress.has_changed or self._clock.monotonic_s() - self._announced_s > IDLE_S:
@@ -180,10 +184,19 @@ class RollbackWatch:
 
     async def _report(self, peer: str, *, is_stopping: bool) -> None:
         position = self._announced or self._progress.position
-        report = ReportPosition(position, is_stopping=is_stopping, generation=self.positions.own_generation)
+        lost_writes = self._lost_writes
+        report = ReportPosition(
+            position,
+            is_stopping=is_stopping,
+            generation=self.positions.own_generation,
+            refilling=lost_writes.refilling,
+            predecessor=lost_writes.predecessor,
+        )
         reply = (await self._cluster.call(peer, report)).message
+        lost_writes.note_peer(peer, reply.refilling)
         if reply.yours is not None and not self._progress.has_reached(Position(*reply.yours)):
             self.note_loss(f"{peer} remembers a later state of the disk")
+            lost_writes.note_later_state(peer, Position(*reply.yours), reply)
             if self._has_old_data and not self._progress.has_reached(Position(reply.yours[0], 1)):
                 await self._keep_old_data()
         self._disk.checked_by.add(peer)
@@ -196,13 +209,17 @@ class RollbackWatch:
         if position is not None and reply.yours != position:
             # The peer may forget its evidence only when the loss is on record here.
             await self._disk.keep_loss()
-            await self._cluster.call(peer, ReportPosition(position, reply.yours))
+            report = ReportPosition(
+                position, reply.yours, refilling=lost_writes.refilling, predecessor=lost_writes.predecessor
+            )
+            await self._cluster.call(peer, report)
 
     async def close(self) -> None:
         """Exchange last positions. A peer that is later restored to any earlier moment is then recognized, although
         this node has missed the writes in between."""
         if self._task is None:
             return
+        self._lost_writes.update_file()
         with suppress(StoreError):
             # Else a node that stops right after its start would leave its index marked as damaged.
             await self._disk.keep_loss()

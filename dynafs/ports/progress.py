@@ -33,6 +33,8 @@ class Progress(Protocol):
     has_changed: bool
     #: stays across restarts, until `clear_doubt`
     doubt: Doubt | None
+    #: the confirmed position that the index lacked when it was opened, if any
+    missing: Position | None
     #: why the store confirms no write until it is restarted, empty while it does
     failure: str
 

@@ -5,8 +5,9 @@ A manifest is the part of an object's version that names the chunks of its conte
 
 import msgspec
 
-from dynafs.errors import StoreCorrupt
+from dynafs.errors import ReplicaIncomplete, StoreCorrupt
 from dynafs.files.name import file_key
+from dynafs.membership.lost_writes import LostWrites
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Store
 from dynafs.replica.fence import Fence
@@ -29,7 +30,8 @@ def manifests_in(key: bytes, data: bytes) -> list[ManifestRow]:
 class ManifestService:
     """Lists the manifests in one node's records, whether it owns them or not."""
 
-    def __init__(self, store: Store, fence: Fence, hints: HintBook) -> None:
+    def __init__(self, store: Store, fence: Fence, hints: HintBook, lost_writes: LostWrites) -> None:
+        self._lost_writes = lost_writes
         self._store = store
         self._fence = fence
         self._hints = hints
@@ -47,6 +49,9 @@ class ManifestService:
         Raises ReplicaIncomplete while records may be missing after a lost disk, and RingOutdated or RingBehind.
         """
         self._fence.check_all_held()
+        # Every collector begins with this request, also one that goes on with `ScanUses`.
+        if self._lost_writes.is_open:
+            raise ReplicaIncomplete([], "nothing is collected while a disk has lost writes; see `dynafs status`")
         self._fence.check(request.ring_version)
         page = await self._store.scan_records(request.after, min(request.limit, ROWS_MAX))
         rows = [row for key, data in page.rows for row in manifests_in(key, data)]

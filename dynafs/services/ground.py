@@ -24,6 +24,7 @@ from dynafs.membership.clock_ceiling import stored_ceiling
 from dynafs.membership.clock_jumps import ClockJumps
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.last_run import LastRun, last_shown_ms
+from dynafs.membership.lost_writes import LostWrites
 from dynafs.membership.peer_clocks import PeerClocks
 from dynafs.membership.peer_keys import PeerKeys
 from dynafs.membership.rollback_watch import RollbackWatch
@@ -31,6 +32,7 @@ from dynafs.observe.failures import Failures
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.peers.waking import UNWATCHED, Waking
 from dynafs.ports import Clock, Peers, Store
+from dynafs.ports.loss_file import LossFile
 from dynafs.ports.webhooks import Webhooks
 from dynafs.replica.chunks import ChunkService
 from dynafs.replica.disk_gate import DiskGate
@@ -38,6 +40,7 @@ from dynafs.replica.fence import Fence
 from dynafs.replica.hints import HintBook
 from dynafs.replica.stamps import StampSource
 from dynafs.ring import Ring
+from dynafs.storage.loss_file import PosixLossFile
 from dynafs.storage.remains import Remains
 
 
@@ -45,7 +48,8 @@ class Ground(NamedTuple):
     """What the services need from their surroundings. gossip: None if the node does not gossip. connect: opens
     connections to {node: HOST:PORT} outside the ring. chunk_size_bytes: overrides that of every bucket, so that the
     simulator's small files have many chunks. run_apart: computes without holding up the event loop.
-    failed_assertions: see `FailedAssertions.found`. failures: None if none are counted."""
+    failed_assertions: see `FailedAssertions.found`. failures: None if none are counted. loss_file: for a node
+    without `remains`."""
 
     clock: Clock
     store: Store
@@ -69,6 +73,7 @@ class Ground(NamedTuple):
     directories: Directories | None = None
     duplicates: Callable[[], Sequence[str]] = tuple
     waking: Waking = UNWATCHED
+    loss_file: LossFile | None = None
 
 
 class _PeerService(Protocol):
@@ -118,9 +123,18 @@ class GroundServices:
         )
         self.fence = Fence(name, self.register, self.disk)
         self._compose_clocks()
-        self._rescue = RescueGuard(self.cluster, self.register, self.consensus, store)
+        loss_file = PosixLossFile(ground.remains) if ground.remains else ground.loss_file
+        assert loss_file is not None, "a node could not record lost writes"
+        self.lost_writes = LostWrites(self.cluster, self.disk, loss_file, clock, lambda: self.stamps.stored_max)
+        self._rescue = RescueGuard(self.cluster, self.register, self.consensus, store, self.lost_writes)
         self.rollbacks: RollbackWatch = RollbackWatch(
-            self.cluster, store, self.disk, clock, self.stamps.highest_time, self._rescue.keep_old_disk
+            self.cluster,
+            store,
+            self.disk,
+            clock,
+            self.stamps.highest_time,
+            self._rescue.keep_old_disk,
+            self.lost_writes,
         )
         hints_size_bytes_max, status = settings.healing.hints_size_bytes_max, self.jobs.status("handoff")
         self._hints = HintBook(self.cluster, store, clock, hints_size_bytes_max, status)

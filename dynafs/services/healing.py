@@ -92,7 +92,7 @@ class HealingServices(GatewayServices):
             self.clocks,
         )
         self._rows = RowService(store, fence, self.settings.limits.listing_rows_max)
-        self._manifests = ManifestService(store, fence, self._hints)
+        self._manifests = ManifestService(store, fence, self._hints, self.lost_writes)
         self._reference_service = ReferenceService(
             store,
             clock,
@@ -145,7 +145,15 @@ class HealingServices(GatewayServices):
         self._trees = TreeService(store, fence, self._promises, bulk.is_fetching)
         trees = TreeReader(None, self.cluster, store, self.window)
         self.refill = Refill(
-            self.cluster, trees, self.disk, self.consensus, self.rollbacks.note_loss, zombies, bulk, founding
+            self.cluster,
+            trees,
+            self.disk,
+            self.consensus,
+            self.rollbacks.note_loss,
+            zombies,
+            bulk,
+            founding,
+            self.lost_writes,
         )
 
     async def _expect_forks(self) -> None:
@@ -248,6 +256,7 @@ class HealingServices(GatewayServices):
         """Create what lists, rebuilds and converts the fragments of an erasure code."""
         cluster, healing, store, jobs = self.cluster, self.settings.healing, self._store, self.jobs
         self.fragment_refill = FragmentRefill(cluster, store, self.disk, self._transfers, self.scrubber, jobs, healing)
+        self.lost_writes.lacks_chunks = lambda: self._bulk_refill.is_unfinished or self.fragment_refill.is_refilling
         self._fragments = FragmentService(store, self.fence, self.disk, self.fragment_refill.is_refilling_between)
         pieces = PieceConverter(cluster, store, self._transfers, self._rescue)
         # It restores no redundancy, so it gives way to clients like a check, and never holds up a repair.

@@ -118,10 +118,11 @@ class OperationServices(PlacementServices):
         #: set by whoever has started the node, and knows its machine
         self.more_nodes: MoreNodes | None = None
         self.former_keys: list[FormerKey] = []
-        self._past_losses = PastLosses(self.cluster, self.disk, self._ground.remains)
+        self._past_losses = PastLosses(self.cluster.me, self.lost_writes, self._ground.remains)
         self.loss_search = LossSearch(self.cluster, self.files, self.chunks, self.uploads, self._store)
         self._losses = LossWatch(self.cluster, self._store, self.chunks, self.loss_search, self.jobs)
         self._losses.on_accepted = self.census.forget_losses
+        self.refill.on_doubtful_chunks = self._losses.search_again
         self._serve(self._losses)
         # These wake the disk anyway, and would not miss a removed file that is still open.
         self.scrubber.job.on_begin = self.walker.job.on_begin = self._losses.check_soon
@@ -216,9 +217,9 @@ class OperationServices(PlacementServices):
         return [
             *(Problem("degraded", text, STOP_DUPLICATE) for text in self._ground.duplicates()),
             *self.own_problems(),
+            *self._past_losses.problems(),
             *self._losses.problems(),
             *self.backlogs.problems(),
-            *self._past_losses.problems(),
             *self.lifecycle.problems(),
             *self.expiry.problems(),
             *assertions,

@@ -302,6 +302,7 @@ async def _repair(world: World, history: History) -> None:
 async def clear_up(world: World, history: History) -> None:
     """Take a census, then wait until all garbage is removed."""
     await _take_census(world)
+    world.accept_losses()
     if history.moved:
         await wait_quiet(world)
         world.sleep(BACKDATED_MS_MAX / 1000 / DAY_S)  # backdated tombstones stay that much longer

@@ -28,7 +28,8 @@ class DiskProgress:
         #: whether an obstacle has failed the last check, so that the next batch would be written but not confirmed
         self._is_unchecked = False
         noted = self._root.noted
-        self.doubt = Doubt.BEHIND if noted is not None and not self.has_reached(noted) else self._root.doubt
+        self.missing = None if noted is None or self.has_reached(noted) else noted
+        self.doubt = self._root.doubt if self.missing is None else Doubt.BEHIND
         self._root.release_index(is_damaged=self.doubt is Doubt.BEHIND)
 
     def has_reached(self, position: Position) -> bool:

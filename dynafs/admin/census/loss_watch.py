@@ -4,9 +4,10 @@ Problem: a read, a walk or a scrub that finds no intact copy of a chunk only fai
 file knows its chunks, but not whether any object needs them.
 
 Rule: a node stores a few *witnesses*: lost chunks, each with a version that uses it. One is dropped when its chunk has
-been read, or when no node has its version any more. When the last one goes, or a segment file is found missing or
-short, the node searches all records (`lost_objects`) until it has new witnesses or reaches the end. The status is not
-healthy until then. The job removes no data, and without a loss it runs only to compare the files with the index.
+been read, or when no node has its version any more. When the last one goes, a segment file is found missing or
+short, or a refill may not bring all chunks back, the node searches all records (`lost_objects`) until it has new
+witnesses or reaches the end. The status is not healthy until then. The job removes no data, and without a loss it runs
+only to compare the files with the index.
 
 A version that can be neither repaired nor deleted would stay for as long as its lock, so an operator can *accept* its
 loss. It is then no witness. Once a search has found no other, the quarantined chunks that no node has leave the status.
@@ -80,6 +81,8 @@ class LossWatch:
                 self._is_search_due = True
         #: where the search continues, and the lost files that it accounts for
         self._after, self._searched = b"", set[LostFile]()
+        #: counts the searches, so that a step of an earlier one cannot end the next
+        self._searches = 0
         #: whether a suspect was left out for lack of room
         self._has_more = False
         self._rests_until_s = -math.inf
@@ -107,6 +110,12 @@ class LossWatch:
     def has_losses(self) -> bool:
         """Whether objects are known to be lost."""
         return bool(self._known.lost)
+
+    async def search_again(self) -> None:
+        """Search all records soon, even after a restart. Raises StoreError."""
+        self._begin_search()
+        self.check_soon()
+        await self._put(RECOUNT_FACT, b"1")
 
     def check_soon(self) -> None:
         """Compare the segment files with the index, and go through what is open."""
@@ -178,6 +187,7 @@ class LossWatch:
         self._searched = files
 
     def _begin_search(self) -> None:
+        self._searches += 1
         self._is_search_due, self._after, self._has_more = True, b"", False
 
     async def _check_witnesses(self) -> None:
@@ -214,13 +224,14 @@ class LossWatch:
         self._require([node for node in cluster.view.required if not cluster.is_up(node)])
         job.progress.begin("records", await estimated_keys(cluster))
         while self._is_search_due and not known.lost:
+            searches = self._searches
             step = await self._search.step(self._after, TURN_RECORDS, job.step)
             job.status.items += step.checked
             job.progress.advance(step.checked)
             if lost := [one.use for one in step.losses if not self._is_accepted(one.use)]:
                 known.lost = list(dict.fromkeys(lost))[:WITNESSES_MAX]
                 known.suspected = []
-            else:
+            elif searches == self._searches:
                 self._require([node for node in step.silent if node not in cluster.view.out])
                 self._is_search_due, self._after = step.after is not None, step.after or b""
 

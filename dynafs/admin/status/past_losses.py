@@ -1,40 +1,38 @@
 """What the status says about a disk that went back in time, once its node serves again (`storage.remains`).
 
 A node cannot tell which writes it has lost, or whether anyone misses what it has set aside. So both stay in the status,
-across restarts, until the operator deletes a file.
+across restarts, until the operator deletes a file, or the real disk is back (`membership.lost_writes`).
 """
-
-import shlex
 
 from dynafs.admin.survey.node_health import Survey
 from dynafs.api.operating.status import Problem
-from dynafs.membership import DiskHistory
-from dynafs.membership.cluster import Cluster
+from dynafs.membership.lost_writes import LostWrites
 from dynafs.observe.failures import sendable
-from dynafs.ports.progress import Doubt
-from dynafs.storage.remains import Remains
+from dynafs.storage.remains import LOSS_FILE, Remains
 
 
 class PastLosses:
     """Those of this node. remains: None without a data directory, as in the simulator."""
 
-    def __init__(self, cluster: Cluster, disk: DiskHistory, remains: Remains | None) -> None:
-        self._cluster, self._disk, self._remains = cluster, disk, remains
-        disk.observe(self._on_loss)
-        self._on_loss()
-
-    def _on_loss(self) -> None:
-        # Missing chunks are known one by one, and may come back.
-        is_lost = self._disk.loss_reason not in ("", Doubt.CHUNKS_BEHIND.value)
-        if self._remains is not None and is_lost and self._cluster.view.n == 1:
-            self._remains.note_loss()
+    def __init__(self, me: str, lost_writes: LostWrites, remains: Remains | None) -> None:
+        self._me = me
+        self._lost_writes = lost_writes
+        self._remains = remains
 
     def problems(self) -> list[Problem]:
-        """Return that writes are permanently lost."""
-        if self._remains is None or not (path := sendable(self._remains.loss_file())):
+        """Return that writes may be lost. The action has no command that accepts this, since that frees their data."""
+        if not self._lost_writes.is_open:
             return []
-        text = "the disk has lost confirmed writes that had no other replica: objects may be missing or outdated"
-        action = f"upload again what is missing, then run `rm {shlex.quote(path)}` on {self._cluster.me}"
+        text = (
+            "the disk has lost confirmed writes that may have had no other replica: objects may be missing or "
+            "outdated, and garbage collection is stopped"
+        )
+        path = sendable(self._lost_writes.path) or LOSS_FILE
+        action = (
+            f"first put back any disk or index that {self._me} ran on before, and restart it; if it is back already, "
+            "export what was set aside or written meanwhile (see `dynafs storage export --help`), and upload it again; "
+            f"only to give up what is still missing, and let its data be erased, delete the file {path} on {self._me}"
+        )
         return [Problem("degraded", text, action)]
 
     def aside(self) -> str:

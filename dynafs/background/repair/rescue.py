@@ -21,6 +21,7 @@ import shlex
 from dynafs.errors import StoreError
 from dynafs.membership import RingConsensus, RingRegister
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.lost_writes import LostWrites
 from dynafs.observe.events import get_logger
 from dynafs.observe.failures import LASTING, count_failure, end_failures
 from dynafs.ports import Store
@@ -36,7 +37,10 @@ _WORK = "set its old data aside"
 class RescueGuard:
     """Decides when one node may remove copies that it does not own."""
 
-    def __init__(self, cluster: Cluster, register: RingRegister, consensus: RingConsensus, store: Store) -> None:
+    def __init__(
+        self, cluster: Cluster, register: RingRegister, consensus: RingConsensus, store: Store, lost_writes: LostWrites
+    ) -> None:
+        self._lost_writes = lost_writes
         self._cluster, self._register, self._consensus, self._store = cluster, register, consensus, store
         self._first_version, self._saw_leave = cluster.view.version, False
         #: held while the store is set aside
@@ -66,7 +70,8 @@ class RescueGuard:
 
     async def may_collect(self) -> bool:
         """Return whether a chunk that no member uses may be removed. Raises StoreError."""
-        if not self._cluster.is_member and (await self._store.scan_records(b"", 1)).rows:
+        # A member with lost writes refuses its own scan, but a scan asks no former member.
+        if not self._cluster.is_member and (self._lost_writes.is_open or (await self._store.scan_records(b"", 1)).rows):
             return False
         await self.before_removal()
         return True

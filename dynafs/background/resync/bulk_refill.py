@@ -60,6 +60,11 @@ class BulkRefill:
         self._is_due = True
         self.job.run_soon()
 
+    @property
+    def is_unfinished(self) -> bool:
+        """Whether a run is due, under way or paused."""
+        return self._is_due or bool(self._kinds)
+
     def is_fetching(self, kind: str) -> bool:
         """Return whether the current run fetches records or chunks, or has yet to. A run that waits for the end of this
         one does not count: that may take days."""

@@ -17,13 +17,14 @@ A disk that has gone back in time is refilled like a lost one. It keeps its reco
 except for those of files that were deleted since (`zombies`).
 
 Alternatives: refilling on demand cannot work, since the node does not know what is missing. Riak and Swift count the
-fresh disk as an owner at once and accept the risk. Two disks lost at the same time with W = 2 lose data in any design.
+fresh disk as an owner at once and accept the risk. Two disks lost at the same time with W = 2 lose data in any design;
+`membership.lost_writes` then raises the alarm.
 
 Tested by the scenario `lost-disk` and by random plans with lost disks in the simulator, and with real nodes.
 """
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 
 from dynafs.background.anti_entropy.tree_comparison import TreeReader
@@ -34,6 +35,7 @@ from dynafs.errors import DynafsError, ReplicaIncomplete, failure_code
 from dynafs.membership import DiskHistory, RingConsensus
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.founding import Founding
+from dynafs.membership.lost_writes import LostWrites
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import cancel_and_wait, supervised
 from dynafs.peers.dispatcher import Dispatcher
@@ -63,9 +65,13 @@ class Refill:
         zombies: ZombieSweep,
         bulk: BulkRefill,
         founding: Founding,
+        lost_writes: LostWrites,
     ) -> None:
         """note_loss: called with the evidence of a lost disk."""
         self._cluster = cluster
+        self._lost_writes = lost_writes
+        #: awaited before a refill ends after which some chunks may be on no node
+        self.on_doubtful_chunks: Callable[[], Awaitable[None]] | None = None
         self._trees = trees
         self._disk = disk
         self._consensus = consensus
@@ -184,6 +190,9 @@ class Refill:
     async def _finish(self) -> None:
         if self._disk.is_lost:
             await self._consensus.recover(self._cluster.others)
+            self._lost_writes.judge()
+            if self.on_doubtful_chunks is not None and self._may_have_lost_chunks():
+                await self.on_doubtful_chunks()
         elif self._cluster.is_member and self._cluster.view.ring.epoch == 1:
             # Reaping needs every member, so none precedes a founder's first disk.
             await self._disk.note_reaped(0)
@@ -193,6 +202,11 @@ class Refill:
             # They may have cached a bucket that was made again while this disk was missing, without its Deny.
             # One that does not answer starts without a cache, or drops it when it returns.
             await self._cluster.ask_all([self._cluster.me, *self._cluster.others], DropBuckets())
+
+    def _may_have_lost_chunks(self) -> bool:
+        """The search for them reads the records of the whole cluster, so one replaced disk among intact ones does
+        without it."""
+        return self._disk.is_rolled_back or self._disk.loss.is_shared or self._cluster.view.n == 1
 
     async def _pull(self, node: str) -> None:
         leaves = await self._wanted_leaves(node) if self._disk.is_lost else b""

@@ -207,8 +207,8 @@ class _Root:
         self._platter.noted_durably = self._platter.noted
 
     def reserve_segments(self, number: int) -> int:
-        """Keep nothing: a platter never loses its index alone."""
-        return number
+        self._platter.last_segment = max(self._platter.last_segment, number)
+        return self._platter.last_segment
 
     def is_in_place(self) -> bool:
         return self._platter.is_mounted

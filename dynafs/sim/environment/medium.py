@@ -38,6 +38,10 @@ class Platter:
         self.aside: list[Platter] = []
         #: the same for a former member
         self.former: list[Platter] = []
+        #: the contents of the file `lost-writes`, None without one
+        self.loss_file: bytes | None = None
+        #: the highest segment number, as noted outside the index
+        self.last_segment = 0
         self.format = 1
         #: the chunks in which a bit was flipped
         self.rotted: set[bytes] = set()
@@ -164,6 +168,14 @@ class PlatterIndex(Index):
         self.applied_count = 0
         #: {family: (its rows, their keys in order)} as of its last write
         self._views: dict[str, tuple[dict[bytes, bytes], list[bytes]]] = {}
+
+    @classmethod
+    def copy_of(cls, index: "PlatterIndex", platter: Platter) -> "PlatterIndex":
+        """Return a synced copy of an index, for another platter."""
+        copied = cls(platter)
+        copied.tables = copy.deepcopy(index.tables)
+        copied._synced = copy.deepcopy(index.tables)
+        return copied
 
     def get(self, family: str, key: bytes) -> bytes | None:
         """Return a raw value."""

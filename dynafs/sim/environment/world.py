@@ -35,6 +35,7 @@ from dynafs.sim.environment.clock import EPOCH_MS, SimClock
 from dynafs.sim.environment.disk import SimDisk
 from dynafs.sim.environment.links import Links
 from dynafs.sim.environment.loop import Life, SimLoop
+from dynafs.sim.environment.loss_file import SimLossFile
 from dynafs.sim.environment.medium import Platter
 from dynafs.sim.environment.network import Network
 from dynafs.sim.environment.options import WorldOptions
@@ -160,6 +161,7 @@ class SimNode:
             chunk_size_bytes=world.options.chunk_kib * CHUNK_SIZE_BYTES,
             run_apart=_run_here,
             waking=self.peers.waking,
+            loss_file=SimLossFile(self.platter),
         )
         self.services = Services(settings, ground)
         self.peers.start(self.services.gate.handle)
@@ -308,6 +310,11 @@ class World:
         for name in self.names:
             mine = next((side for side in sides if name in side), [name])
             self.network.cut([name], [other for other in self.names if other not in mine])
+
+    def accept_losses(self) -> None:
+        """Delete the file `lost-writes` on all nodes, as an operator does who has no disk left to put back."""
+        for node in self.nodes.values():
+            node.platter.loss_file = None
 
     def end_faults(self) -> None:
         """Repair network, disks and clocks, and start all nodes."""

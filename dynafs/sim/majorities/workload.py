@@ -148,6 +148,7 @@ class Fork:
         for bucket in reunion.lost_buckets:
             await self._actors.make_bucket(bucket)
         await reunion.check()
+        world.accept_losses()
         await self._actors.overwrite(share=1.0)
         await asyncio.sleep(COLLECT_S)
         await reunion.wait()

@@ -1,15 +1,36 @@
 """Messages by which nodes remember how far each other's disks have got. A position is (run, commits)."""
 
+import msgspec
+
 from dynafs.wire.messages.message import Message, Question
+
+
+class Refilling(msgspec.Struct, frozen=True, array_like=True):
+    """What a disk that was lost or rolled back has yet to get back from its peers."""
+
+    records: bool = False
+    chunks: bool = False
+
+
+class Predecessor(msgspec.Struct, frozen=True, array_like=True):
+    """The disk that a node had before its current one. positions: which that disk has reached. is_outdated: clients
+    may have written to the current one."""
+
+    positions: tuple[tuple[str, int], ...]
+    is_outdated: bool
 
 
 class KnownPosition(Message, frozen=True):
     """yours: what the replying node now remembers of the caller's disk. mine: the position of its own disk.
-    generation: see `ReportPosition`."""
+    generation, refilling: see `ReportPosition`. predecessor: as reported with `yours`. is_witness: the replying node
+    has been running since that report."""
 
     yours: tuple[str, int] | None
     mine: tuple[str, int] | None
     generation: str = ""
+    refilling: Refilling = Refilling()
+    predecessor: Predecessor | None = None
+    is_witness: bool = False
 
 
 class ReportPosition(Question[KnownPosition], frozen=True):
@@ -18,9 +39,12 @@ class ReportPosition(Question[KnownPosition], frozen=True):
     replaces: a position from another run that the caller has checked, and that may therefore be forgotten.
     is_stopping: reply with a new position of your own, after storing the caller's.
     generation: of the sender's data directory; empty until that is refilled, and before wire version 9.
+    refilling, predecessor: of the sender's disk; sent since 0.9.0.
     """
 
     position: tuple[str, int] | None
     replaces: tuple[str, int] | None = None
     is_stopping: bool = False
     generation: str = ""
+    refilling: Refilling = Refilling()
+    predecessor: Predecessor | None = None

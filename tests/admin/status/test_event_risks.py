@@ -86,7 +86,7 @@ async def test_lost_writes_outlast_restarts_and_what_was_set_aside_is_named(alon
     await alone.start()
     verdict, text, step = await status(alone)
     assert (verdict, "has lost confirmed writes" in text) == ("degraded", True)
-    Path(re.search("`rm (.*)`", step)[1]).unlink()
+    Path(re.search("delete the file (.*) on n1", step)[1]).unlink()
     verdict, _, step = await status(alone)
     assert verdict == "healthy"
     shutil.rmtree(re.match("n1 has set old data aside in (.*?);", step)[1])

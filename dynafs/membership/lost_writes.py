@@ -1,0 +1,184 @@
+"""Decides whether acknowledged writes may have gone with a disk, and keeps the file `lost-writes` while that is open.
+
+Problem: a refill trusts the other owners. If they have met the same slip, such as a missing mount, it ends without the
+records. The cluster then looks healthy, and garbage collection removes the chunks that the real disks still list.
+
+Rule: nodes tell each other what they are refilling. Before its refill ends, a node creates the file if all owners of
+one of its partitions have lacked records at the same time. Two owners are enough, unless another one is a *witness*: it
+has been running since it last heard from the lost disk, so it has received the same writes. W is not considered, since
+each bucket has its own, in a record that may be lost. While the file exists, the status fails, and the node refuses the
+scan that every collector needs from it (`replica.manifests`).
+
+A real disk that is put back looks rolled back too. So the disk that stands in for it describes it, by the positions
+that it lacks itself, both to its peers and in the file. A disk that has reached these is the real one. It raises the
+alarm only if clients have written to the stand-in, and all other owners have changed their disks at the same time.
+
+Alternatives: without witnesses, two disks that die in a running cluster would always need an operator. The price is
+that a witness which was frozen or cut off has missed writes without knowing it.
+
+Tested by the scenarios in `sim.scenarios.missing_disks`, and with real nodes in `tests/recovery/test_lost_writes.py`.
+"""
+
+from collections.abc import Callable
+
+import msgspec
+
+from dynafs.causality.stamp import hybrid_time
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.disk_history import DiskHistory
+from dynafs.ports import Clock
+from dynafs.ports.loss_file import LossFile
+from dynafs.ports.progress import Doubt, Position
+from dynafs.wire.messages.positions import KnownPosition, Predecessor, Refilling
+
+
+def decode_predecessor(data: bytes | None) -> Predecessor | None:
+    """Return a stored predecessor, None if it is missing or damaged. No disk is taken for the real one then."""
+    try:
+        return msgspec.json.decode(data, type=Predecessor) if data else None
+    except msgspec.DecodeError:
+        return None
+
+
+class LostWrites:
+    """Gathers the evidence on the loss of one node's disk, and judges it."""
+
+    def __init__(
+        self, cluster: Cluster, disk: DiskHistory, file: LossFile, clock: Clock, stored_max: Callable[[], int]
+    ) -> None:
+        """stored_max: returns the greatest hybrid time in the records that were stored since the start."""
+        self._cluster = cluster
+        self._disk = disk
+        self._file = file
+        self._stored_max = stored_max
+        #: a record with a later hybrid time is a new write, not a copy of an old one
+        self._old_until = hybrid_time(clock.wall_ms())
+        #: {peer: what it has last reported}
+        self._peers: dict[str, Refilling] = {}
+        self._in_file = decode_predecessor(file.read())
+        #: Whether the disk had no writes of its own at the start. One whose loss only peers can see may have served.
+        self._began_unused = disk.is_blank or disk.progress.missing is not None
+        if file.path():
+            self._began_unused = self._in_file is not None and not self._in_file.is_outdated
+        #: whether the file has yet to be created
+        self._is_due = False
+        #: set by the jobs that refill chunks
+        self.lacks_chunks: Callable[[], bool] = lambda: False
+        disk.observe(self._on_loss)
+
+    @property
+    def is_open(self) -> bool:
+        """Whether this node's records must not be taken for all that there are."""
+        return self._is_due or bool(self._file.path())
+
+    @property
+    def path(self) -> str:
+        """The path of the file, empty without one."""
+        return self._file.path()
+
+    @property
+    def refilling(self) -> Refilling:
+        """What peers are told that this disk lacks."""
+        records = self._disk.must_refill and not self._disk.loss.has_records
+        return Refilling(records=records, chunks=self._disk.must_refill or self.lacks_chunks())
+
+    @property
+    def predecessor(self) -> Predecessor | None:
+        """The disk that this one stands in for, None if there is none or nobody remembers it."""
+        loss = self._disk.loss
+        if loss.is_undone or not loss.missing:
+            return None
+        return Predecessor(tuple(loss.missing), is_outdated=self._has_own_writes)
+
+    @property
+    def _has_own_writes(self) -> bool:
+        return not self._began_unused or self._stored_max() > self._old_until
+
+    def _on_loss(self) -> None:
+        disk = self._disk
+        disk.loss.has_records &= disk.loss_reason == Doubt.CHUNKS_BEHIND.value
+        if disk.progress.missing is not None:
+            disk.loss.is_index_behind = True
+            self._note_missing(disk.progress.missing)
+        self._recognize(self._in_file)
+        for peer, refilling in self._peers.items():
+            self.note_peer(peer, refilling)
+        if not self._cluster.others:
+            self.judge()
+
+    def note_peer(self, peer: str, refilling: Refilling) -> None:
+        """Note what a peer's disk lacks at present."""
+        self._peers[peer] = refilling
+        disk = self._disk
+        if not (disk.is_lost and disk.must_refill):
+            return
+        disk.loss.is_shared |= refilling.chunks
+        if refilling.records and peer not in (*disk.pulled, *disk.loss.companions):
+            disk.loss.companions.append(peer)
+
+    def note_later_state(self, peer: str, position: Position, memory: KnownPosition) -> None:
+        """Note that a peer remembers a position which this disk has not reached."""
+        loss = self._disk.loss
+        loss.has_records = False
+        self._note_missing(position)
+        self._recognize(memory.predecessor)
+        if memory.is_witness and peer not in loss.witnesses:
+            loss.witnesses.append(peer)
+
+    def _note_missing(self, position: Position) -> None:
+        latest = dict(self._disk.loss.missing)
+        latest[position.run] = max(position.commits, latest.get(position.run, 0))
+        self._disk.loss.missing = list(latest.items())
+
+    def _recognize(self, predecessor: Predecessor | None) -> None:
+        if predecessor is not None and self._is_this_disk(predecessor):
+            self._disk.loss.is_undone = True
+            self._disk.loss.is_outdated |= predecessor.is_outdated
+
+    def _is_this_disk(self, predecessor: Predecessor) -> bool:
+        return all(self._disk.progress.has_reached(Position(*one)) for one in predecessor.positions)
+
+    def judge(self) -> None:
+        """Create or remove the file. Call this when all peers have been heard, and before the disk counts as complete.
+        Raises StoreError."""
+        self._old_until = min(self._old_until, self._stored_max())
+        own = (owners for owners in self._cluster.view.reading_ring.owners if self._cluster.me in owners)
+        is_ended = self._in_file is not None and self._is_this_disk(self._in_file)
+        if not any(map(self._may_have_lost_writes, set(map(frozenset, own)))):
+            if is_ended:
+                self._file.remove()
+                self._in_file = None
+        elif not self._file.path():
+            self._is_due = True
+            self.update_file()
+        elif is_ended:
+            # What is missing now are the writes to the stand-in.
+            self._write(None)
+
+    def _may_have_lost_writes(self, owners: frozenset[str]) -> bool:
+        loss = self._disk.loss
+        if loss.has_records:
+            return False
+        intact = owners - {self._cluster.me, *loss.companions}
+        if loss.is_undone:
+            return loss.is_outdated and not intact
+        if not intact:
+            return True
+        if owners.isdisjoint(loss.companions):
+            return False
+        # Beside a lost index, the only chunks of a write may be at stake, and a witness's word is too weak for that.
+        return loss.is_index_behind or intact.isdisjoint(loss.witnesses)
+
+    def update_file(self) -> None:
+        """Create the file if that is due, and note the first write of a client in it."""
+        if self._is_due:
+            self._file.create()
+            self._is_due = not self._file.path()
+            self._write(self.predecessor)
+        noted = self._in_file
+        if noted is not None and not noted.is_outdated and self._has_own_writes:
+            self._write(Predecessor(noted.positions, is_outdated=True))
+
+    def _write(self, predecessor: Predecessor | None) -> None:
+        self._file.write(b"" if predecessor is None else msgspec.json.encode(predecessor))
+        self._in_file = predecessor

@@ -1,0 +1,32 @@
+"""The LossFile port over a simulated platter."""
+
+from dynafs.sim.environment.medium import Platter
+from dynafs.storage.remains import LOSS_FILE
+
+
+class SimLossFile:
+    """Every change is durable at once."""
+
+    def __init__(self, platter: Platter) -> None:
+        self._platter = platter
+
+    def path(self) -> str:
+        """Return its name, empty if it does not exist."""
+        return "" if self._platter.loss_file is None else LOSS_FILE
+
+    def create(self) -> None:
+        """Create it. An empty file fits on a full disk."""
+        self._platter.loss_file = self.read()
+
+    def read(self) -> bytes:
+        """Return its contents."""
+        return self._platter.loss_file or b""
+
+    def write(self, data: bytes) -> None:
+        """Replace its contents, if it exists."""
+        if self.path():
+            self._platter.loss_file = b"" if self._platter.is_full else data
+
+    def remove(self) -> None:
+        """Remove it."""
+        self._platter.loss_file = None

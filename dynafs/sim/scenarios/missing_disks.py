@@ -1,0 +1,122 @@
+"""Slips with disks in every layout, under the checkers `restorable` and `truthful`; see `membership.lost_writes`."""
+
+import random
+from itertools import product
+from typing import get_args
+
+import msgspec
+
+from dynafs.config.sections import DAY_S
+from dynafs.sim.environment.options import WorldOptions
+from dynafs.sim.majorities.slips import Kind, Slip, SlipRun
+from dynafs.sim.scenarios.coded_stage import THREE, set_code
+from dynafs.sim.scenarios.stage import Stage, expect, scenario
+
+LAYOUTS = {
+    "one_node": WorldOptions(nodes=1, n=1, r=1, w=1, partitions=8),
+    "one_replica": WorldOptions(nodes=2, n=1, r=1, w=1, partitions=8),
+    "two_replicas": WorldOptions(nodes=3, n=2, r=1, w=2, partitions=8),
+    "three_replicas": WorldOptions(partitions=8),
+    "four_nodes": WorldOptions(nodes=4, partitions=8),
+    "erasure_coding": THREE,
+}
+#: The kind and the number of nodes of each layout's seed 0. The seeds after it go through all other slips.
+FIRST_SLIPS: dict[str, tuple[Kind, int]] = {
+    "one_node": ("old index", 1),
+    "one_replica": ("empty disk", 1),
+    "two_replicas": ("no chunks", 2),
+    "three_replicas": ("empty index", 3),
+    "four_nodes": ("empty disk", 3),
+    "erasure_coding": ("old index", 3),
+}
+#: Virtual seconds after a refill in which the status settles.
+SETTLE_S = 80
+
+
+async def _begin(stage: Stage) -> SlipRun:
+    run = SlipRun(stage.world, stage.history)
+    await run.boot()
+    if stage.world.zones:
+        await set_code(stage)
+    return run
+
+
+async def _expect_healthy(run: SlipRun) -> None:
+    alarms = await run.status.alarms()
+    expect(not alarms, f"the status still reports {alarms}")
+
+
+def _slip_of(stage: Stage, layout: str) -> Slip:
+    names = stage.world.names
+    seed = stage.world.options.seed
+    # With other disks in all nodes, nothing that is mounted shows a sign of the slip.
+    unseen = [("empty disk", len(names)), ("old disk", len(names))]
+    slips = [one for one in product(get_args(Kind), range(1, len(names) + 1)) if one not in unseen]
+    kind, count = slips[(slips.index(FIRST_SLIPS[layout]) + seed // 2) % len(slips)]
+    nodes = random.Random(f"{seed} reach").sample(names, count)  # noqa: S311
+    return Slip(kind, nodes, has_writes=seed % 2 == 1)
+
+
+def _register(layout: str) -> None:
+    async def script(stage: Stage) -> None:
+        """Some nodes boot with a disk or an index that is empty or old, or without their chunks, until collection has
+        run. With everything back, all objects can be read, and the alarm ends unless it is about later writes."""
+        run = await _begin(stage)
+        slip = _slip_of(stage, layout)
+        stage.world.trace.note("world", "slip", slip)
+        await run.play(slip)
+        # A snapshot cannot tell whether it has taken writes before its peers exposed it.
+        may_hide_writes = slip.has_writes or slip.kind == "old disk"
+        if not may_hide_writes or (len(slip.nodes) < stage.world.options.n and not stage.world.zones):
+            await _expect_healthy(run)
+
+    script.__name__ = f"slip_with_{layout}"
+    scenario(LAYOUTS[layout], is_forked=True)(script)
+
+
+for _layout in LAYOUTS:
+    _register(_layout)
+
+
+@scenario(LAYOUTS["three_replicas"], is_forked=True)
+async def slip_beside_a_stale_owner(stage: Stage) -> None:
+    """Two nodes boot without their disks, and the third has missed their last writes."""
+    run = await _begin(stage)
+    await run.play(Slip("empty disk", ["n1", "n2"], has_writes=True, absent=["n3"]))
+    await _expect_healthy(run)
+
+
+@scenario(LAYOUTS["four_nodes"], is_forked=True)
+async def replaced_disks_raise_no_alarm(stage: Stage) -> None:
+    """Two disks die beside running nodes. The other two are replaced in turn, each while the whole cluster is off."""
+    world = stage.world
+    run = await _begin(stage)
+    await run.write()
+    for stopped, replaced in ((["n1", "n2"], ["n1", "n2"]), (world.names, ["n3"]), (world.names, ["n4"])):
+        world.kill(*stopped)
+        for name in replaced:
+            world.nodes[name].replace_disk()
+        await run.boot()
+        await run.watch(SETTLE_S)
+        await _expect_healthy(run)
+
+
+@scenario(THREE, is_forked=True)
+async def lost_stripes_reach_the_status(stage: Stage) -> None:
+    """Two of three disks go back in time. The third has all records, but too few fragments of the later objects."""
+    world = stage.world
+    # The walk would find them too, but a real one may be a day away.
+    world.healing = msgspec.structs.replace(world.healing, walk_interval_s=DAY_S)
+    run = await _begin(stage)
+    snapshots = {}
+    for name in ("n1", "n2"):
+        snapshots[name] = world.nodes[name].platter.snapshot()
+        await run.write()
+    world.kill(*snapshots)
+    for name, snapshot in snapshots.items():
+        run.kept.unmounted.append(world.nodes[name].platter)
+        world.nodes[name].platter = snapshot
+    await run.boot()
+    await run.watch(SETTLE_S)
+    alarms = await run.status.alarms()
+    expect(any("some objects are lost" in one for one in alarms), f"the status reports only {alarms}")
