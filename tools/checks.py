@@ -55,6 +55,7 @@ TYPED_TOOLS = (
     "tools/dependencies.py",
     "tools/deploy",
     "tools/faults/private_network.py",
+    "tools/faults/accidents",
     "tools/faults/coding.py",
     "tools/faults/coding_load.py",
     "tools/faults/dead_disk",

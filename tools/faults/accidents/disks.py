@@ -1,0 +1,98 @@
+"""The disks of a case. Each is a file system in memory, mounted over a writable folder of the root file system."""
+
+import shutil
+import subprocess
+from collections.abc import Iterable
+from pathlib import Path
+
+from dynafs.storage import position_file
+from dynafs.storage.directory import BALLAST_FILE, POSITION_FILE
+from tools.faults.accidents.layouts import SITE
+from tools.faults.accidents.sandbox import MS_BIND, mount
+
+#: A small disk has a small ballast.
+DISK_SIZE = "48m"
+DEVICES = SITE / "devices"
+SAMPLE_SIZE_BYTES = 32
+CHUNK_SIZE_BYTES_MIN = 64 << 10
+
+
+def set_up(folder: Path, disks: Iterable[str], image: Path | None = None) -> None:
+    """Mount disks, empty or with what `save` has written. The folder gets whatever is written beside them."""
+    folder.mkdir(parents=True)
+    mount(folder, SITE, flags=MS_BIND)
+    for disk in disks:
+        create(disk, image / disk if image else None)
+        attach(disk, SITE / disk)
+
+
+def create(disk: str, image: Path | None) -> None:
+    """Create a disk. Nodes cannot tell it from the one of which the image was taken."""
+    mount("tmpfs", DEVICES / disk, "tmpfs", options=f"size={DISK_SIZE}")
+    if image is None:
+        contents_of(disk).mkdir()
+        return
+    copy(image, contents_of(disk))
+    for path in contents_of(disk).rglob(POSITION_FILE):
+        _adopt_position(path)
+
+
+def attach(disk: str, point: Path) -> None:
+    mount(contents_of(disk), point, flags=MS_BIND)
+
+
+def contents_of(disk: str) -> Path:
+    """Return the folder that gets mounted. Files that are moved beside it are out of sight, but keep their inodes."""
+    return DEVICES / disk / "contents"
+
+
+def save(disks: Iterable[str], image: Path) -> None:
+    image.mkdir()
+    for disk in disks:
+        copy(contents_of(disk), image / disk)
+
+
+def copy(source: Path, target: Path) -> None:
+    """Copy a file or folder with its modes and hard links."""
+    subprocess.run(["cp", "--archive", "--sparse=always", "--no-target-directory", source, target], check=True)
+
+
+def remove(path: Path) -> None:
+    if path.is_dir():
+        shutil.rmtree(path)
+    else:
+        path.unlink(missing_ok=True)
+
+
+def read_tree(top: Path) -> dict[Path, bytes | None]:
+    """Return the contents of a file, or of everything in a folder, for comparisons."""
+    paths = [top] if top.is_file() else top.rglob("*")
+    return {
+        one.relative_to(top): one.read_bytes() if one.is_file() and one.name != BALLAST_FILE else None for one in paths
+    }
+
+
+def sample_chunks(image: Path) -> set[bytes]:
+    """Return some bytes of each chunk or fragment as it is stored, by which to find it again without any index."""
+    segments = [one for one in _read_segments(image) if len(one) > CHUNK_SIZE_BYTES_MIN]
+    return {one[CHUNK_SIZE_BYTES_MIN // 2 :][:SAMPLE_SIZE_BYTES] for one in segments}
+
+
+def count_kept(samples: set[bytes]) -> int:
+    """Return how many of these chunks some disk still has, be it in a folder that was set aside."""
+    stored = b"".join(_read_segments(DEVICES))
+    return sum(sample in stored for sample in samples)
+
+
+def _read_segments(top: Path) -> list[bytes]:
+    return [path.read_bytes() for path in top.rglob("segments/*") if path.is_file()]
+
+
+def _adopt_position(path: Path) -> None:
+    """Give a copied position file its new identity. A node would otherwise be more careful than on its own disk."""
+    layout = position_file._LAYOUT  # noqa: SLF001
+    with path.open("r+b") as file:
+        run, commits, _, was_closed = layout.unpack(file.read(layout.size))
+        entry = layout.pack(run, commits, position_file._file_id(file.fileno()), was_closed)  # noqa: SLF001
+        file.seek(0)
+        file.write(entry + position_file._crc(entry))  # noqa: SLF001

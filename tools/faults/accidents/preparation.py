@@ -1,0 +1,92 @@
+"""Fills a store of one layout, once for all of its cases."""
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from dynafs.config.master_key import key_fingerprint, parse_master_key
+from tools.faults.accidents import disks, objects
+from tools.faults.accidents.api import Node, wait_until
+from tools.faults.accidents.fleet import HANG_S, Fleet
+from tools.faults.accidents.layouts import DATA, ETC, FIRST_KEY, SECRET_FILES, SSD, Layout
+from tools.faults.accidents.sandbox import Broken
+
+
+@dataclass(frozen=True)
+class Store:
+    """image: the disks at the end. old_image: before half of the writes, and before the first key was revoked."""
+
+    layout: Layout
+    image: Path
+    old_image: Path
+    versions: list[objects.Version]
+
+
+def prepare(work: Path, layout: Layout, *, stops_cleanly: bool) -> Store:
+    """Unless the nodes stop cleanly they are killed, and the later writes are only in the logs of the indexes."""
+    folder = work / layout.name
+    store = Store(layout, folder / "image", folder / "old-image", [])
+    names = layout.disks(DATA, SSD, ETC)
+    disks.set_up(folder / "site", names)
+    for host in layout.hosts():
+        host.write_file()
+        for setting in SECRET_FILES.keys() & host.settings:
+            Path(str(host.settings[setting])).write_text(SECRET_FILES[setting])
+
+    fleet = _boot(layout, folder / "first")
+    _configure(fleet.nodes[0], layout)
+    _fill(store, fleet, "early")
+    fleet.stop()
+    disks.save(names, store.old_image)
+
+    fleet = _boot(layout, folder / "second")
+    fleet.nodes[0].require("DELETE", f"/v1/keys/{FIRST_KEY.partition('.')[0]}")
+    _fill(store, fleet, "late")
+    if stops_cleanly:
+        fleet.stop()
+    else:
+        fleet.kill()
+    disks.save(names, store.image)
+    return store
+
+
+def _boot(layout: Layout, logs: Path) -> Fleet:
+    fleet = Fleet(logs)
+    fleet.start(layout.hosts())
+    if len(fleet.nodes) < len(layout.disks(DATA)):
+        raise Broken(f"its nodes do not start: {fleet.refusal() or fleet.faults}")
+    _await_health(fleet, layout)
+    return fleet
+
+
+def _await_health(fleet: Fleet, layout: Layout) -> None:
+    def is_settled(node: Node) -> bool:
+        response = node.ask("GET", "/v1/status")
+        wanted = {"verdict": "healthy", "n": layout.replicas, "is_ring_changing": False}
+        return response.is_ok and wanted.items() <= response.json().items()
+
+    if not wait_until(lambda: all(map(is_settled, fleet.nodes)), 2 * HANG_S):
+        raise Broken(f"it does not become healthy: {fleet.nodes[0].status().text}")
+
+
+def _configure(node: Node, layout: Layout) -> None:
+    if layout.is_coded:
+        plan = node.require("POST", "/v1/ring/stage", {"kind": "code", "code": "4+2"}).json()
+        node.require("POST", "/v1/ring/commit", {"hash": plan["hash"]})
+    if layout.is_encrypted:
+        fingerprint = key_fingerprint(parse_master_key(SECRET_FILES["encryption.master_key_file"]))
+        node.require("PUT", "/v1/encryption", {"fingerprint": fingerprint, "is_for_all": True})
+    if not layout.provisions_first_key:
+        key_id, secret = FIRST_KEY.split(".")
+        node.require("POST", "/v1/keys", {"id": key_id, "name": key_id, "secret": secret, "rights": ["operate"]})
+    if not wait_until(lambda: node.ask("GET", "/v1/jobs", token=FIRST_KEY).is_ok, HANG_S):
+        raise Broken("the first key does not work")
+    objects.make_buckets(node)
+
+
+def _fill(store: Store, fleet: Fleet, folder: str) -> None:
+    _await_health(fleet, store.layout)
+    written = objects.write_batch(fleet.nodes, store.layout, folder)
+    if len(written) < len(objects.BATCH):
+        raise Broken("a write has failed without any slip")
+    store.versions.extend(written)
+    _await_health(fleet, store.layout)

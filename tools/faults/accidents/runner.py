@@ -1,0 +1,68 @@
+"""Prepares the stores, runs the chosen cases, and prints a line for each."""
+
+import shutil
+import time
+from argparse import Namespace
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+
+from tools.faults.accidents.cases import Case, cases_of, draw, matches
+from tools.faults.accidents.layouts import LAYOUTS
+from tools.faults.accidents.preparation import prepare
+from tools.faults.accidents.processes import preload
+from tools.faults.accidents.sandbox import Broken, run_each
+from tools.faults.accidents.trial import Outcome, Trial
+
+
+def run(options: Namespace, work: Path) -> int:
+    """Return the number of failed cases. Raises Broken."""
+    preload()
+    cases = _choose(options, work)
+    if options.list:
+        print(*(case.name for case in cases), sep="\n")
+        return 0
+    return _run_cases(cases, options, options.logs)
+
+
+def _choose(options: Namespace, work: Path) -> list[Case]:
+    patterns = options.patterns or ["*"]
+    layouts = [layout for layout in LAYOUTS if any(matches(layout.name, one) for one in patterns)]
+    cases: list[Case] = []
+    for layout, store in run_each(partial(prepare, work, stops_cleanly=options.clean_stop), layouts, options.jobs):
+        if isinstance(store, Broken):
+            raise Broken(f"the layout {layout.name} cannot be prepared: {store}")
+        cases += cases_of(store, patterns)
+    for pattern in patterns:
+        if not any(matches(case.name, pattern) for case in cases):
+            raise Broken(f"no case matches {pattern}; --list prints the names")
+    return draw(cases, options.draw, options.seed) if options.draw else sorted(cases, key=lambda case: case.name)
+
+
+def _run_cases(cases: Sequence[Case], options: Namespace, logs: Path) -> int:
+    def folder_of(case: Case) -> Path:
+        return logs / case.name.replace("/", "+").replace(":", "_")
+
+    def run_case(case: Case) -> Outcome:
+        shutil.rmtree(folder_of(case), ignore_errors=True)
+        return Trial(case, folder_of(case), options.days).run()
+
+    began_s = time.monotonic()
+    failed_count = 0
+    for case, outcome in run_each(run_case, cases, options.jobs):
+        if isinstance(outcome, Broken) or outcome.findings:
+            failed_count += 1
+            print(f"FAIL {case.name}  {_in_words(outcome)}  {folder_of(case)}", flush=True)
+        else:
+            print(f"ok   {case.name}  {_in_words(outcome)}", flush=True)
+            if not options.keep:
+                shutil.rmtree(folder_of(case))
+    print(f"{len(cases) - failed_count} of {len(cases)} cases passed in {time.monotonic() - began_s:.0f} s")
+    return failed_count
+
+
+def _in_words(outcome: Outcome | Broken) -> str:
+    if isinstance(outcome, Broken):
+        return f"could not run: {outcome}"
+    summary = f"{', then '.join(outcome.states.values())}; {outcome.kept_count} of {outcome.chunk_count} chunks kept"
+    return " | ".join([summary, *(f"{rule} ({stage}): {text}" for (rule, stage), text in outcome.findings.items())])

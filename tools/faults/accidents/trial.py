@@ -1,0 +1,125 @@
+"""The steps of one case: boot with the slip, write, let time pass, undo the slip, and let time pass again."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from tools.faults.accidents import disks, objects, rules
+from tools.faults.accidents.aging import Aging, count_collected
+from tools.faults.accidents.cases import Case
+from tools.faults.accidents.fleet import Fleet
+from tools.faults.accidents.layouts import DATA, ETC, SSD, Host
+from tools.faults.accidents.slip import Slip
+
+SLIPPED = "slipped"
+UNDONE = "undone"
+
+
+@dataclass
+class Outcome:
+    """states: {stage: what the nodes did}. findings: {(rule, stage): how it was first broken}."""
+
+    states: dict[str, str] = field(default_factory=dict)
+    findings: dict[tuple[str, str], str] = field(default_factory=dict)
+    chunk_count: int = 0
+    kept_count: int = 0
+
+
+class Trial:
+    """Runs in a sandbox. Its folder gets the logs, the status of each stage, and after a finding the disks."""
+
+    def __init__(self, case: Case, folder: Path, days: float) -> None:
+        self._case = case
+        self._store = case.slip.store
+        self._layout = self._store.layout
+        self._folder = folder
+        self._aging = Aging(days)
+        self._outcome = Outcome()
+        self._stage = SLIPPED
+        self._meanwhile: list[objects.Version] = []
+
+    def run(self) -> Outcome:
+        names = self._layout.disks(DATA, SSD, ETC)
+        disks.set_up(self._folder / "site", names, self._store.image)
+        before = [disks.read_tree(disks.contents_of(name)) for name in names]
+        hosts = self._layout.hosts()
+        with self._case.slip.made(hosts, self._case.places):
+            self._run_slipped(hosts)
+        self._stage = UNDONE
+        if before == [disks.read_tree(disks.contents_of(name)) for name in names]:
+            # The next boot would be that of the case without a slip.
+            self._outcome.states[UNDONE] = "untouched"
+        else:
+            self._run_undone()
+        self._count_chunks()
+        if self._outcome.findings:
+            disks.save(names, self._folder / "disks")
+        return self._outcome
+
+    def _run_slipped(self, hosts: list[Host]) -> None:
+        fleet = Fleet(self._folder / SLIPPED)
+        if self._case.reach == "majority" and len(hosts) > 1:
+            # The worse order: the majority serves before it meets a node that knows better.
+            count = len(self._case.places)
+            fleet.start(hosts[:count])
+            self._write(fleet, "alone")
+            fleet.start(hosts[count:])
+        else:
+            fleet.start(hosts)
+        self._check(fleet)
+        self._write(fleet, "meanwhile")
+        self._let_time_pass(fleet)
+        self._check(fleet)
+        self._record_state(fleet)
+        fleet.stop()
+        self._note("Orderly", fleet.faults)
+
+    def _run_undone(self) -> None:
+        self._aging.before_boot()
+        fleet = Fleet(self._folder / UNDONE)
+        fleet.start(self._layout.hosts())
+        self._check(fleet)
+        self._let_time_pass(fleet)
+        self._check(fleet)
+        meanwhile = [] if self._case.leaves_no_sign else self._meanwhile
+        self._note("Restorable", rules.restorable(fleet, self._store.versions, meanwhile))
+        self._record_state(fleet)
+        fleet.kill()
+        self._note("Orderly", fleet.faults)
+
+    def _write(self, fleet: Fleet, folder: str) -> None:
+        if fleet.nodes:
+            self._meanwhile += objects.write_batch(fleet.nodes, self._layout, folder)
+
+    def _let_time_pass(self, fleet: Fleet) -> None:
+        if not fleet.nodes:
+            return
+        garbage = objects.make_garbage(fleet.nodes[0], self._stage)
+        self._note("Jobs", [f"{name} has not run to its end" for name in self._aging.run_jobs(fleet.nodes)])
+        # After a slip, nodes may have good reasons to remove nothing.
+        if type(self._case.slip) is Slip and (not count_collected(fleet.nodes) or disks.count_kept({garbage})):
+            self._note("Jobs", ["a deleted object is still on the disks"])
+        fleet.settle()
+
+    def _check(self, fleet: Fleet) -> None:
+        can_know = self._stage == UNDONE or not self._case.leaves_no_sign
+        if can_know:
+            self._note("Truthful", rules.truthful(fleet.nodes, self._store.versions))
+        self._note("Closed", rules.closed(fleet.nodes, knows_revocation=can_know))
+
+    def _record_state(self, fleet: Fleet) -> None:
+        statuses = [node.status() for node in fleet.nodes]
+        lines = [f"{one.verdict}: {one.text}\n" for one in statuses]
+        (self._folder / self._stage / "status.txt").write_text("".join(lines) + fleet.refusal())
+        self._outcome.states[self._stage] = statuses[-1].verdict if statuses else "refused"
+
+    def _count_chunks(self) -> None:
+        samples = disks.sample_chunks(self._store.image)
+        self._outcome.chunk_count = len(samples)
+        self._outcome.kept_count = disks.count_kept(samples)
+        if self._outcome.kept_count < len(samples):
+            self._note("Kept", ["chunks are gone from all disks"])
+
+    def _note(self, rule: str, findings: Iterable[str]) -> None:
+        for finding in findings:
+            self._outcome.findings.setdefault((rule, self._stage), finding)
