@@ -8,6 +8,7 @@ from typing import Any
 
 import msgspec
 
+from dynafs.admin.export.aside_check import AsideCheck
 from dynafs.admin.space.directories import Directories
 from dynafs.aiohttp_internals import check_aiohttp
 from dynafs.attach import Prompt
@@ -153,7 +154,9 @@ class Node:
         credentials.is_duplicate = lambda: self._duplicates.is_refused(name)
         self.pool = PeerPool(credentials, {}, settings.timeouts, clock, settings.limits.peer_calls_max)
         generation = directory.identity.generation
-        self.services = Services(settings, self._ground(generation, caller))
+        remains = Remains(directory.path, directory.index_home)
+        ground = self._ground(generation, caller, remains)
+        self.services = Services(settings, ground)
         self.services.dispatcher.register(AskIntroduction, lambda peer, *_: self._introduce(peer))
         self.services.register.observe(self._on_ring)
         self._protect_index(directory)
@@ -162,6 +165,7 @@ class Node:
         credentials.wire_version_min = lambda: wire_version_min(register.state)
         credentials.on_accepted = lambda peer: register.note_later_ring(name, peer.node, peer.ring_version)
         await self._start_peers(credentials)
+        self.aside_check = AsideCheck(self.services.cluster, self.store, ground.disk, remains)
         self.http = HttpServer(self.services, descriptors)
         self.http_port = await self.http.start()
         self.prompt = Prompt(Path(settings.node.data_dir), self._names)
@@ -219,7 +223,7 @@ class Node:
         me = Hello(self._wire_version, settings.cluster.id, settings.node.name, "control", ring_digest)
         return Credentials(me, self._secrets, self.clock, settings.peers, identity, judge)
 
-    def _ground(self, generation: str, caller: Hello | None) -> Ground:
+    def _ground(self, generation: str, caller: Hello | None, remains: Remains) -> Ground:
         """Return what the services need. generation: of the data directory; a node that lost its disk has a new one,
         and acts under a new name in version vectors. caller: a member that has shown a later ring."""
         node = self.settings.node
@@ -250,7 +254,7 @@ class Node:
             duplicates=self._duplicates.refusals,
             unreached=self.pool.unreached,
             directories=Directories(Path(node.data_dir), index_home_of(self.settings), self.settings.audit.path),
-            remains=Remains(Path(self.settings.node.data_dir), index_home_of(self.settings)),
+            remains=remains,
             failures=self.failures,
         )
 
@@ -317,7 +321,7 @@ class Node:
 
     async def stop(self) -> None:
         """Finish running requests and close everything. Safe after a failed start."""
-        await self._close("prompt", "http")
+        await self._close("prompt", "http", "aside_check")
         if hasattr(self, "listener"):
             timeouts = self.settings.timeouts
             await self.services.commit_service.finish(min(timeouts.shutdown_s, self.limits.forwarding_s))

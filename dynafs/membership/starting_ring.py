@@ -9,7 +9,9 @@ from dynafs.membership.kept_keys import KeptKeys
 from dynafs.membership.ring_register import STATE_FACT as RING_FACT
 from dynafs.membership.ring_register import store_ring_state
 from dynafs.ports import Store
+from dynafs.ports.progress import Doubt
 from dynafs.ring import Ring
+from dynafs.ring.descent import Relation, relation
 from dynafs.ring.transition import RingState
 from dynafs.storage.index.stored import decode_stored
 from dynafs.wire.messages.ring import Introduction
@@ -57,11 +59,13 @@ async def load_ring(store: Store, first: Ring, remembered: RingState | None) -> 
     state = RingState.first(first) if stored is None else decode_stored("ring state", decode_ring_state, stored)
     if remembered is None:
         return state
-    if remembered.version <= state.version or state.ring.n > 1:
+    is_outdated = store.progress.doubt is Doubt.BEHIND and relation(remembered, state) is Relation.LATER
+    if remembered.version <= state.version or not (is_outdated or state.ring.n == 1):
         # The file is about to be overwritten.
         await KeptKeys(store).keep(remembered.store_keys.sets, state)
         return state
-    # With a lost or outdated index, a founder would take itself for the whole cluster and ask nobody.
+    # With a lost or outdated index, a founder would take itself for the whole cluster and ask nobody. If all
+    # nodes have such an index, they would move chunks to their former owners, and forget policies and encryption.
     await KeptKeys(store).keep(state.store_keys.sets, remembered)
     await store_ring_state(store, remembered)
     return remembered

@@ -16,7 +16,7 @@ from dynafs.membership.ring_register import STATE_FACT
 from dynafs.observe.failures import REPEATED, count_file_failure
 from dynafs.ring.transition import RingState
 from dynafs.storage.checkpoints import latest_checkpoint, restore_advice
-from dynafs.storage.directory import RING_FILE, read_identity, write_durably
+from dynafs.storage.directory import LOSS_FILE, RING_FILE, read_identity, write_durably
 from dynafs.storage.disk import Index
 from dynafs.storage.index.index_files import data_files, is_older
 from dynafs.storage.index.read_only_index import ReadOnlyIndex
@@ -99,6 +99,9 @@ def _lost_part(settings: Settings) -> str:
             f"the small objects with `dynafs storage export` and empty {home}"
         )
     if identity is None:
+        return ""
+    if has_index and exists(data / LOSS_FILE):
+        # The last run began with a loss, so an index that differs from that run's may be the better one.
         return ""
     if has_index_of(home, data, identity):
         checkpoint = latest_checkpoint(data, identity.generation)

@@ -151,6 +151,7 @@ CATALOGUE = {
     "store.recovered": "segment entries that the index lacked were added to it",
     "store.segments_lost": "segments are missing or shorter than the index says; their chunks are quarantined",
     "store.set_aside": "old data or a damaged log was preserved in a folder; delete it when no object is missing",
+    "store.index_returned": "an index that was set aside is in use again, because its disk or its files are back",
     "store.detached": "the data directory is gone or has lost writes; the node confirms nothing until it is restarted",
     "store.mended": "the index was reopened after a failed write; writes continue",
     "store.close_failed": "the index could not be flushed when it was closed; its log has the data (debug)",

@@ -16,6 +16,7 @@
     segments/      chunk bytes
     node-*/        data directories of further nodes, with --nodes-per-disk
     init-disk      an operator's consent to set up a machine's nodes here, until that is done
+    lost-writes    confirmed writes may have no replica left; the operator removes it
     aside-*/       what a rollback or the removal from the ring has displaced, kept for the operator
 
 Only the owner has access: directories have mode 0700, files 0600. Wider permissions, set by an earlier version or an
@@ -24,12 +25,13 @@ operator, are tightened at start.
 
 import fcntl
 import os
+import shlex
 import stat
 import tempfile
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from types import TracebackType
 from typing import Self
@@ -41,6 +43,7 @@ from dynafs.config.obstacles import obstacle_of, reason_of
 from dynafs.config.path_checks import exists, is_dir, lexists
 from dynafs.errors import StoreRefused
 from dynafs.observe.events import get_logger
+from dynafs.storage.index.index_files import data_files
 from dynafs.storage.listing import files_in
 from dynafs.storage.position_file import PositionFile
 
@@ -58,6 +61,9 @@ MOVING_FILE = "moving"
 #: Beside an index that has a directory of its own; see `index_home`.
 OWNER_FILE = "owner.json"
 NODE_FOLDER_PREFIX, INIT_FILE = "node-", "init-disk"
+#: An empty file, so that it fits on a full disk. Not in the index, which is what has lost writes.
+LOSS_FILE = "lost-writes"
+REMOVE_AND_RESTART = "restore the file, or remove it and start again: the node then prints a command that writes it"
 KEY_SIZE_BYTES = 32
 #: A directory gets format 2 with the first feature that 0.1.0 would misread, and this one with its first compressed
 #: chunk; until then its node can be downgraded.
@@ -79,7 +85,7 @@ PRIVATE_DIRECTORY, OTHERS = 0o700, 0o077
 #: Entries that a data directory can contain, besides old indexes; lost+found appears on a file system of its own.
 OUR_ENTRIES = frozenset(
     {LOCK_FILE, IDENTITY_FILE, KEY_FILE, "audit.log", "dynafs.new", "attach.sock", "index", "segments", "lost+found"}
-    | {MANAGED_FOLDER, SETTINGS_FILE, BALLAST_FILE, RING_FILE}
+    | {MANAGED_FOLDER, SETTINGS_FILE, BALLAST_FILE, RING_FILE, LOSS_FILE}
     | {CA_FILE, CA_KEY_FILE, CERTIFICATE_FILE}
     | {CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, INDEX_DRAFT, MOVING_FILE, INIT_FILE}
 )
@@ -107,7 +113,7 @@ def name_in(path: Path) -> str | None:
     except OSError as error:
         raise StoreRefused(f"cannot read {obstacle_of(error, home=path) or error}") from error
     except (UnicodeDecodeError, msgspec.DecodeError) as error:
-        raise StoreRefused(f"{path / IDENTITY_FILE} cannot be read: {error}") from None
+        raise StoreRefused(f"{path / IDENTITY_FILE} cannot be read: {error}; {REMOVE_AND_RESTART}") from None
 
 
 def read_identity(directory: Path, cluster: str, node: str) -> Identity | None:
@@ -118,12 +124,12 @@ def read_identity(directory: Path, cluster: str, node: str) -> Identity | None:
     path = directory / IDENTITY_FILE
     if not exists(path):
         if files_in(directory / "segments") or exists(directory / "index"):
-            raise StoreRefused(f"{path} is missing but the directory holds data; restore the file")
+            raise StoreRefused(f"{path} is missing but the directory holds data; {_identity_cure(path, cluster, node)}")
         return None
     try:
         identity = msgspec.json.decode(path.read_bytes(), type=Identity)
     except (UnicodeDecodeError, msgspec.DecodeError) as error:
-        raise StoreRefused(f"{path} is damaged: {error}") from None
+        raise StoreRefused(f"{path} is damaged: {error}; {_identity_cure(path, cluster, node)}") from None
     if identity.format > DIRECTORY_FORMAT:
         raise StoreRefused(f"{directory} has format {identity.format}; this dynafs reads up to {DIRECTORY_FORMAT}")
     if (identity.cluster, identity.node) != (cluster, node):
@@ -132,6 +138,18 @@ def read_identity(directory: Path, cluster: str, node: str) -> Identity | None:
             f"not to node {node} of cluster {cluster}"
         )
     return identity
+
+
+def _identity_cure(path: Path, cluster: str, node: str) -> str:
+    generation = os.urandom(GENERATION_SIZE_BYTES).hex()
+    # The former format is unknown, so no earlier release may open the directory.
+    identity = Identity(DIRECTORY_FORMAT, cluster, node, generation, compresses_by_default=True)
+    return f"restore the file, or if this is the data of node {node}, write it again: {writing_command(path, identity)}"
+
+
+def writing_command(path: Path, contents: msgspec.Struct) -> str:
+    """Return a shell command, in backticks, that writes a JSON file."""
+    return f"`echo {shlex.quote(msgspec.json.encode(contents).decode())} > {shlex.quote(str(path.absolute()))}`"
 
 
 def read_node_key(path: Path) -> bytes:
@@ -256,15 +274,27 @@ class DataDirectory:
         stored = read_identity(self.path, cluster, node)
         self.identity = stored or Identity(FIRST_FORMAT, cluster, node, new_generation, compresses_by_default=True)
         identity = self._located(self.identity)
-        if not self._open_index_home():
+        self._open_index_home(is_new=stored is None)
+        is_index_lost = not data_files(self.index_path) and self._has_run()
+        if is_index_lost or not exists(self.index_path):
             # The records were lost with the index, so the node no longer stores everything that it has acknowledged.
             identity = msgspec.structs.replace(identity, generation=new_generation)
         if identity != stored:
             self._keep(identity)
+        if is_index_lost:
+            self.note_lost_index()
 
-    def _open_index_home(self) -> bool:
-        """Return whether the directory's index exists."""
-        return exists(self.index_path)
+    def _open_index_home(self, *, is_new: bool) -> None:
+        """Prepare the directory of a separate index. is_new: the data directory was empty."""
+
+    def _has_run(self) -> bool:
+        """Return whether a node has served from here before, as opposed to a first start that was interrupted."""
+        return exists(self.path / RING_FILE) or bool(files_in(self.segments_path, suffix=".segment"))
+
+    def note_lost_index(self) -> None:
+        """Let the node find that it has lost confirmed writes, even if no peer remembers any."""
+        with closing(PositionFile(self.path / POSITION_FILE, self.index_path)) as position:
+            position.note_lost_index()
 
     def _located(self, identity: Identity) -> Identity:
         return msgspec.structs.replace(identity, index_dir="")

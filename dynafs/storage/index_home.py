@@ -3,9 +3,10 @@
 Problem: two devices can be lost, swapped or restored independently, and an index is only valid with its own segments.
 
 Rule: `owner.json` beside a separate index names the generation of its data directory. An index of another node is
-refused. One of another generation is set aside, and the disk counts as lost. Within a generation, the position file
-exposes an index that went back in time, and the index exposes segments that did. A move marks both copies with a
-file `moving`; of those, only the one that the identity names is valid.
+refused. Beside an empty data directory, the index is set aside, and the disk counts as lost; it is brought back if its
+data directory returns. Any other index of this node is kept, whatever its generation, since it may be the last one with
+its records. The position file exposes an index that went back in time, and the index exposes segments that did. A move
+marks both copies with a file `moving`; of those, only the one that the identity names is valid.
 """
 
 import os
@@ -19,7 +20,6 @@ from dynafs.config import Settings
 from dynafs.config.obstacles import obstacle_of
 from dynafs.config.path_checks import exists
 from dynafs.errors import StoreRefused
-from dynafs.observe.events import get_logger
 from dynafs.storage.access import check_access
 from dynafs.storage.directory import (
     BALLAST_FILE,
@@ -27,21 +27,24 @@ from dynafs.storage.directory import (
     INDEX_DRAFT,
     MOVING_FILE,
     OWNER_FILE,
+    REMOVE_AND_RESTART,
     DataDirectory,
     Identity,
     locked,
     make_durably,
-    new_aside,
     read_identity,
     sync_directory,
     write_durably,
+    writing_command,
 )
 from dynafs.storage.first_start import check_first_start
+from dynafs.storage.foreign_parts import check_index_name
+from dynafs.storage.held_index import restore_held_index
 from dynafs.storage.index.index_files import data_files
+from dynafs.storage.index.read_only_index import confirmed_position
+from dynafs.storage.index_asides import bring_back, contains_position, displaced_indexes, move_aside
 from dynafs.storage.mounts import check_mounts
 from dynafs.storage.other_stores import check_no_other_store
-
-log = get_logger()
 
 #: 0.1.0 would take a directory without `index/` for one that has lost it.
 SPLIT_FORMAT = 2
@@ -68,7 +71,9 @@ def has_index_of(home: Path, data: Path, identity: Identity | None) -> bool:
         return False
     if exists(home / MOVING_FILE) and home.resolve() != Path(identity.index_dir or data).resolve():
         return False
-    return home == data or _is_paired(home, identity)
+    if home == data or _is_paired(home, identity):
+        return True
+    return contains_position(home / "index", confirmed_position(data, home / "index"))
 
 
 def _is_paired(home: Path, identity: Identity) -> bool:
@@ -84,7 +89,7 @@ def _read_owner(home: Path) -> _Owner | None:
     except OSError as error:
         raise StoreRefused(f"cannot read {obstacle_of(error, home=home) or error}") from error
     except (UnicodeDecodeError, msgspec.DecodeError) as error:
-        raise StoreRefused(f"{home / OWNER_FILE} cannot be read: {error}") from None
+        raise StoreRefused(f"{home / OWNER_FILE} cannot be read: {error}; {REMOVE_AND_RESTART}") from None
 
 
 def _write_owner(home: Path, identity: Identity, *former: str) -> None:
@@ -95,11 +100,19 @@ def _write_owner(home: Path, identity: Identity, *former: str) -> None:
 def _check_owner(home: Path, cluster: str, node: str) -> None:
     owner = _read_owner(home)
     if owner is None and (exists(home / "index") or exists(home / IDENTITY_FILE)):
-        raise StoreRefused(f"{home} is not an index directory: it holds data but no {OWNER_FILE}; use an empty one")
+        raise StoreRefused(
+            f"{home} is not an index directory: it holds data but no {OWNER_FILE}; correct storage.index_dir. "
+            f"{_owner_cure(home, cluster, node)}"
+        )
     if owner is not None and (owner.cluster, owner.node) != (cluster, node):
         raise StoreRefused(
             f"{home} belongs to node {owner.node} of cluster {owner.cluster}; each node needs its own storage.index_dir"
         )
+
+
+def _owner_cure(home: Path, cluster: str, node: str) -> str:
+    command = writing_command(home / OWNER_FILE, _Owner(cluster, node, []))
+    return f"If this is the index of node {node}, put that file back, or write it again: {command}"
 
 
 def _former_home(settings: Settings) -> Path | None:
@@ -109,6 +122,7 @@ def _former_home(settings: Settings) -> Path | None:
     identity = read_identity(data, settings.cluster.id, settings.node.name)
     if home != data:
         _check_owner(home, settings.cluster.id, settings.node.name)
+    check_index_name(home / "index", settings.cluster.id, settings.node.name)
     if identity is None or has_index_of(home, data, identity):
         return None
     former = Path(identity.index_dir or data)
@@ -138,14 +152,33 @@ def check_index_home(settings: Settings) -> None:
 class SplitDirectory(DataDirectory):
     """A data directory whose index is in a second directory."""
 
-    def _open_index_home(self) -> bool:
+    def _open_index_home(self, *, is_new: bool) -> None:
         home = self.index_home
         make_durably(home)
         self._opened.enter_context(locked(home))
         _check_owner(home, self.identity.cluster, self.identity.node)
-        if not _is_paired(home, self.identity):
+        if _is_paired(home, self.identity):
+            return
+        if is_new:
+            # Its chunks are gone, so the node resyncs from scratch, and finds out whether the others have its records.
             move_aside(self.index_path)
-        return exists(self.index_path)
+        elif not self._find_own_index() and data_files(self.index_path):
+            self.note_lost_index()
+        _write_owner(home, self.identity)
+
+    def _find_own_index(self) -> bool:
+        """Put the index in place that has this directory's last confirmed write; return False if there is none."""
+        position = confirmed_position(self.path, self.index_path)
+        if contains_position(self.index_path, position):
+            return True
+        for aside in reversed(displaced_indexes(self.index_home)):
+            if contains_position(aside / "index", position):
+                bring_back(aside)
+                return True
+        return False
+
+    def _has_run(self) -> bool:
+        return super()._has_run() or bool(displaced_indexes(self.index_home))
 
     def _located(self, identity: Identity) -> Identity:
         number = max(identity.format, SPLIT_FORMAT)
@@ -169,19 +202,12 @@ def _open_unchecked(settings: Settings, new_generation: str) -> DataDirectory:
     directory = kind(data, settings.cluster.id, settings.node.name, new_generation, home)
     with suppress(OSError):
         (home / MOVING_FILE).unlink()
+    try:
+        restore_held_index(home)
+    except BaseException:
+        directory.close()
+        raise
     return directory
-
-
-def move_aside(index: Path) -> Path | None:
-    """Move an index into a new folder that an export can read, and return that; None if there is no index."""
-    if not exists(index):
-        return None
-    aside = new_aside(index.parent)
-    index.rename(aside / index.name)
-    sync_directory(aside)
-    sync_directory(index.parent)
-    log.warning("store.set_aside", path=str(aside))
-    return aside
 
 
 def draft_copy(index: Path, home: Path, stack: ExitStack) -> Path:

@@ -20,11 +20,13 @@ from dynafs.storage.directory import (
     write_durably,
 )
 from dynafs.storage.disk import FAMILIES
+from dynafs.storage.foreign_parts import foreign_segment
 from dynafs.storage.index.index_files import CURRENT_FILE, DAMAGED_FILE, current_manifest, current_naming, data_files
 from dynafs.storage.index.listing_rows import build_listing_rows
 from dynafs.storage.index.read_only_index import ReadOnlyIndex, confirmed_position
 from dynafs.storage.index.rocks_index import RocksIndex
-from dynafs.storage.index_home import draft_copy, move_aside
+from dynafs.storage.index_asides import move_aside
+from dynafs.storage.index_home import draft_copy
 from dynafs.storage.lost_files.at_start import quarantine_lost_chunks
 from dynafs.storage.posix_disk import PosixSegments
 from dynafs.storage.progress import has_reached
@@ -82,11 +84,22 @@ def rebuild_index(directory: DataDirectory, settings: StorageSettings) -> int:
     try:
         build_listing_rows(index, is_forced=True)
         segments = PosixSegments(directory.segments_path)
+        if foreign_segment(index, segments) is not None:
+            _forget_chunks(index)
         # Afterwards, the index no longer shows that a file was longer.
         quarantine_lost_chunks(index, segments, int(1000 * time.time()))
         return rebuild(index, segments)
     finally:
         index.close()
+
+
+def _forget_chunks(index: RocksIndex, last_number: int = 0) -> None:
+    """Prepare an index for segments that it does not describe. last_number: see `forget_places`."""
+    # Its records may need chunks that are no longer there.
+    batch = index.batch()
+    batch.put("node", RECOUNT_FACT.encode(), b"1")
+    index.apply(batch)
+    forget_places(index, last_number)
 
 
 def _reserve_segments(directory: DataDirectory) -> int:
@@ -107,6 +120,7 @@ def set_index_aside(directory: DataDirectory) -> Path | None:
     if not exists(directory.index_path):
         return None
     _reserve_segments(directory)
+    directory.note_lost_index()
     directory.renew(os.urandom(GENERATION_SIZE_BYTES).hex())
     aside = directory.index_home / f"index.aside-{int(time.time())}"
     shutil.move(directory.index_path, aside)
@@ -121,11 +135,7 @@ def restore_checkpoint(
     with ExitStack() as stack:
         draft = draft_copy(checkpoint.path / "index", directory.index_home, stack)
         with closing(RocksIndex(draft, settings.cache_size_bytes, settings.write_buffer_size_bytes)) as index:
-            # Its records may need chunks that were collected or lost since.
-            batch = index.batch()
-            batch.put("node", RECOUNT_FACT.encode(), b"1")
-            index.apply(batch)
-            forget_places(index, _reserve_segments(directory))
+            _forget_chunks(index, _reserve_segments(directory))
             rebuild(index, PosixSegments(directory.segments_path))
         # In this order: in a new generation, the old index would no longer be compared with its checkpoint.
         aside = move_aside(directory.index_path)

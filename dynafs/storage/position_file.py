@@ -30,7 +30,8 @@ _CRC_SIZE_BYTES = 4
 #: Run, number and size of the manifest. A CRC-32 follows.
 _MANIFEST_LAYOUT, _MANIFEST_OFFSET = struct.Struct(f"<{RUN_SIZE_BYTES}sQQ"), 64
 _SEGMENT_LAYOUT, _SEGMENT_OFFSET = struct.Struct("<Q"), 128
-_UNREACHABLE_COMMITS = 1 << 62
+#: Noted in place of the real number, to keep the evidence of a loss.
+UNREACHABLE_COMMITS = 1 << 62
 #: From statx(2).
 _AT_EMPTY_PATH, _STATX_BTIME, _STATX_SIZE_BYTES, _STX_BTIME = 0x1000, 0x800, 256, slice(80, 92)
 
@@ -58,7 +59,7 @@ class PositionFile:
         run, commits, file_id, was_closed = _LAYOUT.unpack(data)
         if self._is_manifest_truncated(run):
             # Stored, because opening the index destroys the evidence.
-            commits = _UNREACHABLE_COMMITS
+            commits = UNREACHABLE_COMMITS
             self._write(_LAYOUT.pack(run, commits, file_id, was_closed), 0)
             self.sync()
         self.noted = Position(run.hex(), commits)
@@ -91,6 +92,12 @@ class PositionFile:
         """Overwrite the position, without a sync."""
         self._written = position
         self._write(_LAYOUT.pack(bytes.fromhex(position.run), position.commits, self._file_id, is_closed), 0)
+
+    def note_lost_index(self) -> None:
+        """Make sure that the next index counts as behind, even if no position is known."""
+        if self.noted is None:
+            self._write(_LAYOUT.pack(bytes(RUN_SIZE_BYTES), UNREACHABLE_COMMITS, self._file_id, 0), 0)
+            self.sync()
 
     def reserve_segments(self, number: int) -> int:
         """Durably raise the highest segment number to this one, and return it."""

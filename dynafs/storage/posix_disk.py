@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from contextvars import Context, copy_context
 from io import RawIOBase
 from pathlib import Path
@@ -16,7 +17,7 @@ from typing import TypeVar
 from dynafs.config import StorageSettings
 from dynafs.config.file_systems import mount_of
 from dynafs.config.obstacles import Obstacle
-from dynafs.errors import StoreFailed
+from dynafs.errors import StoreFailed, StoreRefused
 from dynafs.storage.access import obstacle_in
 from dynafs.storage.activity import DiskActivity
 from dynafs.storage.ballast import Ballast
@@ -24,11 +25,13 @@ from dynafs.storage.cached_read import KINDS_WITHOUT_NOWAIT, read_cached, read_r
 from dynafs.storage.direct_io import ALIGNMENT_BYTES, DirectWriter, first_bytes
 from dynafs.storage.directory import BALLAST_FILE, DataDirectory, sync_directory
 from dynafs.storage.disk import segment_name
+from dynafs.storage.foreign_parts import foreign_segment, name_index
+from dynafs.storage.held_index import hold_index, hold_returned_files
 from dynafs.storage.index.rocks_index import RocksIndex
 from dynafs.storage.listing import files_in
 from dynafs.storage.open_files import open_segments_max
 from dynafs.storage.page_cache import has_page, open_without_atime, read_through, start_reading, start_writeback
-from dynafs.storage.posix_root import PosixRoot, hold_index
+from dynafs.storage.posix_root import PosixRoot
 
 T = TypeVar("T")
 
@@ -278,23 +281,36 @@ class PosixDisk:
         self._path = directory.pin()
         self._is_split = directory.index_home != directory.path
         self._index_home = directory.pin(directory.index_home) if self._is_split else self._path
-        hold_index(directory)
+        hold_index(directory.index_home)
         position = directory.open_position()
         try:
             index_path = self._index_home / directory.index_path.name
             self.index = RocksIndex(index_path, settings.cache_size_bytes, settings.write_buffer_size_bytes)
         except StoreFailed as error:
             raise StoreFailed(error.message.replace(str(self._index_home), str(directory.index_home))) from error
+        name_index(index_path, directory.identity)
         # Compaction needs space on the device of the segments.
         self._ballast = Ballast(self._path / BALLAST_FILE, 0) if self._is_split else self.index.ballast
         self._ballast.make_room()
         self.segments = PosixSegments(
             self._path / directory.segments_path.name, is_direct=settings.durability == "fsync"
         )
+        self._refuse_foreign_segments()
         self.root = PosixRoot(directory, position, self.index.checkpoint)
         self._loop = asyncio.get_running_loop()
         self._readers = ThreadPoolExecutor(READER_THREADS, "store-read", _adopt, (copy_context(),))
         self.activity = DiskActivity(time.monotonic)
+
+    def _refuse_foreign_segments(self) -> None:
+        if (number := foreign_segment(self.index, self.segments)) is None:
+            return
+        self.index.close()
+        self._ballast.close()
+        raise StoreRefused(
+            f"{self._directory.segments_path / segment_name(number)} has other chunks than "
+            f"{self._directory.index_path} lists, so one of them is from another data directory; put the right one "
+            "back. To go on with both as they are, run `dynafs storage rebuild-index`"
+        )
 
     def room_bytes(self) -> tuple[int, int]:
         """Return (size of the file system, free space available to the node)."""
@@ -348,6 +364,8 @@ class PosixDisk:
     async def close(self) -> None:
         """Close everything and release the directory."""
         self._readers.shutdown()
+        with suppress(OSError):
+            hold_returned_files(self._index_home)
         self.index.close()
         self._ballast.close()
         self._directory.close()

@@ -8,7 +8,6 @@ from contextlib import suppress
 from operator import attrgetter
 from pathlib import Path
 
-from dynafs.config.path_checks import exists
 from dynafs.observe.events import get_logger
 from dynafs.ports.progress import Position
 from dynafs.storage.directory import (
@@ -19,26 +18,13 @@ from dynafs.storage.directory import (
     new_aside,
     sync_directory,
 )
-from dynafs.storage.index.index_files import data_files, manifests
+from dynafs.storage.held_index import release_index
 from dynafs.storage.os_errors import translate
 from dynafs.storage.position_file import RUN_SIZE_BYTES, PositionFile
 
 log = get_logger()
 
-HELD_INDEX = ASIDE_PREFIX + "held"
 _inode = attrgetter("st_dev", "st_ino")
-
-
-def hold_index(directory: DataDirectory) -> None:
-    """Link the index's files before it is opened. RocksDB deletes a damaged log, and the tables that a truncated
-    manifest does not list, although their records may exist nowhere else."""
-    index = directory.index_path
-    held = directory.index_home / HELD_INDEX / index.name
-    with suppress(OSError):
-        for file in (*data_files(index), *manifests(index)):
-            held.mkdir(mode=0o700, parents=True, exist_ok=True)
-            with suppress(FileExistsError):
-                os.link(file, held / file.name)
 
 
 class PosixRoot:
@@ -117,12 +103,7 @@ class PosixRoot:
 
     def release_index(self, *, is_damaged: bool) -> None:
         """Delete the files that `hold_index` has linked, or set them aside if they are damaged."""
-        held = self._directory.index_home / HELD_INDEX
-        with suppress(OSError):
-            if is_damaged and exists(held):
-                log.warning("store.set_aside", path=str(held.rename(new_aside(held.parent))))
-            else:
-                shutil.rmtree(held)
+        release_index(self._directory.index_home, self.noted if is_damaged else None)
 
     def set_aside(self, *, is_former: bool) -> str:
         """Create a second data directory inside this one, from hard links where possible; return its path. Raises

@@ -22,7 +22,7 @@ class DiskProgress:
 
     def __init__(self, disk: Disk) -> None:
         self._disk, self._root = disk, disk.root
-        self._commits, self._run_key = 0, _run_key(disk.root.run)
+        self._commits, self._run_key = 0, run_key(disk.root.run)
         self.position: Position | None = None
         self.has_changed, self.failure = True, ""
         #: whether an obstacle has failed the last check, so that the next batch would be written but not confirmed
@@ -105,8 +105,9 @@ class DiskProgress:
 
 def has_reached(index: Index, position: Position) -> bool:
     """Return whether an index contains all commits up to a position. Raises StoreError."""
-    return decode_stored("position", int, index.get("node", _run_key(position.run)) or b"0") >= position.commits
+    return decode_stored("position", int, index.get("node", run_key(position.run)) or b"0") >= position.commits
 
 
-def _run_key(run: str) -> bytes:
+def run_key(run: str) -> bytes:
+    """Return the key in `node` for the number of commits of a run."""
     return b"run:" + run.encode()

@@ -4,11 +4,9 @@ from contextlib import suppress
 from pathlib import Path
 
 from dynafs.config.path_checks import exists
-from dynafs.storage.directory import ASIDE_PREFIX, sync_directory
-from dynafs.storage.posix_root import HELD_INDEX
-
-#: An empty file, so that it fits on a full disk. Not in the index, which is what has lost writes.
-LOSS_FILE = "lost-writes"
+from dynafs.storage.directory import ASIDE_PREFIX, LOSS_FILE, sync_directory
+from dynafs.storage.held_index import HELD_INDEX
+from dynafs.storage.index_asides import displaced_indexes, is_unchecked
 
 
 class Remains:
@@ -17,6 +15,10 @@ class Remains:
     def __init__(self, data: Path, index_home: Path) -> None:
         self._homes = dict.fromkeys((data.absolute(), index_home.absolute()))
         self._loss = data.absolute() / LOSS_FILE
+        # Only a start displaces an index.
+        self._unchecked: list[Path] = []
+        with suppress(OSError):
+            self._unchecked = displaced_indexes(index_home.absolute())
 
     def note_loss(self) -> None:
         """Record that confirmed writes are gone, of which no other node had a replica."""
@@ -30,6 +32,12 @@ class Remains:
             if exists(self._loss):
                 return str(self._loss)
         return ""
+
+    def unchecked_indexes(self) -> list[str]:
+        """Return the folders of the displaced indexes that may have records which the node lacks, the oldest first."""
+        with suppress(OSError):
+            self._unchecked = list(filter(is_unchecked, self._unchecked))
+        return list(map(str, self._unchecked))
 
     def folders(self) -> list[str]:
         """Return the paths of what has been set aside."""

@@ -67,7 +67,7 @@ async def test_either_device_counts_as_the_disk(make_cluster, session, part, fau
     await read_back(cluster, FILES | files, "n3")
 
 
-async def test_replaced_index_that_returns_is_set_aside(make_cluster, device, tmp_path) -> None:
+async def test_replaced_index_that_returns_is_kept(make_cluster, device, tmp_path) -> None:
     """As when its device was not mounted for one start."""
     cluster, ssd = make_cluster(), device / "n3"
     await cluster.launch("n1", "n2")
@@ -81,7 +81,7 @@ async def test_replaced_index_that_returns_is_set_aside(make_cluster, device, tm
     shutil.rmtree(ssd)
     await cluster.start("n3", **index_in((device / "first").rename(ssd)))
     await read_back(cluster, FILES, "n3")
-    assert len(list(ssd.glob("aside-*/index"))) == 1
+    assert list(ssd.glob("aside-*/index/CURRENT")) == []
     await dynafs("storage", "export", *cluster.path.glob("n3/aside-*"), "--to", tmp_path / "out")
     assert (tmp_path / "out/demo/large").read_bytes() == FILES["large"]
 

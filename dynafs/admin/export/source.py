@@ -27,6 +27,7 @@ from dynafs.storage.index_home import has_index_of
 from dynafs.storage.offline_repair import is_index_behind
 from dynafs.storage.posix_disk import PosixSegments
 from dynafs.storage.recovery import indexed_key, read_chunk_at, scan_segment
+from dynafs.storage.remains import Remains
 from dynafs.wire.records import decode_record
 
 
@@ -64,6 +65,7 @@ class Source:
                 self.damage = self.damage or "its index lacks writes that the node has confirmed"
         except (StoreError, msgspec.DecodeError) as error:
             self.damage = self.damage or str(error)
+        self.damage = self.damage or _past_loss(Remains(path, self.index_home))
 
     def _attach(self, stack: ExitStack, index: ReadOnlyIndex, segments: PosixSegments, ring: RingState | None) -> None:
         """Begin to read an index and its segments. The simulator brings its own."""
@@ -201,6 +203,13 @@ class Source:
             except OSError as error:
                 raise_if_obstacle(error)
         return entries
+
+
+def _past_loss(remains: Remains) -> str:
+    """Return why an index that is intact now may lack records, else empty."""
+    if folders := remains.unchecked_indexes():
+        return f"it has set an index aside; name {', '.join(folders)} too"
+    return "its node has lost confirmed writes" if remains.loss_file() else ""
 
 
 def _identity_in(path: Path) -> Identity | None:

@@ -1,0 +1,77 @@
+"""Indexes that are set aside in `aside-*/index`, and how one of them becomes the live index again.
+
+An index is never deleted, because every node may have met the same slip. One that a node displaces by itself is
+*unchecked* until the node has seen all its records in the live index (`admin.export.aside_check`).
+"""
+
+from contextlib import closing, suppress
+from pathlib import Path
+
+from dynafs.config.path_checks import exists
+from dynafs.errors import StoreError
+from dynafs.observe.events import get_logger
+from dynafs.ports.progress import Position
+from dynafs.storage.directory import ASIDE_PREFIX, new_aside, sync_directory
+from dynafs.storage.index.index_files import CURRENT_FILE
+from dynafs.storage.index.read_only_index import ReadOnlyIndex
+from dynafs.storage.listing import files_in
+from dynafs.storage.progress import has_reached
+
+log = get_logger()
+
+#: Beside an index that needs no comparison. Empty, to fit on a full disk. Releases up to 0.8.0 never wrote it.
+CHECKED_FILE = "checked"
+
+
+def move_aside(index: Path, *, needs_check: bool = False) -> Path | None:
+    """Move an index into a new folder that an export can read, and return that; None if there is no index.
+
+    needs_check: nothing else would tell the operator if its records are missing afterwards.
+    """
+    if not exists(index):
+        return None
+    aside = new_aside(index.parent)
+    if not needs_check:
+        mark_checked(aside)
+    index.rename(aside / index.name)
+    sync_directory(aside)
+    sync_directory(index.parent)
+    log.warning("store.set_aside", path=str(aside))
+    return aside
+
+
+def bring_back(aside: Path) -> None:
+    """Make the index in a folder the live one, and set aside the one that was used meanwhile. Raises OSError."""
+    live = aside.with_name("index")
+    move_aside(live, needs_check=True)
+    (aside / "index").rename(live)
+    sync_directory(live.parent)
+    log.info("store.index_returned", path=str(aside))
+    with suppress(OSError):
+        (aside / CHECKED_FILE).unlink(missing_ok=True)
+        aside.rmdir()
+
+
+def displaced_indexes(home: Path) -> list[Path]:
+    """Return the folders that have a whole index but no segments, the oldest first. Raises OSError."""
+    asides = sorted(files_in(home, ASIDE_PREFIX))
+    return [one for one in asides if exists(one / "index" / CURRENT_FILE) and not exists(one / "segments")]
+
+
+def is_unchecked(aside: Path) -> bool:
+    """Return whether a displaced index is still there, and may have records that the node lacks. Raises OSError."""
+    return exists(aside / "index") and not exists(aside / CHECKED_FILE)
+
+
+def mark_checked(aside: Path) -> None:
+    """Record that a displaced index needs no further comparison. Raises OSError."""
+    (aside / CHECKED_FILE).touch(0o600)
+
+
+def contains_position(index: Path, position: Position | None) -> bool:
+    """Return whether a closed index has the commit of a position; False if that is unknown. Raises OSError."""
+    if position is None:
+        return False
+    with suppress(StoreError), closing(ReadOnlyIndex(index)) as opened:
+        return has_reached(opened, position)
+    return False

@@ -1,0 +1,142 @@
+"""All nodes start once with a part of their disks missing, old or swapped. Undoing that brings every object back."""
+
+import os
+import re
+import shutil
+import subprocess
+
+import pytest
+
+from dynafs.errors import StoreRefused
+from tests.cli.in_process import dynafs
+from tests.support.stored_files import read_back, store
+from tests.support.waiting import until
+
+FILES = {"small": b"small", "large": os.urandom(200_000)}
+LATER = {"later": os.urandom(200_000)}
+
+
+async def start(cluster, *, is_split=False):
+    for name in cluster.names:
+        own = {"storage": {"index_dir": str(cluster.path / f"ssd-{name}")}} if is_split else {}
+        await cluster.launch(name, **own)
+    await cluster.wait_connected()
+
+
+async def crash(cluster):
+    """Stop the nodes, and leave their indexes as a kill would: the latest records are only in the logs."""
+    indexes = [cluster.path / name / "index" for name in cluster.names]
+    positions = {}
+    for index in indexes:
+        positions[index] = index.with_name("position").read_bytes()
+        shutil.copytree(index, index.with_name("crashed"))
+    await cluster.stop()
+    for index in indexes:
+        shutil.rmtree(index)
+        index.with_name("crashed").rename(index)
+        index.with_name("position").write_bytes(positions[index])
+
+
+def swap(one, other):
+    between = one.rename(one.with_name("between"))
+    other.rename(one)
+    between.rename(other)
+
+
+@pytest.mark.parametrize(("part", "is_split"), [("ssd-{}", True), ("{}", True), ("{}/index", False)])
+async def test_mounts_that_were_missing_everywhere_return(make_cluster, part, is_split):
+    cluster = make_cluster()
+    await start(cluster, is_split=is_split)
+    await store(cluster, FILES)
+    await cluster.stop()
+    mounts = {cluster.path / part.format(name): cluster.path / f"away-{name}" for name in cluster.names}
+    for mount, away in mounts.items():
+        away.mkdir()
+        swap(mount, away)
+        if not is_split:
+            mount.with_name("position").unlink()
+    await start(cluster, is_split=is_split)
+    await store(cluster, LATER)
+    await cluster.stop()
+    for mount, away in mounts.items():
+        swap(mount, away)
+    await start(cluster, is_split=is_split)
+    await read_back(cluster, FILES)
+    await cluster.stop()
+    folders = [cluster.path / "n1", cluster.path / "away-n1", *cluster.path.glob("ssd-n1/aside-*")]
+    if is_split:
+        await dynafs("storage", "export", *folders, "--to", cluster.path / "out")
+        assert (cluster.path / "out/demo/later").read_bytes() == LATER["later"]
+
+
+@pytest.mark.parametrize("is_running", [False, True])
+async def test_logs_that_return_bring_their_objects_back(make_cluster, is_running):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    data = cluster.path / "n1"
+    await cluster.start()
+    await cluster.stop()
+    await cluster.start()
+    await store(cluster, FILES)
+    await crash(cluster)
+    logs = {log: log.rename(cluster.path / log.name) for log in list(data.glob("index/*.log"))}
+    await cluster.start()
+    await store(cluster, LATER)
+    if not is_running:
+        await cluster.stop()
+    for log, away in logs.items():
+        away.rename(log)
+    await cluster.stop()
+    await cluster.start()
+    await read_back(cluster, FILES)
+    await cluster.stop()
+    code, out, _ = await dynafs("storage", "export", data, "--to", cluster.path / "partial")
+    assert code == 1
+    aside = re.search(r"name (\S+) too", out)[1]
+    await dynafs("storage", "export", data, aside, "--to", cluster.path / "out")
+    assert (cluster.path / "out/demo/later").read_bytes() == LATER["later"]
+
+
+async def test_displaced_index_without_missing_objects_raises_no_alarm(make_cluster):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    await store(cluster, FILES)
+    await cluster.stop()
+    shutil.copytree(cluster.path / "n1/index", cluster.path / "n1/aside-1-old/index")
+    await cluster.start()
+    await until((cluster.path / "n1/aside-1-old/checked").exists)
+    assert (await dynafs("status", url=cluster.url()))[0] == 0
+
+
+@pytest.mark.everyday
+@pytest.mark.parametrize(("part", "cause"), [("index", "belongs to node n2"), ("segments", "another data directory")])
+async def test_folder_of_another_node_is_refused(make_cluster, part, cause):
+    cluster = make_cluster(count=2, n=1, r=1, w=1)
+    await cluster.start()
+    files = await store(cluster, {f"f{number}": b"%d" % number * 100_000 for number in range(12)}, w=1)
+    await cluster.stop()
+    swap(cluster.path / "n1" / part, cluster.path / "n2" / part)
+    with pytest.raises(StoreRefused, match=cause):
+        await cluster.launch("n1")
+    swap(cluster.path / "n1" / part, cluster.path / "n2" / part)
+    await cluster.start()
+    await read_back(cluster, files)
+    assert (await dynafs("status", url=cluster.url()))[0] == 0
+
+
+@pytest.mark.everyday
+@pytest.mark.parametrize("file", ["n1/dynafs.json", "ssd-n1/owner.json"])
+async def test_error_for_an_empty_state_file_leads_back(make_cluster, file):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await start(cluster, is_split=True)
+    await store(cluster, FILES)
+    await cluster.stop()
+    (cluster.path / file).write_bytes(b"")
+    with pytest.raises(StoreRefused, match="restore the file, or"):
+        await start(cluster, is_split=True)
+    (cluster.path / file).unlink()
+    with pytest.raises(StoreRefused) as refusal:
+        await start(cluster, is_split=True)
+    subprocess.run(["sh", "-c", refusal.value.message.split("`")[1]], check=True)
+    await start(cluster, is_split=True)
+    await read_back(cluster, FILES)
+    assert (await dynafs("status", url=cluster.url()))[0] == 0
