@@ -59,9 +59,12 @@ def _boot(layout: Layout, logs: Path) -> Fleet:
 
 
 def _await_health(fleet: Fleet, layout: Layout) -> None:
+    # The status warns of a single replica where there could be more.
+    verdict = "warning" if layout.replicas == 1 < layout.host_count else "healthy"
+
     def is_settled(node: Node) -> bool:
         response = node.ask("GET", "/v1/status")
-        wanted = {"verdict": "healthy", "n": layout.replicas, "is_ring_changing": False}
+        wanted = {"verdict": verdict, "n": layout.replicas, "is_ring_changing": False}
         return response.is_ok and wanted.items() <= response.json().items()
 
     if not wait_until(lambda: all(map(is_settled, fleet.nodes)), 2 * HANG_S):
