@@ -39,6 +39,7 @@ class Loss(msgspec.Struct, omit_defaults=True):
     witnesses: peers that have been running since they last heard from the lost disk.
     is_undone: this is the real disk, and the lost one only stood in for it.
     is_outdated: clients may have written to that stand-in.
+    has_unsure_removals: records were set aside that the owners with intact disks may never have received.
     """
 
     has_records: bool = False
@@ -49,6 +50,7 @@ class Loss(msgspec.Struct, omit_defaults=True):
     witnesses: list[str] = []
     is_undone: bool = False
     is_outdated: bool = False
+    has_unsure_removals: bool = False
 
 
 class RefillState(msgspec.Struct):

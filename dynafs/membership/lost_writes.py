@@ -11,7 +11,8 @@ scan that every collector needs from it (`replica.manifests`).
 
 A real disk that is put back looks rolled back too. So the disk that stands in for it describes it, by the positions
 that it lacks itself, both to its peers and in the file. A disk that has reached these is the real one. It raises the
-alarm only if clients have written to the stand-in, and all other owners have changed their disks at the same time.
+alarm only if clients have written to the stand-in, and all other owners have changed their disks at the same time;
+or if it has set records aside as deleted, although not all other owners could confirm that.
 
 Alternatives: without witnesses, two disks that die in a running cluster would always need an operator. The price is
 that a witness which was frozen or cut off has missed writes without knowing it.
@@ -57,7 +58,7 @@ class LostWrites:
         self._peers: dict[str, Refilling] = {}
         self._in_file = decode_predecessor(file.read())
         #: Whether the disk had no writes of its own at the start. One whose loss only peers can see may have served.
-        self._began_unused = disk.is_blank or disk.progress.missing is not None
+        self._began_unused = disk.is_blank or disk.progress.doubt is Doubt.BEHIND
         if file.path():
             self._began_unused = self._in_file is not None and not self._in_file.is_outdated
         #: whether the file has yet to be created
@@ -69,6 +70,11 @@ class LostWrites:
     @property
     def is_open(self) -> bool:
         """Whether this node's records must not be taken for all that there are."""
+        return self.is_noted or bool(self._file.unchecked_indexes())
+
+    @property
+    def is_noted(self) -> bool:
+        """Whether the file exists, or would if the disk allowed it."""
         return self._is_due or bool(self._file.path())
 
     @property
@@ -97,8 +103,8 @@ class LostWrites:
     def _on_loss(self) -> None:
         disk = self._disk
         disk.loss.has_records &= disk.loss_reason == Doubt.CHUNKS_BEHIND.value
+        disk.loss.is_index_behind |= disk.progress.doubt is Doubt.BEHIND
         if disk.progress.missing is not None:
-            disk.loss.is_index_behind = True
             self._note_missing(disk.progress.missing)
         self._recognize(self._in_file)
         for peer, refilling in self._peers.items():
@@ -161,7 +167,7 @@ class LostWrites:
             return False
         intact = owners - {self._cluster.me, *loss.companions}
         if loss.is_undone:
-            return loss.is_outdated and not intact
+            return loss.has_unsure_removals or (loss.is_outdated and not intact)
         if not intact:
             return True
         if owners.isdisjoint(loss.companions):

@@ -76,7 +76,11 @@ class PeerPositions:
         stored.add_done_callback(lambda done: self._unstored.add(peer) if done.exception() else None)
         return stored
 
-    def _note_predecessor(self, peer: str, predecessor: Predecessor | None) -> None:
+    def note_predecessor(self, peer: str, position: Position, predecessor: Predecessor | None) -> None:
+        """Remember what a peer has reported with a position, unless `note` has kept that of another disk."""
+        if self.of(peer) != position:
+            return
+        self._witnessed.add(peer)
         data = b"" if predecessor is None else msgspec.json.encode(predecessor)
         with suppress(StoreError):  # every report repeats it
             if not self._store.progress.failure and (self._store.fact(PREDECESSOR_FACT + peer) or b"") != data:
@@ -92,9 +96,7 @@ class PeerPositions:
         self._lost_writes.note_peer(peer, request.refilling)
         if request.position is not None:
             stored = self.note(peer, Position(*request.position), request.replaces)
-            if self.of(peer) == request.position:
-                self._witnessed.add(peer)
-                self._note_predecessor(peer, request.predecessor)
+            self.note_predecessor(peer, Position(*request.position), request.predecessor)
             if stored is not None and request.is_stopping:
                 await asyncio.wait([stored])
         known = KnownPosition(
@@ -104,5 +106,6 @@ class PeerPositions:
             self._lost_writes.refilling,
             self._predecessor_of(peer),
             is_witness=peer in self._witnessed,
+            own_predecessor=self._lost_writes.predecessor,
         )
         return Answer(known)

@@ -206,6 +206,7 @@ class RollbackWatch:
         self.positions.note_generation(peer, reply.generation)
         if is_stopping and reply.mine is not None:
             self.positions.note(peer, Position(*reply.mine))
+            self.positions.note_predecessor(peer, Position(*reply.mine), reply.own_predecessor)
         if position is not None and reply.yours != position:
             # The peer may forget its evidence only when the loss is on record here.
             await self._disk.keep_loss()

@@ -10,6 +10,10 @@ class LossFile(Protocol):
         """Return its path, empty if it does not exist."""
         ...
 
+    def unchecked_indexes(self) -> list[str]:
+        """Return the folders of indexes that were set aside, and may have records which the node lacks."""
+        ...
+
     def create(self) -> None:
         """Create it durably, if the disk allows that."""
         ...

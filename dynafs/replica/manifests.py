@@ -49,10 +49,13 @@ class ManifestService:
         Raises ReplicaIncomplete while records may be missing after a lost disk, and RingOutdated or RingBehind.
         """
         self._fence.check_all_held()
-        # Every collector begins with this request, also one that goes on with `ScanUses`.
-        if self._lost_writes.is_open:
-            raise ReplicaIncomplete([], "nothing is collected while a disk has lost writes; see `dynafs status`")
+        self._check_no_lost_writes()
         self._fence.check(request.ring_version)
         page = await self._store.scan_records(request.after, min(request.limit, ROWS_MAX))
         rows = [row for key, data in page.rows for row in manifests_in(key, data)]
         return Answer(ScannedManifests(page.after, self._hints.handoff_token), msgspec.msgpack.encode(rows))
+
+    def _check_no_lost_writes(self) -> None:
+        """This stops every collector: one that reads by `ScanUses` also begins with `ScanManifests`."""
+        if self._lost_writes.is_open:
+            raise ReplicaIncomplete([], "nothing is collected while a disk has lost writes; see `dynafs status`")

@@ -17,6 +17,10 @@ class PosixLossFile:
         """Return its path, empty if it does not exist."""
         return self._remains.loss_file()
 
+    def unchecked_indexes(self) -> list[str]:
+        """Return the folders of indexes that were set aside, and may have records which the node lacks."""
+        return self._remains.unchecked_indexes()
+
     def create(self) -> None:
         """Create it durably, if the disk allows that."""
         self._remains.note_loss()

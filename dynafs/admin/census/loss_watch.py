@@ -277,7 +277,10 @@ class LossWatch:
         if is_needed:
             into = f"into the data directory of {me}, which may keep running, and replace no others"
             return f"copy those files from the old disk or a backup {into}; if they are gone, {RESTORE_LOST}"
-        deleted = "the chunks of deleted objects stay in this report until the job collection frees them"
+        deleted = (
+            "the chunks of deleted objects stay in this report until the job collection frees them; "
+            "`dynafs space reclaim` does that now"
+        )
         if self._cluster.view.n == 1:
             return f"no object needs those files any more; {deleted}"
         return f"run `dynafs jobs --node {me} --start scrub` to fetch their chunks from other nodes now; {deleted}"

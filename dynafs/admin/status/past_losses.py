@@ -20,9 +20,25 @@ class PastLosses:
         self._remains = remains
 
     def problems(self) -> list[Problem]:
-        """Return that writes may be lost. The action has no command that accepts this, since that frees their data."""
-        if not self._lost_writes.is_open:
-            return []
+        """Return that writes may be lost. No action has a command that accepts this, since that frees their data."""
+        folders = self._remains.unchecked_indexes() if self._remains is not None else []
+        found = [self._unchecked_index(sendable(folder)) for folder in folders[:1]]
+        if self._lost_writes.is_noted:
+            found.append(self._lost())
+        return found
+
+    def _unchecked_index(self, folder: str) -> Problem:
+        text = (
+            f"the index that was set aside in {folder} has objects that this node lacks, or is still being compared: "
+            "garbage collection is stopped"
+        )
+        action = (
+            "if this lasts, get those objects back as operating/missing-disks.md in the manual describes; "
+            f"delete that folder on {self._me} only if nothing is missing"
+        )
+        return Problem("degraded", text, action)
+
+    def _lost(self) -> Problem:
         text = (
             "the disk has lost confirmed writes that may have had no other replica: objects may be missing or "
             "outdated, and garbage collection is stopped"
@@ -30,13 +46,16 @@ class PastLosses:
         path = sendable(self._lost_writes.path) or LOSS_FILE
         action = (
             f"first put back any disk or index that {self._me} ran on before, and restart it; if it is back already, "
-            "export what was set aside or written meanwhile (see `dynafs storage export --help`), and upload it again; "
+            "export what was set aside or written meanwhile (see `dynafs storage export --help`), upload it again, "
+            "and check `dynafs key list`; "
             f"only to give up what is still missing, and let its data be erased, delete the file {path} on {self._me}"
         )
-        return [Problem("degraded", text, action)]
+        return Problem("degraded", text, action)
 
     def aside(self) -> str:
-        """Return the first folder that was set aside, empty if there is none."""
+        """Return the first folder that was set aside, empty if there is none or it may still be needed."""
+        if self._lost_writes.is_open:
+            return ""
         return sendable(min(self._remains.folders(), default="")) if self._remains is not None else ""
 
 

@@ -265,6 +265,7 @@ class ReturnReview:
         if not is_confirmed or objection.is_unsure or self._services.disk.is_rolled_back:
             # With a lost or restored disk among the owners, nothing shows that the version was never acknowledged.
             await self._services.set_aside()
+            self._services.disk.loss.has_unsure_removals |= not is_confirmed
         if not others.failures:
             # This node may have acknowledged what the version replaced, and must not be needed for that any more.
             await self._services.records.read(key, self._services.buckets.own_quorum)

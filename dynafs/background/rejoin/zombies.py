@@ -129,6 +129,7 @@ class ZombieSweep:
                 assert evidence, "a version would be swept without the word of an intact owner"
                 assert not any(map(is_reapable, found)), "a tombstone would be swept"
                 zombies[key] = found
+                self._disk.loss.has_unsure_removals |= len(evidence) < len(owners)
         if zombies:
             await (self._rescue.keep_old_disk() if self._cluster.is_member else self._rescue.keep())
         self._removed += len(zombies)

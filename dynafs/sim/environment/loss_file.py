@@ -14,6 +14,10 @@ class SimLossFile:
         """Return its name, empty if it does not exist."""
         return "" if self._platter.loss_file is None else LOSS_FILE
 
+    def unchecked_indexes(self) -> list[str]:
+        """Return none: a simulated start displaces no index."""
+        return []
+
     def create(self) -> None:
         """Create it. An empty file fits on a full disk."""
         self._platter.loss_file = self.read()

@@ -52,31 +52,41 @@ class SlipRun:
         self.kept = StaysRestorable(world)
         self.status = StatusIsTruthful(world, history)
         self._writes = 0
+        #: {node: the part of its disk that the slip has taken away}
+        self._real: dict[str, Platter] = {}
 
     async def play(self, slip: Slip) -> None:
         """Store objects, boot with the slip, and undo it. Some mounted disk must show a sign of it."""
-        world = self._world
-        await self.write()
-        snapshots = {name: world.nodes[name].platter.snapshot() for name in slip.nodes}
-        world.kill(*slip.absent)
-        await self.write()
+        await self.begin(slip)
         before = dict(self.kept.objects)
-        world.kill(*world.names)
-        real = {name: self._exchange(name, slip.kind, self._stand_in(name, slip, snapshots)) for name in slip.nodes}
-        await self.boot()
         if slip.has_writes:
             with suppress(DynafsError):
                 await self.write()
         await self.watch()
-        world.kill(*world.names)
-        for name, part in real.items():
-            self.kept.unmounted.remove(part)
-            self._exchange(name, slip.kind, part)
-        await self.boot()
+        await self.undo(slip)
         await self.watch()
         if failed := await self.status.unreadable(before):
             raise PromiseBroken(self.kept.name, f"with all disks back, {', '.join(failed)} cannot be read")
-        NoErrors(()).check(world, self._history)
+        NoErrors(()).check(self._world, self._history)
+
+    async def begin(self, slip: Slip) -> None:
+        """Store objects, and boot with the slip."""
+        world = self._world
+        await self.write()
+        stand_ins = {name: self._stand_in(name, slip.kind) for name in slip.nodes}
+        world.kill(*slip.absent)
+        await self.write()
+        world.kill(*world.names)
+        self._real = {name: self._exchange(name, slip.kind, part) for name, part in stand_ins.items()}
+        await self.boot()
+
+    async def undo(self, slip: Slip) -> None:
+        """Boot with everything back in its place."""
+        self._world.kill(*self._world.names)
+        for name, part in self._real.items():
+            self.kept.unmounted.remove(part)
+            self._exchange(name, slip.kind, part)
+        await self.boot()
 
     async def boot(self) -> None:
         """Start all nodes, and wait until they serve."""
@@ -101,9 +111,9 @@ class SlipRun:
             await asyncio.sleep(LOOK_S)
             self.kept.check()
 
-    def _stand_in(self, name: str, slip: Slip, snapshots: dict[str, Platter]) -> Platter:
-        if slip.kind in ("old disk", "old index"):
-            return snapshots[name]
+    def _stand_in(self, name: str, kind: Kind) -> Platter:
+        if kind in ("old disk", "old index"):
+            return self._world.nodes[name].platter.snapshot()
         empty = Platter(self._rng)
         empty.generation = self._rng.randbytes(8).hex()
         return empty

@@ -1,5 +1,6 @@
 """Slips with disks in every layout, under the checkers `restorable` and `truthful`; see `membership.lost_writes`."""
 
+import asyncio
 import random
 from itertools import product
 from typing import get_args
@@ -7,10 +8,12 @@ from typing import get_args
 import msgspec
 
 from dynafs.config.sections import DAY_S
+from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions
-from dynafs.sim.majorities.slips import Kind, Slip, SlipRun
+from dynafs.sim.majorities.slips import COLLECT_S, Kind, Slip, SlipRun
+from dynafs.sim.run import skip_tombstone_grace
 from dynafs.sim.scenarios.coded_stage import THREE, set_code
-from dynafs.sim.scenarios.stage import Stage, expect, scenario
+from dynafs.sim.scenarios.stage import MIDDLE, Stage, chunk_count, expect, scenario
 
 LAYOUTS = {
     "one_node": WorldOptions(nodes=1, n=1, r=1, w=1, partitions=8),
@@ -84,6 +87,33 @@ async def slip_beside_a_stale_owner(stage: Stage) -> None:
     run = await _begin(stage)
     await run.play(Slip("empty disk", ["n1", "n2"], has_writes=True, absent=["n3"]))
     await _expect_healthy(run)
+
+
+@scenario(LAYOUTS["three_replicas"], is_forked=True)
+async def slip_outlasts_tombstones(stage: Stage) -> None:
+    """The same lasts until tombstones are reaped. What the third node has missed then looks deleted, and the real
+    disks set it aside. The status must say so."""
+    run = await _begin(stage)
+    slip = Slip("empty disk", ["n1", "n2"], absent=["n3"])
+    await run.begin(slip)
+    expect(await stage.put("n3", "f", "v"), "a write fails")
+    expect(await stage.client.delete("n3", Target("demo", "f")), "a delete fails")
+    # After a lost disk, stamps are ahead of the clocks.
+    for _ in range(2):
+        await skip_tombstone_grace(stage.world)
+    await run.undo(slip)
+    await run.watch(SETTLE_S)
+
+
+@scenario(LAYOUTS["one_replica"])
+async def collection_waits_for_lost_writes(stage: Stage) -> None:
+    """One node has the file `lost-writes`. No node removes a chunk until the operator deletes it."""
+    expect(await stage.put("n1", "f", "v", MIDDLE), "a write fails")
+    stage.world.nodes["n2"].platter.loss_file = b""
+    before = chunk_count(stage)
+    expect(await stage.client.delete("n1", Target("demo", "f")), "a delete fails")
+    await asyncio.sleep(COLLECT_S)
+    expect(chunk_count(stage) == before, "chunks were collected on the word of a node that has lost writes")
 
 
 @scenario(LAYOUTS["four_nodes"], is_forked=True)

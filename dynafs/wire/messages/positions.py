@@ -23,7 +23,7 @@ class Predecessor(msgspec.Struct, frozen=True, array_like=True):
 class KnownPosition(Message, frozen=True):
     """yours: what the replying node now remembers of the caller's disk. mine: the position of its own disk.
     generation, refilling: see `ReportPosition`. predecessor: as reported with `yours`. is_witness: the replying node
-    has been running since that report."""
+    has been running since that report. own_predecessor: goes with `mine`."""
 
     yours: tuple[str, int] | None
     mine: tuple[str, int] | None
@@ -31,6 +31,7 @@ class KnownPosition(Message, frozen=True):
     refilling: Refilling = Refilling()
     predecessor: Predecessor | None = None
     is_witness: bool = False
+    own_predecessor: Predecessor | None = None
 
 
 class ReportPosition(Question[KnownPosition], frozen=True):

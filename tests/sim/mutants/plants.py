@@ -78,6 +78,7 @@ from tests.sim.mutants.round_plants import ROUND_PLANTS
 from tests.sim.mutants.scan_plants import SCAN_PLANTS
 from tests.sim.mutants.schedule_plants import SCHEDULE_PLANTS
 from tests.sim.mutants.search_plants import SEARCH_PLANTS
+from tests.sim.mutants.slip_plants import SLIP_PLANTS
 from tests.sim.mutants.time_limit_plants import TIME_LIMIT_PLANTS
 from tests.sim.mutants.transfer_plants import TRANSFER_PLANTS
 from tests.sim.mutants.upkeep_plants import UPKEEP_PLANTS
@@ -338,6 +339,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **RESTART_PLANTS,
     **RING_PLANTS,
     **ROLLBACK_PLANTS,
+    **SLIP_PLANTS,
     **ROUND_PLANTS,
     **SCAN_PLANTS,
     **SCHEDULE_PLANTS,
