@@ -108,7 +108,7 @@ class OperationServices(PlacementServices):
         self.activity = ActivitySurvey(self.cluster, ActivityLog(metrics.http, clock.wall_ms))
         self.audit, self.key_usage = AuditSurvey(self.cluster, RecentEntries()), KeyUsage(self.cluster, clock)
         self._serve(LogScanner(self.cluster.me, self.audit_logs, clock))
-        self.restart_checks = RestartChecks(self.cluster, self.status)
+        self.restart_checks = RestartChecks(self.cluster, self.status, self.maintenance)
         self.health_metrics = HealthMetrics(self.cluster, self._store, self.disk, jobs, clock)
         self.node_jobs = NodeJobs(self.cluster, jobs, self.pauses)
         self.dates = DateConfirmer(self.cluster, clock, self.last_run)

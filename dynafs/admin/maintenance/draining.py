@@ -125,6 +125,11 @@ class Maintenance:
                     await self._cluster.call(node, SetDraining(is_on=False))
             raise
 
+    async def why_needed(self, node: str) -> str:
+        """Return why the others cannot do without a node now, empty if they can."""
+        reports = await self._surveyor.ask()
+        return self._why_needed(node, [node], reports, await self._policies.in_use_or_default())
+
     def _why_needed(
         self, name: str, nodes: Sequence[str], reports: Mapping[str, NodeReport], quorums: QuorumsInUse
     ) -> str:

@@ -1,6 +1,8 @@
 """Asks any node whether it would come back from a restart."""
 
-from dynafs.admin.maintenance.draining import CANNOT_RESTART
+import msgspec
+
+from dynafs.admin.maintenance.draining import CANNOT_RESTART, Maintenance
 from dynafs.api.operating.nodes import RestartCheck
 from dynafs.membership import SelfStatus
 from dynafs.membership.cluster import Cluster
@@ -16,8 +18,10 @@ CHECK_TIMEOUT_S = 40.0
 class RestartChecks:
     """Runs the check on this node, and forwards it to others."""
 
-    def __init__(self, cluster: Cluster, status: SelfStatus) -> None:
-        self._cluster, self._status = cluster, status
+    def __init__(self, cluster: Cluster, status: SelfStatus, maintenance: Maintenance) -> None:
+        self._cluster = cluster
+        self._status = status
+        self._maintenance = maintenance
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that forward an operator's request."""
@@ -27,7 +31,8 @@ class RestartChecks:
         """Return the result of a node's check. Raises NotFound, PeerError."""
         check_known(self._cluster, node)
         answer = await self._cluster.call(node, CheckRestart(), timeout_s=CHECK_TIMEOUT_S + self._cluster.timeout_s)
-        return decode_report(answer.body, RestartCheck)
+        found = decode_report(answer.body, RestartCheck)
+        return msgspec.structs.replace(found, why_needed=await self._maintenance.why_needed(node))
 
     async def _serve(self) -> Answer[Report]:
         if self._status.check_restart is None:

@@ -53,6 +53,7 @@ class RestartCheck(Result, frozen=True):
 
     version, wire_version: of the dynafs that is installed there. problems: sentences, none if the node can restart.
     is_checked: false if the node runs a version without this check.
+    why_needed: why the others cannot serve without the node now, empty if they can.
     """
 
     node: str
@@ -61,6 +62,7 @@ class RestartCheck(Result, frozen=True):
     problems: list[str] = []
     warnings: list[str] = []
     is_checked: bool = True
+    why_needed: str = ""
 
 
 class Throttle(Result, frozen=True):

@@ -14,7 +14,7 @@ from dynafs.api.operating.ring import MemberStatus, RingStatus
 from dynafs.cli.arguments import node_callback, parse_timeout_s
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.census import census_with_bar, missing_in
-from dynafs.cli.operating.preflight import needed_members, preflight
+from dynafs.cli.operating.preflight import needed_members, preflight, restarts_at_once
 from dynafs.cli.operating.staging import COPIES_ADVISED
 from dynafs.cli.options import YesOption, shared_options
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, GaveUp, confirm, fail
@@ -172,7 +172,7 @@ async def restart_machine(client: DynafsClient, machine: str, timeout_s: float, 
     status = await client.ring_status()
     members = [one for one in status.nodes if one.machine == machine]
     running = [one for one in members if not one.problem]
-    if len(members) == len(status.nodes) and status.n < COPIES_ADVISED:
+    if restarts_at_once(status):
         err.warn(f"{machine} is the only machine: requests fail until it is back")
     else:
         try:

@@ -3,6 +3,7 @@
 from dynafs import __version__
 from dynafs.api.operating.nodes import RestartCheck
 from dynafs.api.operating.ring import MemberStatus, RingStatus
+from dynafs.cli.operating.staging import COPIES_ADVISED
 from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
 from dynafs.client.requests.releases import FIRST_RELEASE, SECOND_RELEASE
@@ -21,6 +22,12 @@ def needed_members(status: RingStatus) -> list[MemberStatus]:
     return [one for one in status.nodes if not (one.problem and one.is_vacated)]
 
 
+def restarts_at_once(status: RingStatus) -> bool:
+    """Return whether the cluster is one machine with too few replicas to restart its nodes in turn."""
+    machines = {one.machine for one in status.nodes}
+    return len(machines) == 1 and all(machines) and status.n < COPIES_ADVISED
+
+
 async def preflight(client: DynafsClient, members: list[MemberStatus] | None = None) -> list[RestartCheck]:
     """Check these members, or all, and report on standard error. Raises RestartRefused with all their problems."""
     release = await client.node_version()
@@ -36,10 +43,12 @@ async def preflight(client: DynafsClient, members: list[MemberStatus] | None = N
     async def check(member: MemberStatus) -> None:
         checks.append(await _check(client, member, release))
 
-    await for_each(members or needed_members(await client.ring_status()), check, _CHECKS_AT_ONCE)
+    status = await client.ring_status()
+    members = members or needed_members(status)
+    await for_each(members, check, _CHECKS_AT_ONCE)
     checks.sort(key=lambda one: one.node)
     problems = [f"{one.node}: {problem}" for one in checks for problem in one.problems]
-    if problems := problems or _version_conflicts(checks):
+    if problems := problems or _version_conflicts(checks) or _refused_drains(status, members[0].node, checks):
         raise RestartRefused(problems)
     return checks
 
@@ -78,3 +87,19 @@ def _version_conflicts(checks: list[RestartCheck]) -> list[str]:
         f"{oldest} (wire version {versions[oldest]}) cannot work with {newest} (wire version {versions[newest]})",
         UPGRADE_IN_STEPS,
     ]
+
+
+def _refused_drains(status: RingStatus, first: str, checks: list[RestartCheck]) -> list[str]:
+    """Return why the restart would be refused when it drains a node. first: the node whose turn comes first."""
+    if len(status.nodes) == 1 or restarts_at_once(status):
+        return []
+    # Such a member may serve again before a later turn, for instance when an interrupted restart is repeated.
+    if any(one.is_draining or one.is_refilling or one.absence == "returning" for one in status.nodes):
+        checks = [one for one in checks if one.node == first]
+    reasons = [one.why_needed for one in checks if one.why_needed]
+    if reasons and status.n < COPIES_ADVISED:
+        reasons.append(
+            f"a rolling restart needs {COPIES_ADVISED} replicas; all other checks have passed, so you can restart "
+            "the nodes yourself, and requests will fail meanwhile"
+        )
+    return reasons
