@@ -68,3 +68,22 @@ async def test_deleting_an_object_that_lost_a_disk_and_a_sector_ends_the_alarm(m
     assert await lost_paths(cluster) == ["a"]
     await run(cluster, "rm demo/a")
     await until_status(cluster, "healthy")
+
+
+async def test_advice_ends_the_report_of_many_deleted_chunks(make_cluster):
+    cluster = make_cluster(**ALONE)
+    await cluster.start()
+    await run(cluster, "mb demo --chunk-size 64KiB")
+    await put(cluster, {"a": os.urandom(6 << 20)})
+    await cluster.stop()
+    for file in segments(cluster):
+        damaged = bytearray(file.read_bytes())
+        for offset in range(1000, len(damaged), 30_000):
+            damaged[offset] ^= 1
+        file.write_bytes(damaged)
+    await cluster.start()
+    await run_job(cluster, "scrub")
+    await run(cluster, "rm demo/a")
+    await until_status(cluster, "degraded", "damaged chunks (96)", "`dynafs space reclaim`")
+    await run(cluster, "space reclaim")
+    await until_status(cluster, "healthy")
