@@ -34,6 +34,8 @@ class SelfStatus:
         self.is_provisioning = False
         self.first_copies = FirstCopies()
         self.master_key = MasterKeyStatus()
+        #: {job: the bytes per second that an operator has ordered for all nodes, 0 for no limit}
+        self.job_limits: dict[str, int] = {}
         #: {SECTION.FIELD: where it came from}; empty unless `dynafs serve` runs the node
         self.setting_origins: dict[str, Origin] = {}
 

@@ -86,6 +86,7 @@ class Maintenance:
                 if not 0 <= request.bytes_per_s_max <= BYTES_PER_S_MAX:
                     raise RequestInvalid("bytes_per_s_max", f"use 0 to {BYTES_PER_S_MAX}")
                 job.limit(request.bytes_per_s_max or None)
+                self._status.job_limits[request.name] = request.bytes_per_s_max
         return Answer(Stored())
 
     async def drain(self, node: str, *, for_restart: bool) -> None:

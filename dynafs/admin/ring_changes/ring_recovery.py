@@ -8,6 +8,7 @@ from blake3 import blake3
 
 from dynafs.admin.joining.newcomers import Newcomers
 from dynafs.admin.joining.node_trust import NodeTrust
+from dynafs.admin.maintenance.job_limits import pass_on_limits
 from dynafs.admin.ring_changes.ring_report import has_voting_majority
 from dynafs.admin.survey.node_status import CONNECT_PAUSE_S, NodeReport, StatusSurvey
 from dynafs.api.operating.ring_recovery import RecoveryPlan
@@ -57,6 +58,7 @@ class RingRecovery:
             return plan
         if plan.hash != plan_hash:
             raise PlanOutdated("the nodes or the ring have changed; run `dynafs ring recover` again", hash=plan.hash)
+        await pass_on_limits(self._cluster, await self._surveyor.ask(among=state.voters))
         try:
             await self._consensus.propose(state)
         except RingChanged:

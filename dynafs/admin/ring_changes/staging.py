@@ -7,6 +7,7 @@ from dataclasses import replace
 from dynafs.admin.joining.newcomers import Newcomers
 from dynafs.admin.joining.node_trust import NodeTrust
 from dynafs.admin.maintenance.draining import Maintenance
+from dynafs.admin.maintenance.job_limits import pass_on_limits
 from dynafs.admin.ring_changes.code_plan import check_convertible
 from dynafs.admin.ring_changes.room import check_room, is_negligible
 from dynafs.admin.ring_changes.weights.weighing import Weigher
@@ -107,6 +108,7 @@ class RingChanges:
             up = list(filter(self._cluster.is_up, plan.before.zones | plan.after.zones))
             reports = await self._surveyor.ask(among=up, needs_forms=bool(plan.after.holders))
             check_room(plan, reports)
+        await pass_on_limits(self._cluster, reports)
         await self._consensus.propose(replace(moving, is_forced=is_forced or is_negligible(plan, reports)))
 
     async def survey(self, plan: Plan) -> dict[str, NodeReport]:

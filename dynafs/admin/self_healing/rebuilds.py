@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 
 from dynafs.admin.maintenance.draining import Maintenance
+from dynafs.admin.maintenance.job_limits import pass_on_limits
 from dynafs.admin.ring_changes.room import is_negligible, shortages
 from dynafs.admin.survey.node_status import StatusSurvey
 from dynafs.config import HealingSettings
@@ -127,6 +128,7 @@ class Rebuilds:
             await self._maintenance.check_changes([Change("leave", node) for node in due], plan)
         except NotSafe as error:
             raise NotSafe(doing, error.reasons) from None
+        await pass_on_limits(self._cluster, reports)
         await self._consensus.propose(replace(healing_to(state, plan.after), is_forced=is_negligible(plan, reports)))
         log.info("ring.healing", vacated=list(plan.after.vacated), epoch=plan.after.epoch)
 

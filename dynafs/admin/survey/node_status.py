@@ -167,6 +167,7 @@ class StatusSurvey:
                 lost_before=self._disk.lost_before,
                 generation=self._disk.generation,
                 old_copies=self._old_copies(),
+                job_limits=tuple(status.job_limits.items()),
             )
         )
 

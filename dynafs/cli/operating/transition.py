@@ -79,7 +79,8 @@ def throttle(
 ) -> None:
     """Limit how fast nodes fetch data while the ring changes.
 
-    Also limits the conversion to or from an erasure code. The limit lasts until the nodes restart.
+    Also limits the conversion to or from an erasure code. A node forgets the limit when it restarts. At the start of
+    a change, new and restarted nodes get it from the others.
     """
 
     def render(found: Throttle) -> None:

@@ -178,6 +178,7 @@ class NodeStatus(Message, frozen=True):
     backend_problem: why it cannot code chunks; only if the request has `needs_forms`. waits_for_room: its disk is too
     full for what it gains in the ring change. lost_before: see `DiskHistory`; 0 before wire version 8.
     generation: of its data directory; empty before wire version 9. old_copies: none before wire version 10.
+    job_limits: the latest `LimitJob` for each job since its start. Releases before 0.9.0 omit and ignore the field.
     """
 
     version: int
@@ -205,6 +206,7 @@ class NodeStatus(Message, frozen=True):
     lost_before: int = 0
     generation: str = ""
     old_copies: OldCopies = OldCopies()
+    job_limits: tuple[tuple[str, int], ...] = ()
 
 
 class AskStatus(Question[NodeStatus], frozen=True):
