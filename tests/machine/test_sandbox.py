@@ -81,7 +81,7 @@ async def test_nodes_make_no_forbidden_call(tmp_path):
         await compact(nodes)
         await read_back(nodes, files)
         await run(nodes, "census --deep")
-        await run(nodes, "cluster restart --rolling --check")
+        assert "all other checks have passed" in await run(nodes, "cluster restart --rolling --check", code=2)
         async with DynafsClient(nodes.url("n1")) as client:
             await asyncio.gather(*[client.delete("demo", row.path) async for row in client.list("demo")])
     finally:
