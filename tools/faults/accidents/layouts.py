@@ -74,7 +74,6 @@ class Layout:
     """started_by: `serve --config`, `serve --data`, both of these options, or `minio server`."""
 
     name: str
-    summary: str
     started_by: Literal["config", "data", "both", "minio"] = "config"
     host_count: int = 3
     disks_per_host: int = 1
@@ -82,7 +81,10 @@ class Layout:
     has_separate_index: bool = False
     is_coded: bool = False
     is_encrypted: bool = False
+    #: its token and certificate
     generates_secrets: bool = False
+    #: without any slip; the status warns if one of several disks would take all replicas with it
+    verdict: str = "healthy"
 
     def disks(self, *roles: str) -> list[str]:
         """Return the names of the disks that have one of these roles."""
@@ -147,18 +149,18 @@ class Layout:
 
 
 LAYOUTS = (
-    Layout("one", "one node", host_count=1, replicas=1),
-    Layout("two", "two nodes with one replica", host_count=2, replicas=1),
-    Layout("three", "three nodes, the default cluster"),
-    Layout("four", "four nodes with three replicas", host_count=4),
-    Layout("coded", "six nodes with 4+2", host_count=6, is_coded=True),
-    Layout("index", "three nodes, each with a separate index", has_separate_index=True),
-    Layout("encrypted", "three nodes that encrypt all objects", is_encrypted=True),
-    Layout("machine", "a machine with three disks", "data", host_count=1, disks_per_host=3),
-    Layout("machine-index", "with one more for indexes", "data", 1, disks_per_host=3, has_separate_index=True),
-    Layout("data", "one node with --data, which generates its login", "both", 1, replicas=1, generates_secrets=True),
-    Layout("data-three", "three nodes with --data, and the first key in variables", "both"),
-    Layout("minio", "one node, started by `minio server`", "minio", host_count=1, replicas=1),
+    Layout("one", host_count=1, replicas=1),
+    Layout("two", host_count=2, replicas=1, verdict="warning"),
+    Layout("three"),
+    Layout("four", host_count=4),
+    Layout("coded", host_count=6, is_coded=True),
+    Layout("index", has_separate_index=True),
+    Layout("encrypted", is_encrypted=True),
+    Layout("machine", "data", host_count=1, disks_per_host=3),
+    Layout("machine-index", "data", host_count=1, disks_per_host=3, has_separate_index=True, verdict="warning"),
+    Layout("data", "both", host_count=1, replicas=1, generates_secrets=True),
+    Layout("data-three", "both"),
+    Layout("minio", "minio", host_count=1, replicas=1),
 )
 
 

@@ -1,10 +1,10 @@
 """Fills a store of one layout, once for all of its cases."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from dynafs.config.master_key import key_fingerprint, parse_master_key
-from tools.faults.accidents import disks, objects
+from tools.faults.accidents import disks, objects, processes
 from tools.faults.accidents.api import Node, wait_until
 from tools.faults.accidents.fleet import HANG_S, Fleet
 from tools.faults.accidents.layouts import DATA, ETC, FIRST_KEY, SECRET_FILES, SSD, Layout
@@ -31,6 +31,8 @@ def prepare(work: Path, layout: Layout, *, stops_cleanly: bool) -> Store:
         host.write_file()
         for setting in SECRET_FILES.keys() & host.settings:
             Path(str(host.settings[setting])).write_text(SECRET_FILES[setting])
+    if layout.has_separate_index and layout.disks_per_host > 1:
+        _found_and_move_indexes(layout, folder / "founding")
 
     fleet = _boot(layout, folder / "first")
     _configure(fleet.nodes[0], layout)
@@ -49,6 +51,15 @@ def prepare(work: Path, layout: Layout, *, stops_cleanly: bool) -> Store:
     return store
 
 
+def _found_and_move_indexes(layout: Layout, logs: Path) -> None:
+    """A machine that begins with a common index device would keep only one replica."""
+    _boot(replace(layout, has_separate_index=False), logs).stop()
+    (host,) = layout.hosts()
+    for data in host.data:
+        processes.start(["storage", "move-index", f"--data={data}"], host.environment(), logs / "move-index.log")
+    processes.wait_for_all()
+
+
 def _boot(layout: Layout, logs: Path) -> Fleet:
     fleet = Fleet(logs)
     fleet.start(layout.hosts())
@@ -59,15 +70,12 @@ def _boot(layout: Layout, logs: Path) -> Fleet:
 
 
 def _await_health(fleet: Fleet, layout: Layout) -> None:
-    # The status warns of a single replica where there could be more.
-    verdict = "warning" if layout.replicas == 1 < layout.host_count else "healthy"
-
     def is_settled(node: Node) -> bool:
         response = node.ask("GET", "/v1/status")
-        wanted = {"verdict": verdict, "n": layout.replicas, "is_ring_changing": False}
+        wanted = {"verdict": layout.verdict, "n": layout.replicas, "is_ring_changing": False}
         return response.is_ok and wanted.items() <= response.json().items()
 
-    if not wait_until(lambda: all(map(is_settled, fleet.nodes)), 2 * HANG_S):
+    if not wait_until(lambda: all(map(is_settled, fleet.nodes)), HANG_S):
         raise Broken(f"it does not become healthy: {fleet.nodes[0].status().text}")
 
 
