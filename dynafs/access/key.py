@@ -25,6 +25,7 @@ from dynafs.files.name import FileName
 ANONYMOUS_ID = "anonymous"
 #: The key that a new cluster makes for itself, with all rights.
 FIRST_KEY_ID = "admin"
+FIRST_KEY_NAME = "first key"
 ID_PATTERN = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9_.@+-]{2,127}")
 #: A bucket, or the beginning of bucket names followed by `*`.
 SCOPE_PATTERN = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}\*?|\*")

@@ -16,6 +16,7 @@ from typing import NamedTuple
 import msgspec
 
 from dynafs.access import ANONYMOUS_ID, AccessKey
+from dynafs.access.key import FIRST_KEY_NAME
 from dynafs.access.sealed_secret import NONCE_SIZE_BYTES, SecretSealer
 from dynafs.access.stored_key import decode_key, encode_key
 from dynafs.catalog.expiring_cache import ExpiringCache
@@ -34,12 +35,14 @@ from dynafs.errors import (
     RequestInvalid,
 )
 from dynafs.files import FileName, Version, VersionKind
+from dynafs.files.history.upkeep import PERMANENT
 from dynafs.files.name import KEYS_BUCKET
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
 from dynafs.peers.waking import Waking
 from dynafs.ports import Clock
 from dynafs.quorum import ANY_COPY, QuorumPolicy
+from dynafs.replica.remade_keys import origin_after
 
 #: Seconds for which a node uses a key without reading its record again.
 LIFETIME_S = 5.0
@@ -71,7 +74,10 @@ class AccessKeys:
         sealer: SecretSealer,
         support: PolicySupport,
         waking: Waking,
+        known_since_ms: Callable[[], int],
     ) -> None:
+        """known_since_ms: returns the time before which this node may have missed keys; see `replica.remade_keys`."""
+        self._known_since_ms = known_since_ms
         self._waking = waking
         self._records, self._committer, self._lister = records, committer, lister
         self._clock, self._policy, self._sealer, self._support = clock, policy, sealer, support
@@ -162,9 +168,17 @@ class AccessKeys:
         self._cache.note_change(key_id)
         self._missing.remove(key_id)
 
+    async def _newest(self, key_id: str) -> Version | None:
+        return (await self._records.read(FileName.of_access_key(key_id).key, self._policy)).newest
+
+    async def is_revoked(self, key_id: str) -> bool:
+        """Return whether the revocation of a key is still on record. Raises ReadQuorumLost."""
+        newest = await self._newest(key_id)
+        return newest is not None and not newest.is_file
+
     async def show(self, key_id: str) -> AccessKey:
         """Read a key at a quorum, past the cache. Raises NotFound, ReadQuorumLost."""
-        newest = (await self._records.read(FileName.of_access_key(key_id).key, self._policy)).newest
+        newest = await self._newest(key_id)
         if newest is None or newest.inline is None:
             raise NotFound("key", key_id)
         return decode_key(newest.inline)
@@ -243,11 +257,11 @@ class AccessKeys:
         return found
 
     async def store(self, key: AccessKey, secret: str = "") -> None:
-        """Create or replace a key. secret: sealed into it; empty keeps the sealed one. Raises WriteQuorumLost."""
+        """Create or replace a key. secret: sealed into it; empty keeps the sealed one. Raises QuorumError."""
         if secret:
             key = self.with_secret(key, secret)
         await self._enable_policies_for(key)
-        await self._commit(key.id, self._draft(key))
+        await self._commit(key.id, self._draft(key, await self._newest(key.id)))
 
     async def change(self, key_id: str, change: Callable[[AccessKey | None], AccessKey | None]) -> AccessKey | None:
         """Replace a key by what `change` returns for it, and return that.
@@ -257,7 +271,7 @@ class AccessKeys:
         """
         announced = None
         for _ in range(ATTEMPTS_MAX):
-            newest = (await self._records.read(FileName.of_access_key(key_id).key, self._policy)).newest
+            newest = await self._newest(key_id)
             found = None if newest is None or newest.inline is None else decode_key(newest.inline)
             changed = change(found)
             if changed is None or changed == found:
@@ -268,10 +282,10 @@ class AccessKeys:
                 condition = WriteCondition(if_match='""', upload_id=newest.upload_id)
                 if _has_deny(changed) and not _has_deny(found) and newest.upload_id != announced:
                     with suppress(PreconditionFailed, OutcomeUnknown):
-                        announced = await self._announce_deny(found, condition)
+                        announced = await self._announce_deny(found, newest, condition)
                     continue
             try:
-                await self._commit(key_id, self._draft(changed), condition)
+                await self._commit(key_id, self._draft(changed, newest), condition)
             except (PreconditionFailed, OutcomeUnknown):
                 continue
             return changed
@@ -281,19 +295,27 @@ class AccessKeys:
         if key.policy or key.username:
             await self._support.enable(key.parsed_policy)
 
-    async def _announce_deny(self, key: AccessKey, condition: WriteCondition) -> bytes:
+    async def _announce_deny(self, key: AccessKey, previous: Version, condition: WriteCondition) -> bytes:
         """Make all owners distrust their own copy of a key, and return the id of the version that does so.
 
         This is a separate write, so that a retry which finds the Deny knows that no owner was left out.
         """
         self._support.check_first_deny(f"key {key.id}")
-        draft = self._draft(msgspec.structs.replace(key, expects_deny=True))
+        draft = self._draft(msgspec.structs.replace(key, expects_deny=True), previous)
         await self._commit(key.id, draft, condition, at_all_owners=True)
         return draft.upload_id
 
-    def _draft(self, key: AccessKey) -> Version:
+    def _draft(self, key: AccessKey, previous: Version | None) -> Version:
         upload_id = self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
-        return Version(UNSTAMPED, VersionKind.FILE, upload_id, inline=encode_key(key))
+        return Version(
+            UNSTAMPED, VersionKind.FILE, upload_id, metadata=self._metadata(key, previous), inline=encode_key(key)
+        )
+
+    def _metadata(self, key: AccessKey, previous: Version | None) -> dict[str, str]:
+        metadata = origin_after(previous, self._known_since_ms())
+        if key.name == FIRST_KEY_NAME:
+            metadata[PERMANENT] = "true"
+        return metadata
 
     def with_secret(self, key: AccessKey, secret: str) -> AccessKey:
         """Return a key with this secret sealed into it."""
@@ -310,8 +332,11 @@ class AccessKeys:
 
     async def revoke(self, key_id: str) -> None:
         """Revoke a key. Other nodes reject it after at most `LIFETIME_S`. Raises NotFound, WriteQuorumLost."""
-        await self.show(key_id)
-        await self._commit(key_id, Version(UNSTAMPED, VersionKind.TOMBSTONE))
+        newest = await self._newest(key_id)
+        if newest is None or newest.inline is None:
+            raise NotFound("key", key_id)
+        metadata = self._metadata(decode_key(newest.inline), newest)
+        await self._commit(key_id, Version(UNSTAMPED, VersionKind.TOMBSTONE, metadata=metadata))
 
     async def _commit(
         self, key_id: str, draft: Version, condition: WriteCondition | None = None, *, at_all_owners: bool = False

@@ -84,6 +84,7 @@ NO_RISK = {
     "node.folder_ignored": "it concerns a bucket that is yet to be made",
     "node.not_provisioned": "it concerns a key or bucket that is yet to be made",
     "node.option_ignored": "the cluster keeps more replicas than the option asks for",
+    "node.login_changed": "it concerns who can log in, not what is stored",
     "node.weak_secret": "it concerns who can log in, not what is stored",
     "node.variable_ignored": "the status goes by the settings in effect",
     "outcome.not_kept": "the write itself is stored",

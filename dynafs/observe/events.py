@@ -32,6 +32,7 @@ CATALOGUE = {
     "node.key_replaced": "the first access key of an earlier start was revoked, because the variables name another",
     "node.folder_ignored": "an empty folder in the data directory was probably meant as a bucket",
     "node.not_provisioned": "the first access key or a first bucket was not created as asked",
+    "node.login_changed": "the node admits clients that it was probably meant to refuse",
     "node.weak_secret": "the first access key has a short secret",
     "node.descriptor_limit_low": "the node accepts fewer connections, to fit its hard limit of file descriptors",
     "node.memory_limit_low": "the nodes may need more memory than their container or service is allowed",

@@ -26,6 +26,7 @@ from dynafs.causality import Stamp
 from dynafs.files import FileName, Record, StoredPolicy, Version
 from dynafs.files.bucket_fields import CREATED, GUESSED, KNOWN_SINCE, MAY_DENY, created_ms
 from dynafs.files.versioning import VERSIONING, versioning_of
+from dynafs.replica.remade_keys import ACCESS_KEYS, resolved_key
 
 #: What the keys of the records of buckets begin with.
 _BUCKET_KEYS = FileName("", "").key
@@ -50,11 +51,11 @@ def named_stamp(key: bytes, stamp: Stamp, actors: Iterable[str]) -> Stamp:
 
 
 def kept_bucket(key: bytes, records: Collection[Record]) -> Version | None:
-    """Return the new version that merging these replicas of a bucket's record creates, None if it creates none.
+    """Return the new version that merging these replicas of a bucket's or access key's record creates, if any.
 
     A Paxos coordinator must take it for the current version, although none of these replicas has it yet.
     """
-    if not key.startswith(_BUCKET_KEYS):
+    if not key.startswith((_BUCKET_KEYS, ACCESS_KEYS)):
         return None
     merged = reduce(partial(merge_records, key), records)
     return merged.newest if merged.time_max > max(record.time_max for record in records) else None
@@ -63,11 +64,13 @@ def kept_bucket(key: bytes, records: Collection[Record]) -> Version | None:
 def merge_records(key: bytes, local: Record, incoming: Record) -> Record:
     """Return the merge of two records of any key, with its conflicts resolved.
 
-    For a bucket that was created twice, the result may be a new version that supersedes both.
+    For a bucket or an access key that was created twice, the result may be a new version that supersedes both.
     """
     merged = local.merge(incoming)
-    if not key.startswith(_BUCKET_KEYS) or len(merged.versions) != 2:
+    if not key.startswith((_BUCKET_KEYS, ACCESS_KEYS)) or len(merged.versions) != 2:
         return merged.resolved()
+    if key.startswith(ACCESS_KEYS):
+        return resolved_key(merged)
     last, other = merged.versions
     if _was_made_again(other, last, are_unrelated=local.context.keys().isdisjoint(incoming.context)):
         kept = _with_history_of(other, last)

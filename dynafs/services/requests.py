@@ -235,7 +235,15 @@ class RequestServices(GroundServices):
         clock, buckets, settings = self.clock, self.buckets, self.bucket_settings
         support = PolicySupport(self.cluster, self.consensus)
         self.access_keys = AccessKeys(
-            self.records, self.committer, self.lister, clock, self.own_quorum, self._sealer, support, self.waking
+            self.records,
+            self.committer,
+            self.lister,
+            clock,
+            self.own_quorum,
+            self._sealer,
+            support,
+            self.waking,
+            self._founder_since_ms,
         )
         self.roles = Roles(self.access_keys, self.upgrade)
         self.sessions = Sessions(self.access_keys, clock, self.settings.cluster.secret)
@@ -244,6 +252,11 @@ class RequestServices(GroundServices):
         self.bucket_acls = BucketAcls(settings, self.public_access, support)
         self.file_acls = FileAclSwitch(self.cluster, settings, self.upgrade, support)
         self.bucket_policies = BucketPolicies(self.cluster, support, buckets, settings, self.public_access, clock)
+
+    def _founder_since_ms(self) -> int:
+        """Return when this node first started, 0 if it has joined: only founders form a new cluster on empty disks."""
+        is_founder = any(member.node == self.cluster.me for member in self.settings.cluster.members)
+        return self.disk.first_start_ms if is_founder else 0
 
     def _make_committer(self) -> Committer:
         settings, cluster, store, decider = self.settings, self.cluster, self._store, self._decider

@@ -17,7 +17,7 @@ from typing import NamedTuple, Self
 from msgspec.structs import replace
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, Credential, check_key_id, check_secret
-from dynafs.access.key import FIRST_KEY_ID, weak_secret_warning
+from dynafs.access.key import FIRST_KEY_ID, FIRST_KEY_NAME, weak_secret_warning
 from dynafs.admin.survey.former_keys import FormerKey
 from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, PROVISIONED_FILE, ManagedDirectory
 from dynafs.config.path_checks import exists
@@ -33,7 +33,6 @@ log = get_logger()
 
 ID_VARIABLE, SECRET_VARIABLE, BUCKETS_VARIABLE = "DYNAFS_ACCESS_KEY_ID", "DYNAFS_SECRET_ACCESS_KEY", "DYNAFS_BUCKETS"
 MODE_VARIABLE, ONCE, ALWAYS = "DYNAFS_PROVISION", "once", "always"
-FIRST_KEY_NAME = "first key"
 RETRY_S = 0.2
 #: How long S3 waits for a founder that does not answer, or for a quorum if all has been created before.
 WAIT_S = 10.0
@@ -174,7 +173,11 @@ async def _create(services: Services, managed: ManagedDirectory, wanted: Provisi
     for bucket in wanted.buckets:
         if _BUCKET + bucket not in done:
             await services.buckets.find_or_make(bucket)
-    if wanted.key is not None and _KEY + wanted.key.key_id not in done:
+    if (
+        wanted.key is not None
+        and _KEY + wanted.key.key_id not in done
+        and not await _stays_revoked(services, wanted.key)
+    ):
         try:
             await services.access_keys.show(wanted.key.key_id)
         except NotFound:
@@ -182,6 +185,15 @@ async def _create(services: Services, managed: ManagedDirectory, wanted: Provisi
     # Not beside a generated key, which `_restore` would then bring back even if it has been revoked.
     is_only_key = wanted.is_declared and wanted.generated is None
     await _record(managed, wanted.entries + [_DECLARED] * is_only_key)
+
+
+async def _stays_revoked(services: Services, credential: Credential) -> bool:
+    """Return whether a key was revoked, and log that. The directory's own record may be lost or out of date."""
+    is_revoked = await services.access_keys.is_revoked(credential.key_id)
+    if is_revoked:
+        reason = f"key {credential.key_id} was revoked and stays so; `dynafs key create --id` can use its id again"
+        log.warning("node.not_provisioned", reason=reason)
+    return is_revoked
 
 
 def _new_key(services: Services, credential: Credential) -> AccessKey:
@@ -213,15 +225,25 @@ async def _restore(services: Services, managed: ManagedDirectory, wanted: Provis
         # earlier one alive.
         with suppress(OSError):
             await _record(managed, [_KEY + key.key_id, _DECLARED])
+        if await services.access_keys.is_revoked(key.key_id):
+            reason = f"key {key.key_id} was revoked, but {MODE_VARIABLE}={ALWAYS} restores the key in the variables"
+            log.warning("node.login_changed", reason=reason)
         if await _replace_earlier(services, managed, key):
             (managed.path / ACCESS_KEY_FILE).unlink(missing_ok=True)
     elif key is not None and is_founder and (_DECLARED in done or _KEY + key.key_id not in done):
-        await _replace_earlier(services, managed, key)
+        if _DECLARED in done or not await _was_withdrawn(services, key):
+            await _replace_earlier(services, managed, key)
         await _record(managed, [_KEY + key.key_id], without=[_DECLARED])
     for bucket in wanted.buckets:
         await services.buckets.find_or_make(bucket)
     if is_founder or wanted.is_declared:
         await _record(managed, wanted.entries)
+
+
+async def _was_withdrawn(services: Services, credential: Credential) -> bool:
+    """Return whether a key was revoked, or has another secret by now."""
+    known = await services.access_keys.confirmed(credential.key_id, is_fresh=True)
+    return await _stays_revoked(services, credential) if known is None else known.secret != credential.secret
 
 
 async def _replace_earlier(services: Services, managed: ManagedDirectory, credential: Credential) -> bool:

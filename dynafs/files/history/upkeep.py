@@ -5,16 +5,22 @@ from dynafs.files.name import KEYS_BUCKET, TARGETS_BUCKET
 from dynafs.files.version import Record, Version
 
 _SETTINGS_BUCKETS = frozenset({b"", KEYS_BUCKET.encode(), TARGETS_BUCKET.encode()})
+#: In the metadata of a tombstone that is never reaped; see `replica.remade_keys`.
+PERMANENT = "permanent"
 
 
 def is_reapable(version: Version) -> bool:
     """Return whether this is a plain tombstone, which means the same as no record at all."""
-    return not version.is_file and (version.history is None or not version.history.is_needed)
+    if version.is_file or PERMANENT in version.metadata:
+        return False
+    return version.history is None or not version.history.is_needed
 
 
 def may_be_deleted(version: Version, owned: Record, reaped_ms: int) -> bool:
     """Return whether a version from an outdated disk may have had a tombstone that is gone: it is old enough, and an
     owner's record is missing or was created anew after it. reaped_ms: the time of the newest reaped tombstone."""
+    if not version.is_file and PERMANENT in version.metadata:
+        return False
     stamp = version.stamp
     is_unknown = not covers(owned.context, stamp) and all(one.stamp > stamp for one in owned.versions)
     return is_unknown and stamp.wall_ms <= reaped_ms and not version.lock.outlasts(reaped_ms)

@@ -59,6 +59,7 @@ from tests.sim.mutants.copies_plants import COPIES_PLANTS
 from tests.sim.mutants.disk_plants import DISK_PLANTS
 from tests.sim.mutants.event_plants import EVENT_PLANTS
 from tests.sim.mutants.former_plants import FORMER_PLANTS
+from tests.sim.mutants.key_plants import KEY_PLANTS
 from tests.sim.mutants.large_cluster_plants import LARGE_CLUSTER_PLANTS
 from tests.sim.mutants.large_file_plants import LARGE_FILE_PLANTS
 from tests.sim.mutants.link_plants import LINK_PLANTS
@@ -325,6 +326,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **BULK_PLANTS,
     **LARGE_CLUSTER_PLANTS,
     **LINK_PLANTS,
+    **KEY_PLANTS,
     **LOCK_PLANTS,
     **MAJORITY_PLANTS,
     **MOVE_PLANTS,
