@@ -22,6 +22,11 @@ from dynafs.mirror.updates import OUTRANKED, TAGS, Update, is_outranked, stricte
 #: How many sets of attributes a pass remembers as kept by the target.
 PROVEN_MAX = 10_000
 _UNCHECKED = "not checked: what the target has kept, since its access key may not read objects"
+_UNREAD = "not checked: whether the target can read the objects that it has; add --verify to replace those it cannot"
+
+
+class _CopyUnreadable(RequestFailed):
+    """The target keeps failing to send a copy whose original has just been read."""
 
 
 def differs(context: Context, key: str, message: str) -> None:
@@ -68,6 +73,8 @@ class Version:
             if not self._is_unchanged(known, ""):
                 self.record_marker()
             return True
+        if is_current and self._options.overwrite and not self._options.verify:
+            self._note(_UNREAD)
         if known and known.identity == identity_of(original):
             self._left_behind = known.left_behind
             self._note(*known.left_behind)
@@ -95,7 +102,18 @@ class Version:
             if not is_known and (lost is not None or not may_be_stored_as(wanted.metadata, found.metadata)):
                 self._error(", ".join(names) + ("; --overwrite replaces it, perhaps permanently" if is_current else ""))
                 return True
-        self._settle(wanted, found, seen, lost or ())
+        return self._keep(wanted, found, seen, lost or (), is_current=is_current)
+
+    def _keep(
+        self, wanted: Attributes, found: Attributes, seen: str, lost: tuple[str, ...], *, is_current: bool
+    ) -> bool:
+        """Settle the copy. Return False if it cannot be read, and is to be replaced."""
+        try:
+            self._settle(wanted, found, seen, lost)
+        except _CopyUnreadable:
+            if is_current and self._options.overwrite:
+                return False
+            raise
         return True
 
     def _source_tags(self, found: Attributes) -> list[tuple[str, str]]:
@@ -206,7 +224,15 @@ class Version:
                 raise
 
     def _verify_contents(self) -> None:
-        if hash_contents(self._source, self._original, "sha256") == hash_contents(self._target, self._copy, "sha256"):
+        """Contents that differ are only reported, since either side may be the damaged one."""
+        wanted = hash_contents(self._source, self._original, "sha256")
+        try:
+            found = hash_contents(self._target, self._copy, "sha256")
+        except RequestFailed as error:
+            if error.is_transient and not error.is_throttled:
+                raise _CopyUnreadable(str(error), error.status, error.code, error.headers) from None
+            raise
+        if found == wanted:
             self._context.report.add("verified")
         else:
             self._error("contents")
