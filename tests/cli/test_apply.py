@@ -126,6 +126,32 @@ async def test_an_export_recreates_everything_with_another_n(cluster, store):
     assert await on_three("apply", "-f", "back.toml") == "no changes\n"
 
 
+async def test_export_of_a_store_on_an_empty_disk_keeps_the_earlier_one(store, tmp_path):
+    backup = ("export", "-o", "saved.toml", "--secrets", "secrets")
+    await store.apply('[buckets.a]\nversioning = "enabled"\n[keys.admin]\nsecret_env = "WEBSITE_SECRET"')
+    assert await store.run(*backup) + await store.run(*backup) == ""
+    saved = Path("saved.toml").read_text()
+    empty = Store(tmp_path / "empty")
+    await empty.nodes.launch("n1")
+    try:
+        await empty.run("key", "create", "first key", "--id", "admin")
+        assert "disks are mounted" in await empty.run(*backup, code=1)
+        assert (Path("saved.toml").read_text(), Path("secrets/admin").read_text().strip()) == (saved, SECRET)
+
+        await empty.run("mb", "a")
+        assert "buckets.a.versioning" in await empty.run(*backup)
+        [kept] = Path().glob("saved.toml.before-*")
+        assert await store.run("apply", "-f", kept) == "no changes\n"
+    finally:
+        await empty.nodes.stop()
+
+
+async def test_reused_secret_of_a_revoked_key_is_named(store):
+    assert "already in" not in await store.apply("[keys.app]", "--generate-secrets", "secrets")
+    await store.run("key", "revoke", "app", "--yes")
+    assert "already in secrets/app" in await store.apply("[keys.app]", "--generate-secrets", "secrets")
+
+
 async def test_a_restored_key_does_not_inherit_the_rights_of_the_first_key(store):
     await store.apply('[keys.admin]\nname = "a user"\nsecret_env = "WEBSITE_SECRET"')
     await store.run("export", "-o", "backup.toml", "--secrets", "secrets")

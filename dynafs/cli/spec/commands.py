@@ -19,6 +19,7 @@ from dynafs.cli.connection import Connection, connected
 from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, message_of
 from dynafs.cli.rule_review import NowOption, Review
+from dynafs.cli.spec.earlier_export import EarlierExport
 from dynafs.cli.spec.reading import SpecFile
 from dynafs.cli.spec.rule_previews import SpecRules
 from dynafs.cli.spec.secret_files import TARGET_PREFIX, read_key_secret, replace_file, save_secrets, secret_file_name
@@ -140,6 +141,8 @@ def _fill_secrets(spec: Spec, existing: set[str], folder: Path) -> dict[str, str
             secret = generated.get(key_id) or read_key_secret(folder / key_id)
         except ValueError as error:
             raise RequestInvalid("--generate-secrets", str(error)) from None
+        if key_id not in generated:
+            err.warn(f"key {key_id} gets the secret that is already in {folder / key_id}, even if that was revoked")
         spec.access_keys[key_id] = msgspec.structs.replace(key, secret=secret)
     return generated
 
@@ -196,14 +199,17 @@ def export(
 
     async def work(client: DynafsClient) -> None:
         spec = await client.export_spec(with_secrets=folder is not None)
+        earlier = EarlierExport(None if is_stream else path)
+        earlier.check(spec)
         text = spec_text(
-            spec, {} if folder is None else _export_secrets(spec, folder, None if is_stream else path.parent)
+            spec, {} if folder is None else _export_secrets(spec, folder, None if is_stream else path.parent, earlier)
         )
         if output == "-":
             connection.show(spec, lambda _: print_text(text))
         elif is_stream:
             path.write_bytes(text.encode())
         else:
+            earlier.keep_spec(text)
             replace_file(path.resolve(), text)
         if folder is not None:
             _warn_of_gaps(spec)
@@ -220,13 +226,14 @@ def _warn_of_gaps(spec: Spec) -> None:
             err.warn(f"{_named(places)}: `dynafs sync` does not save the {lost} of objects; use `dynafs mirror`")
 
 
-def _export_secrets(spec: Spec, folder: Path, start: Path | None) -> dict[str, str]:
+def _export_secrets(spec: Spec, folder: Path, start: Path | None, earlier: EarlierExport) -> dict[str, str]:
     """Save the secrets and return their paths, relative to the spec's folder if known, so that both can be moved."""
     found = {key_id: key.secret for key_id, key in spec.access_keys.items() if key.secret is not UNSET}
     for key_id in sorted(spec.access_keys.keys() - {*found, ANONYMOUS_ID}):
         err.warn(f"the secret of {key_id} cannot be opened with this cluster.secret and is left out")
     found |= {PROVIDER_PREFIX + name: one.secret for name, one in (spec.providers or {}).items() if one.secret}
     found |= {TARGET_PREFIX + name: one.url for name, one in (spec.targets or {}).items() if one.url}
+    earlier.keep_secrets(folder, found)
     save_secrets(folder, found)
     named = folder.resolve() if start is None else Path(os.path.relpath(folder.resolve(), start.resolve()))
     return {key_id: (named / secret_file_name(key_id)).as_posix() for key_id in found}

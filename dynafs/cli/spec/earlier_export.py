@@ -1,0 +1,67 @@
+"""An export does not destroy the one before it, which may be the only record of a store that has lost its disks."""
+
+import tomllib
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+from dynafs.api.spec import Place, Spec
+from dynafs.cli.output import EXIT_REFUSED, fail
+from dynafs.cli.spec.secret_files import replace_file, secret_file_name
+from dynafs.cli.spec.toml_text import dotted
+from dynafs.cli.terminal import err
+
+
+class EarlierExport:
+    """The files that an export is about to replace. Methods raise OSError."""
+
+    def __init__(self, path: Path | None) -> None:
+        """path: of the spec, None if that goes to a stream."""
+        self._path = path
+        self._text = "" if path is None else _text_in(path)
+        self._tables: dict[str, Any] = {}
+        with suppress(ValueError, RecursionError):  # it is no export
+            self._tables = tomllib.loads(self._text)
+        self._suffix = datetime.now(UTC).strftime(".before-%Y%m%dT%H%M%S.%fZ")
+
+    def check(self, spec: Spec) -> None:
+        """Exit if the store looks as if it ran on an empty disk."""
+        if self._tables.get("buckets") and not spec.buckets:
+            advice = "check the address and that the disks are mounted; if the buckets were deleted, move the file away"
+            fail(f"{self._path} has buckets and the store has none, so nothing was written", EXIT_REFUSED, [advice])
+
+    def keep_secrets(self, folder: Path, secrets: Mapping[str, str]) -> None:
+        """Copy the secrets that differ from these, which are given by key id."""
+        for key_id, secret in secrets.items():
+            name = secret_file_name(key_id)
+            saved = _text_in(folder / name)
+            if saved.strip() not in ("", secret):
+                copy = folder / f"{name}{self._suffix}"
+                replace_file(copy, saved)
+                err.warn(f"the secret of {key_id} has changed; the earlier one is kept as {copy}")
+                # A copy of the spec must restore the secrets of its own time.
+                home = folder.resolve().name
+                self._text = self._text.replace(f'{home}/{name}"', f'{home}/{copy.name}"')
+
+    def keep_spec(self, text: str) -> None:
+        """Copy the spec if it has a bucket, key or setting that this new text lacks."""
+        if self._path is not None and (place := next(_dropped(self._tables, tomllib.loads(text)), None)):
+            copy = self._path.with_name(self._path.name + self._suffix)
+            replace_file(copy, self._text)
+            err.warn(f"this export no longer has {dotted(place)}; the earlier one is kept as {copy}")
+
+
+def _text_in(path: Path) -> str:
+    with suppress(FileNotFoundError):
+        return path.read_bytes().decode("utf-8-sig", "replace")
+    return ""
+
+
+def _dropped(before: Mapping[str, Any], after: Mapping[str, Any]) -> Iterator[Place]:
+    for name, value in before.items():
+        if name not in after:
+            yield (name,)
+        elif isinstance(value, dict) and isinstance(after[name], dict):
+            yield from ((name, *place) for place in _dropped(value, after[name]))
