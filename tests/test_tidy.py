@@ -161,8 +161,6 @@ UNREAD = {
     "proxy_secret_file": "config sets outbound.proxy_secret from it",
     "secret_previous_file": "config sets cluster.secret_previous from it",
     "token_file": "config sets http.token from it",
-    "insecure": "config refuses a public address without it; there is nothing left to decide",
-    "allow_plain": "config refuses a public address without it or TLS",
     "allow_readable_key": "config refuses such a key without it",
 }
 

@@ -78,7 +78,7 @@ def read_endpoint(data: Path) -> Endpoint:
     try:
         found = msgspec.json.decode(path.read_bytes(), type=Endpoint)
     except FileNotFoundError:
-        advice = "if it is still starting, try again in a moment"
+        advice = "if it is still starting, try again in a moment. If its files in managed/ were lost, restart it"
         raise ConfigError([f"no node has run with `dynafs serve --data {data}`; {advice}"]) from None
     except OSError as error:
         raise ConfigError([f"{path} cannot be read: {error.strerror}; run this as the node's user"]) from None

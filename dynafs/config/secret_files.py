@@ -26,7 +26,7 @@ SIZE_BYTES_MAX = 4096
 
 def fill_secrets(raw: dict[str, Any], source: Path, environment: Mapping[str, str], problems: Problems) -> None:
     """Set the secrets in the tables of a settings file: from the environment, else from the files that it names, else
-    as they are. source: the settings file."""
+    as they are, else from the file in VARIABLE_FILE. source: the settings file."""
     for variable, (section, field) in SECRETS.items():
         table = raw.setdefault(section, {})
         if not isinstance(table, dict):
@@ -40,6 +40,9 @@ def fill_secrets(raw: dict[str, Any], source: Path, environment: Mapping[str, st
             table[field] = environment[variable]
         elif file and isinstance(file, str):
             table[field] = read_secret(f"{name}_file", Path(file), problems)
+        elif not table.get(field) and environment.get(f"{variable}_FILE"):
+            table[f"{field}_file"] = str(user_path(environment[f"{variable}_FILE"]))
+            table[field] = secret_in(environment, variable, problems)
     http = raw.get("http")
     key = http.get("tls_key") if isinstance(http, dict) and not http.get("allow_readable_key") else None
     if key and isinstance(key, str):
@@ -69,6 +72,18 @@ def read_secret(field: str, path: Path, problems: Problems, *, is_private: bool 
     except ValueError:
         problems.add(field, "a path cannot contain a NUL character")
     return ""
+
+
+def is_damaged(path: Path) -> bool:
+    """Return whether a file can be read but holds no secret, as after the repair of a file system."""
+    try:
+        with path.open("rb") as file:
+            text = file.read(SIZE_BYTES_MAX).decode("utf-8-sig").strip()
+    except UnicodeDecodeError:
+        return True
+    except OSError:
+        return False  # reported when the secret is read
+    return not (text and text.isprintable())
 
 
 def check_private(field: str, path: Path, problems: Problems) -> None:

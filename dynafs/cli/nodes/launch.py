@@ -17,6 +17,7 @@ import msgspec
 from dynafs.cli.nodes.chosen_host import OwnHost, host_in, own_host
 from dynafs.cli.nodes.enrollment import Enrollment, host_towards
 from dynafs.cli.nodes.habits import folder_warnings, minio_warnings
+from dynafs.cli.nodes.kept_login import check_login
 from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, HOST_FILE, KEPT_FILE, SECRET_FILE, TOKEN_FILE, ManagedDirectory
 from dynafs.cli.nodes.memory import with_fitting_cache
 from dynafs.cli.nodes.provisioning import Provisions, new_access_key
@@ -30,7 +31,7 @@ from dynafs.config.overrides import Tables, from_assignments, from_environment, 
 from dynafs.config.path_checks import lexists
 from dynafs.config.paths import with_expanded_paths
 from dynafs.config.problems import Problems
-from dynafs.config.secret_files import SECRETS
+from dynafs.config.secret_files import SECRETS, is_damaged
 from dynafs.config.user_files import user_path
 from dynafs.errors import ConfigError, DynafsError
 from dynafs.membership.stored_ring import check_disks
@@ -127,6 +128,7 @@ class Launch(msgspec.Struct, frozen=True):
         """Return the settings to start with. Once they are valid, store a managed node's new secrets and identity."""
         settings = self.settings()
         if self.data is None:
+            check_login(settings)
             return self._fitted(settings, self.config)
         check_disks(settings)
         managed = ManagedDirectory(self.data)
@@ -192,14 +194,17 @@ class Launch(msgspec.Struct, frozen=True):
             if environment.get(variable) or getattr(table, field) or getattr(table, f"{field}_file"):
                 continue
             tables = merged(tables, {section: {f"{field}_file": str(managed.path / name)}})
-            if not lexists(managed.path / name):
+            if is_damaged(managed.path / name):
+                environment[variable] = secrets.token_hex(32)  # so that no check reports its absence as well
+                problems.add(f"{section}.{field}", f"{managed.path / name} is damaged; {managed.cure_for(name)}")
+            elif not lexists(managed.path / name):
                 environment[variable] = new[name] = secrets.token_hex(32)
                 # A node that ran from a settings file may never have had a token.
                 if managed.has_data and (name == SECRET_FILE or managed.kept()):
                     problems.add(
                         f"{section}.{field}",
-                        f"{managed.data} holds data, but {managed.path / name} is missing; restore it, or set "
-                        f"{variable} or {variable}_FILE",
+                        f"{managed.data} holds data, but {managed.path / name} is missing; if you supplied it, set "
+                        f"{variable} or {variable}_FILE again. Otherwise {managed.cure_for(name)}",
                     )
                 elif name == SECRET_FILE and not token and (table.seeds or len(table.members) > 1):
                     problems.add("cluster.secret", f"all nodes need the same one; set {variable} or {variable}_FILE")
@@ -236,7 +241,7 @@ class Launch(msgspec.Struct, frozen=True):
         if cluster.members or cluster.seeds or (managed.has_data and cluster.n == 1):
             return kept
         if managed.has_data:
-            advice = f"add the --config or variables that it was created with, or restore {managed.path}"
+            advice = f"add the --config or variables of its first start. If it had none, {managed.cure_for(KEPT_FILE)}"
             raise ConfigError([f"{managed.data} holds data, but not the settings of its cluster; {advice}"])
         founding = {"n": 1, "partitions": cluster.partitions, "members": [{"node": name, "zone": node.zone}]}
         return merged(kept, {"cluster": founding})

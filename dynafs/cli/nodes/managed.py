@@ -6,6 +6,7 @@ http-token         likewise
 access-key         the first access key as ID.SECRET, likewise
 provisioned.json   the first keys and buckets that have been created
 join.json          the id of the join token, which is not secret
+login              see `kept_login`; also on a node that runs from a settings file
 host.json          see `chosen_host`
 machine.json       see `seat`; only on a machine with several nodes
 probe              see `machine.probe`; likewise
@@ -21,6 +22,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from dynafs.cli.nodes import cures
 from dynafs.config.endpoint import CA_FILE, MANAGED_FOLDER
 from dynafs.config.overrides import Tables, merged
 from dynafs.config.path_checks import exists
@@ -32,6 +34,16 @@ KEPT_FILE, SECRET_FILE, TOKEN_FILE = "settings.json", "cluster-secret", "http-to
 ACCESS_KEY_FILE, PROVISIONED_FILE = "access-key", "provisioned.json"
 JOIN_FILE, MACHINE_FILE, PROBE_FILE = "join.json", "machine.json", "probe"
 HOST_FILE = "host.json"
+LOGIN_FILE = "login"
+_CURES = {
+    KEPT_FILE: cures.settings_cure,
+    SECRET_FILE: cures.secret_cure,
+    TOKEN_FILE: cures.token_cure,
+    PROVISIONED_FILE: cures.provisions_cure,
+    JOIN_FILE: cures.join_cure,
+    HOST_FILE: cures.host_cure,
+    MACHINE_FILE: cures.seat_cure,
+}
 
 T = TypeVar("T")
 
@@ -84,7 +96,11 @@ class ManagedDirectory:
         except FileNotFoundError:
             return None
         except (UnicodeDecodeError, msgspec.DecodeError) as error:
-            raise StoreRefused(f"{self.path / name} is damaged: {error}; restore it from a backup") from None
+            raise StoreRefused(f"{self.path / name} is damaged: {error}; {self.cure_for(name)}") from None
+
+    def cure_for(self, name: str) -> str:
+        """Return the steps that replace a missing or damaged file without a backup."""
+        return _CURES.get(name, cures.removal_cure)(self.path.absolute() / name)
 
     def write_json(self, name: str, value: object) -> None:
         """Replace a JSON file; see `write`."""

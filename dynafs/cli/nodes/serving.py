@@ -15,6 +15,7 @@ from dynafs.cli.nodes.errors import message_with_cure
 from dynafs.cli.nodes.habits import UNUSED_VOLUME_VARIABLE
 from dynafs.cli.nodes.installed import InstalledVersion
 from dynafs.cli.nodes.interpreter import own_command, own_environment
+from dynafs.cli.nodes.kept_login import login_warnings, remember_login
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.login import greeting, login_command
 from dynafs.cli.nodes.loop_watch import LoopWatch
@@ -108,7 +109,7 @@ async def _serve(settings: Settings, launch: Launch) -> bool:
     for one in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(one, stopped.set)
     managed = None if launch.data is None else ManagedDirectory(launch.data)
-    on_started = None if managed is None else partial(_welcome, managed, is_new=not managed.has_data)
+    on_started = _review_login if managed is None else partial(_welcome, managed, is_new=not managed.has_data)
     alongside = SupervisorLink(stopped.set).admit_local_nodes if is_supervised() else None
     seat = seat_in(launch.data) if launch.data is not None and is_supervised() else None
     check, first_copies = InstalledVersion(launch, settings).check, seat.roster.first_copies if seat else None
@@ -132,8 +133,17 @@ def _is_provisioning(managed: ManagedDirectory) -> bool:
     return False
 
 
+async def _review_login(services: Services) -> None:
+    """Report a login that is in doubt, and remember the present one. Only now is the directory known to be ours."""
+    for warning in login_warnings(services.settings, os.environ):
+        get_logger().warning("node.login_changed", reason=str(warning))
+        count_failure("keep its login", warning.reason, LASTING, warning.cure)
+    await asyncio.to_thread(remember_login, services.settings)
+
+
 async def _welcome(managed: ManagedDirectory, services: Services, *, is_new: bool) -> None:
     """Create the first key and buckets, then show how to log in. is_new: this is the directory's first start."""
+    await _review_login(services)
     if volume := os.environ.get(UNUSED_VOLUME_VARIABLE):
         cure = f"stop the container, copy {managed.data} into that volume, and mount it at {managed.data}"
         count_failure(f"use the volume {volume}", f"its data is in {managed.data}", LASTING, cure)

@@ -14,6 +14,7 @@ import msgspec
 from dynafs import __version__
 from dynafs.aiohttp_internals import check_aiohttp
 from dynafs.cli.nodes.errors import message_with_cure
+from dynafs.cli.nodes.kept_login import check_login, login_warnings
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.machine.copies import check_single
 from dynafs.cli.nodes.machine.directories import Directories, is_machine
@@ -123,6 +124,8 @@ def _check(settings: Settings, found: StartCheck, *, with_peers: bool) -> None:
     for directory in dict.fromkeys((path, index_home_of(settings))):
         _check_directory(directory.absolute(), found)
     check_disks(settings)
+    check_login(settings)
+    found.warnings += map(str, login_warnings(settings, os.environ))
     check_backend(read_ring_file(path))
     identity = read_identity(path, settings.cluster.id, settings.node.name)
     if not with_peers:
