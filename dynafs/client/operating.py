@@ -22,6 +22,7 @@ from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
 from dynafs.api.operating.join_tokens import LIFETIME_S, IssuedJoinToken, NewJoinToken
 from dynafs.api.operating.losses import LostObjects
 from dynafs.api.operating.nodes import MachineAction, NodeAction, RestartCheck, Throttle
+from dynafs.api.operating.orphans import OrphanRemoval, Orphans
 from dynafs.api.operating.placement import Explanation, Places
 from dynafs.api.operating.reclaim import Reclaim
 from dynafs.api.operating.ring import Ring, RingHistory, RingPlan, RingStatus, RingTransfers
@@ -120,6 +121,19 @@ class OperatorCalls(Connection):
         """Free deleted data on all nodes now, and return when they have finished. `is_complete` of the result is false
         if something was in the way, such as a member that is down. on_progress: called while nodes are at work."""
         found = await self.json("POST", "/v1/space/reclaim", Reclaim, statuses=(202,))
+        return await self._follow_reclaim(found, on_progress)
+
+    async def orphans(self) -> Orphans:
+        """Return the data that no object lists and nobody deleted."""
+        return await self.json("GET", "/v1/space/orphans", Orphans)
+
+    async def free_orphans(self, preview: str, on_progress: Callable[[Reclaim], None] | None = None) -> Reclaim:
+        """Like `reclaim_space`, but also delete orphans permanently. preview: from the result of `orphans`."""
+        body = encoded(OrphanRemoval(preview))
+        found = await self.json("POST", "/v1/space/orphans/free", Reclaim, data=body, statuses=(202,))
+        return await self._follow_reclaim(found, on_progress)
+
+    async def _follow_reclaim(self, found: Reclaim, on_progress: Callable[[Reclaim], None] | None) -> Reclaim:
         while found.is_running:
             if on_progress is not None:
                 on_progress(found)

@@ -1,6 +1,7 @@
 """What a store returns: pages of records, references, hints and chunks."""
 
 from collections.abc import Awaitable, Callable
+from enum import StrEnum
 from typing import NamedTuple
 
 import msgspec
@@ -67,6 +68,16 @@ class Reference(NamedTuple):
     def has_ended(self) -> bool:
         """Whether it is released, and its upload is known to have reached its commit or been given up."""
         return not self.since_ms
+
+    @property
+    def was_listed(self) -> bool:
+        """Whether it was last renewed for a stored version, and not by its upload; see `confirmation_ms`."""
+        return not self.is_released and self.since_ms % 2 == 1
+
+
+def confirmation_ms(wall_ms: int, *, is_listed: bool) -> int:
+    """Return the time to store in a reference. Its last bit is `was_listed`, which earlier releases can ignore."""
+    return wall_ms if wall_ms % 2 == is_listed else wall_ms - 1
 
 
 class QueueEntry(NamedTuple):
@@ -170,3 +181,14 @@ class LostFile(NamedTuple):
 
 #: The fact that is set while data may be missing which only a search of all records can find.
 RECOUNT_FACT = "losses_recount"
+#: The fact that begins with a node's `Gap`.
+GAP_FACT = "record_gap"
+
+
+class Gap(StrEnum):
+    """Whether a node has lost records, and whether its peers had them (`garbage_collection.record_gap`)."""
+
+    NONE = "none"
+    OPEN = "open"
+    FILLED = "filled"
+    LASTING = "lasting"

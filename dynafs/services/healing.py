@@ -246,6 +246,7 @@ class HealingServices(GatewayServices):
             jobs,
             healing,
             HiddenVersions(self.cluster, self.buckets, self.records),
+            self.disk,
         )
         self.compactor = Compactor(store, jobs, healing.compaction_interval_s, self.handoff.strays.is_dropping)
 

@@ -24,6 +24,7 @@ from dynafs.admin.status.bucket_problems import with_quorums
 from dynafs.admin.status.changes import Changes
 from dynafs.admin.status.fork_problems import split_problem, unmet_problem
 from dynafs.admin.status.link_problems import STOP_DUPLICATE
+from dynafs.admin.status.orphan_problems import orphan_problems
 from dynafs.admin.status.past_losses import PastLosses
 from dynafs.admin.status.ring_problems import access_key_problems, detour_problems, refusal_problem, setting_problems
 from dynafs.admin.status.verdict import Standards, has_quorum, verdict_of
@@ -191,7 +192,7 @@ class OperationServices(PlacementServices):
         cluster, store, collector, compactor = self.cluster, self._store, self.collector, self.compactor
         confirmation = Confirmation(cluster, self.files.pins, self.references, self.commit_service.drain)
         self.reclaimer = Reclaimer(cluster, store, confirmation, collector, compactor, self.jobs)
-        self.reclaims = ReclaimControl(cluster, self.reclaimer)
+        self.reclaims = ReclaimControl(cluster, self.reclaimer, collector.backstop)
         self.backlogs = BacklogWatch(
             cluster, store, collector.backlog, compactor, self.reclaimer, self.settings.healing
         )
@@ -222,6 +223,7 @@ class OperationServices(PlacementServices):
             *self.backlogs.problems(),
             *self.lifecycle.problems(),
             *self.expiry.problems(),
+            *orphan_problems(self.collector.backstop.tally),
             *assertions,
             *detour_problems(self._ground.detours()),
         ]

@@ -10,7 +10,7 @@ from crc32c import crc32c
 
 from dynafs.errors import ChunkMismatch, ChunkMissing
 from dynafs.ports import Body, Hint, QueueEntry, Reference
-from dynafs.ports.rows import GUESSED_MS
+from dynafs.ports.rows import GUESSED_MS, confirmation_ms
 from dynafs.storage.chunk_checksums import (
     BlockSums,
     remove_sums,
@@ -427,7 +427,9 @@ class ChunkBatch:
     def _renew(self, write: PutChunk | Confirm) -> None:
         held = self._reference(write.chunk_id, write.upload_id) if write.keeps_release else None
         if held is None or not held.is_released:
-            self._refer(write.chunk_id, write.upload_id, write.key, self._wall_ms())
+            # A repair may create the reference of an upload in flight, but it renews those of stored versions.
+            since_ms = confirmation_ms(self._wall_ms(), is_listed=held is not None and isinstance(write, Confirm))
+            self._refer(write.chunk_id, write.upload_id, write.key, since_ms)
             if write.chunk_id not in self.entries:
                 self.renewed.add(write.chunk_id)
 

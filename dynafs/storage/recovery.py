@@ -5,12 +5,13 @@ next valid header, so damage only affects the entries that it covers.
 """
 
 from collections.abc import Iterator
+from contextlib import closing
 from itertools import chain, islice, takewhile
 from typing import NamedTuple
 
 from dynafs.errors import RemoteProtocolError
 from dynafs.observe.events import get_logger
-from dynafs.ports.rows import GUESSED_MS
+from dynafs.ports.rows import GAP_FACT, GUESSED_MS, Gap
 from dynafs.storage.chunk_checksums import (
     BLOCKS,
     BlockSums,
@@ -20,7 +21,7 @@ from dynafs.storage.chunk_checksums import (
 from dynafs.storage.disk import ChunkPlace, Index, SegmentFile, SegmentMedium
 from dynafs.storage.index.merkle import TreeWrites
 from dynafs.storage.index.reference_queue import enqueue
-from dynafs.storage.index.row_codecs import encode_reference
+from dynafs.storage.index.row_codecs import encode_reference, reference_in
 from dynafs.storage.index.stored import decode_stored
 from dynafs.storage.os_errors import DAMAGE_ERRNOS, translate
 from dynafs.storage.segment_samples import SAMPLED
@@ -145,23 +146,37 @@ def _synced(segments: SegmentMedium, number: int) -> SegmentFile:
 
 def rebuild(index: Index, segments: SegmentMedium) -> int:
     """Index all entries of all segments. Return their number."""
-    return sum(
-        _index_entries(index, number, scan_segment(_synced(segments, number), number, 0), segments.size_bytes(number))
-        for number in segments.numbers()
-    )
+    count = 0
+    for number in segments.numbers():
+        entries = scan_segment(_synced(segments, number), number, 0)
+        # Of another file under the same number, the index knows nothing.
+        known_end = indexed_end(index, number) if _is_known(index, segments, number) else 0
+        count += _index_entries(index, number, entries, segments.size_bytes(number), known_end)
+    return count
 
 
-def _index_entries(index: Index, number: int, entries: Iterator[FoundEntry], end: int) -> int:
+def _is_known(index: Index, segments: SegmentMedium, number: int) -> bool:
+    with closing(_synced(segments, number)) as file:
+        return _is_between_entries(file, number, indexed_end(index, number))
+
+
+def _index_entries(index: Index, number: int, entries: Iterator[FoundEntry], end: int, known_end: int = 0) -> int:
+    """known_end: the offset up to which the index has seen these entries before."""
     batch, trees, count = index.batch(), TreeWrites(index), 0
+    if not has_commits(index):
+        # The index is younger than the segment, so the records that went with these entries are elsewhere.
+        batch.put("node", GAP_FACT.encode(), Gap.OPEN.encode())
     for entry in entries:
         chunk_id = entry.header.chunk_id
+        row = chunk_id + entry.header.upload_id
         batch.put_chunk(chunk_id, entry.place)
         if entry.sums is not None:
             store_sums(batch, chunk_id, entry.sums)
         batch.delete("quarantine", chunk_id)
         trees.set_chunk(chunk_id, is_here=True)
-        batch.put("references", chunk_id + entry.header.upload_id, encode_reference(entry.key, GUESSED_MS))
-        enqueue(batch, chunk_id + entry.header.upload_id)
+        is_deleted = entry.place.end <= known_end and _was_released(index, row)
+        batch.put("references", row, encode_reference(entry.key, 0 if is_deleted else GUESSED_MS))
+        enqueue(batch, row)
         count += 1
         if count % _RECOVERY_BATCH == 0:
             trees.write_to(batch)
@@ -172,6 +187,19 @@ def _index_entries(index: Index, number: int, entries: Iterator[FoundEntry], end
     index.apply(batch)
     index.sync()
     return count
+
+
+def has_commits(index: Index) -> bool:
+    """Return whether a node has ever committed a record or a fact to an index (`progress`). Raises StoreError."""
+    prefix = b"run:"
+    first = next(index.scan("node", prefix), None)
+    return first is not None and first[0].startswith(prefix)
+
+
+def _was_released(index: Index, row: bytes) -> bool:
+    """Of a reference that this index has had: return whether a delete has released it, or collection has dropped it."""
+    reference = reference_in(row, index.get("references", row))
+    return reference is None or reference.has_ended
 
 
 def scan_segment(file: SegmentFile, number: int, start: int) -> Iterator[FoundEntry]:

@@ -110,10 +110,11 @@ class SpaceSurvey:
             return "the ring is changing, so some data has extra replicas; `dynafs ring transfers` shows for how long"
         limits, healing = self._cluster.limits, self._healing
         found_s = healing.reference_age_s * (1 + 1 / SWEEPS_PER_AGE)
-        freed_s = found_s + limits.unreleased_grace_s + limits.scan_notice_s + 3 * healing.collection_interval_s
+        found_s += limits.unreleased_grace_s + limits.scan_notice_s + 3 * healing.collection_interval_s
         return (
-            "uploads in progress, or what a crash during an upload or a ring change has left. Garbage collection frees "
-            f"leftovers within about {math.ceil(freed_s / 3600)} h, and a reclaim no sooner; for room now, add a disk"
+            "uploads in progress, or what a crash, a missed delete or missing records have left. Garbage collection "
+            f"finds leftovers within about {math.ceil(found_s / 3600)} h, and keeps them for at least a week; "
+            "`dynafs space orphans` shows them, and how to free them sooner"
         )
 
     def _notes(

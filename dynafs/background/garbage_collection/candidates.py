@@ -11,7 +11,7 @@ _PREFIX_SIZE_BYTES = 8
 
 
 class Candidates:
-    """Expired references that are the last ones of their chunks, and whether a version lists the chunk.
+    """Expired references that only a scan can decide about, and whether a version lists the chunk.
 
     Chunks and uploads are known by the beginning of their ids. If two chunks share that, a use of either keeps both.
     """

@@ -24,6 +24,9 @@ _TOKEN_SIZE_BYTES = 8
 _FACT = struct.Struct(f">{_TOKEN_SIZE_BYTES}sd")
 #: The token, the reference's time, and the running time of the check.
 _NOTE = struct.Struct(f">{_TOKEN_SIZE_BYTES}sQd")
+NOTE_SIZE_BYTES = _NOTE.size
+#: During a wait of days, the running time is stored this often.
+LONG_WAIT_STEP_S = 1800.0
 
 
 class Clearance(NamedTuple):
@@ -49,6 +52,7 @@ class Grace:
         self._offset_s = self._stored_s - clock.monotonic_s()
         #: the latest first check that this process has made or seen
         self._latest_check_s = -math.inf
+        self._long_wait_end_s = -math.inf
         #: for the current run of the collector
         self.clearance: Clearance | None = None
 
@@ -63,9 +67,9 @@ class Grace:
 
     def first_check_s(self, entry: QueueEntry) -> float | None:
         """Return when a check first found no version for the reference as it is now, None if that is not known."""
-        if entry.reference is None or entry.note is None or len(entry.note) != _NOTE.size:
+        if entry.reference is None or entry.note is None or len(entry.note) < _NOTE.size:
             return None
-        token, since_ms, checked_s = _NOTE.unpack(entry.note)
+        token, since_ms, checked_s = _NOTE.unpack_from(entry.note)
         if (token, since_ms) != (self._token, entry.reference.since_ms) or checked_s > self.now_s():
             return None
         self._latest_check_s = max(self._latest_check_s, checked_s)
@@ -85,10 +89,15 @@ class Grace:
         """The time until the grace of all released references is over that have had their first check."""
         return max(self._latest_check_s + self._limits.grace_s - self.now_s(), 0.0)
 
+    def count_until(self, end_s: float) -> None:
+        """Keep storing the running time until a wait of days has ended."""
+        self._long_wait_end_s = max(self._long_wait_end_s, end_s)
+
     async def store(self) -> None:
         """Store the running time, unless no grace would gain by it: an idle disk may sleep."""
-        if self._stored_s < self._latest_check_s + self._limits.unreleased_grace_s:
-            now_s = self.now_s()
+        now_s = self.now_s()
+        is_step_due = self._stored_s < min(self._long_wait_end_s, now_s - LONG_WAIT_STEP_S)
+        if is_step_due or self._stored_s < self._latest_check_s + self._limits.unreleased_grace_s:
             with suppress(StoreError):  # graces are then longer after a restart
                 await self._store.put_fact(RUNNING_TIME_FACT, _FACT.pack(self._token, now_s))
                 self._stored_s = now_s

@@ -13,7 +13,8 @@ fallbacks, whether a version of this upload exists; while one of them does not a
 such a version, the check is repeated after `collection_grace_s` of running time (`grace`), and the reference has
 then expired unless it was confirmed in the meantime. A reference that was not released may be one of an upload in
 flight, so its grace also outlasts the lease of any entry node (`contents.lease`), whatever the settings. An expired
-reference thus always belongs to an upload that can no longer commit.
+reference thus always belongs to an upload that can no longer commit. Unless a delete has released it, the
+`backstop` decides when it goes.
 
 The work follows what was deleted. A run reads only the queue on disk, which releases fill, and now and then the sweep
 (`reference_sweep`). The time of a first check is a note in the queue, so any number of references can wait for their
@@ -28,6 +29,7 @@ Tested in the simulator: after every run exactly the chunks of living versions a
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Iterable, Sequence
 
+from dynafs.background.garbage_collection.backstop import Backstop
 from dynafs.background.garbage_collection.candidates import Candidates
 from dynafs.background.garbage_collection.deleted_backlog import DeletedBacklog
 from dynafs.background.garbage_collection.grace import Clearance, Grace
@@ -43,6 +45,7 @@ from dynafs.background.repair.upload_lookup import Found, UploadLookup
 from dynafs.config import HealingSettings
 from dynafs.errors import DynafsError, PeerUnreachable
 from dynafs.jobs.job import Job, JobRegistry
+from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
@@ -75,6 +78,7 @@ class GarbageCollector:
         jobs: JobRegistry,
         settings: HealingSettings,
         hidden: HiddenVersions,
+        disk: DiskHistory,
     ) -> None:
         self._hidden = hidden
         self._cluster, self._store, self._handoff, self._clock = cluster, store, handoff, clock
@@ -89,6 +93,7 @@ class GarbageCollector:
         self._scan = ManifestScan(cluster, store, reader, self.job)
         self._sweep = ReferenceSweep(cluster, store, clock, self.job, settings.reference_age_s)
         self.grace = Grace(store, clock, cluster.limits)
+        self.backstop = Backstop(cluster, store, disk, clock, self.grace, settings.reference_age_s)
         self.backlog = DeletedBacklog(cluster, store, self.grace, self.job, interval_s)
         #: for the next run, if a reclaim has asked for it
         self._is_ordered = False
@@ -122,6 +127,7 @@ class GarbageCollector:
         """is_thorough: an operator has started this job, so it waits for no schedule."""
         dropped_before = job.status.mended
         if is_thorough or self._sweep.is_due():
+            self.backstop.ask_for_review()
             try:
                 await self._sweep.run()
             except DynafsError as error:
@@ -129,6 +135,7 @@ class GarbageCollector:
         # A second check frees nothing without a scan, so both wait for their turn.
         has_turn = may_expire = self._schedule.take_turn() or is_thorough or self.grace.clearance is not None
         self.backlog.has_unchecked = False
+        self.backstop.begin_run(has_turn=has_turn)
         self._handoff.strays.begin_count()
         candidates, start, end, needs_turn = Candidates(), b"", b"", False
         async for page in self._queue(b""):
@@ -137,7 +144,9 @@ class GarbageCollector:
                 needs_turn = any(self.grace.is_over(*one) for one in self._answerable(due).items())
             expired = await self._check(due, may_expire=may_expire)
             assert all(due[one] is not None for one in expired), "a reference would expire at its first check"
-            for one in await self._drop_all(expired, keeps_last=True):
+            last = await self._drop_all([one for one in expired if one.has_ended], keeps_last=True)
+            # The others stay even beside another reference, whose delete would otherwise take the chunk along.
+            for one in sorted([*last, *(one for one in expired if not one.has_ended)]):
                 candidates.add(one)
             job.status.items += len(page)
             end = page[-1].row
@@ -147,6 +156,7 @@ class GarbageCollector:
         await self.grace.store()
         if candidates:
             await self._remove_unused(candidates, start, end)
+        await self.backstop.judge(self._queue(b""))
         if needs_turn:
             await self._schedule.ask_for_turn()
         if job.status.mended > dropped_before:
@@ -169,7 +179,9 @@ class GarbageCollector:
             await self.job.turn.give_way()
             one = entry.reference
             if one is not None and not is_within(one, now_ms, self._age_ms):
-                due[one] = self.grace.first_check_s(entry)
+                self.backstop.has_unchecked |= not one.has_ended
+                if not self.backstop.is_waiting(entry):
+                    due[one] = self.grace.first_check_s(entry)
             elif one is not None and self._cluster.me not in self._cluster.owners(one.chunk_id):
                 misplaced.append(one)
             else:
@@ -206,7 +218,7 @@ class GarbageCollector:
             await self._gather([self._store.update_queue(entries)])
         settled = [one for one in in_use if self._is_settled(one, known)]
         await self._gather(map(self._keep, settled))
-        await self._recheck(settled)
+        await self._recheck([one for one in settled if one.is_released])
         return expired
 
     async def _recheck(self, confirmed: Sequence[Reference]) -> None:
@@ -217,7 +229,8 @@ class GarbageCollector:
         """
         known = await self._look_up(confirmed)
         unsettled = (one for one in confirmed if not self._is_settled(one, known))
-        await self._gather(self._store.release_reference(one.chunk_id, one.upload_id) for one in unsettled)
+        release = self._store.release_reference
+        await self._gather(release(one.chunk_id, one.upload_id, is_guess=not one.has_ended) for one in unsettled)
 
     async def _look_up(self, references: Iterable[Reference]) -> Found:
         view, asked = self._cluster.view, list(references)
@@ -255,20 +268,39 @@ class GarbageCollector:
             self.job.note(error)
             return False
         self._schedule.note_work("collector", began_s)
+        has_marked = False
+        is_complete = True
+        async for expired in self._still_expired(candidates, start, end):
+            await self._drop_scanned([one for one in expired if one.has_ended], candidates)
+            is_used = {entry: candidates.is_used(one.chunk_id) for one, entry in expired.items() if not one.has_ended}
+            if is_used and is_complete:
+                has_marked = True
+                try:
+                    await self.backstop.mark(is_used)
+                except DynafsError as error:
+                    # Deleted data must still go, since a full disk may be the cause.
+                    self.job.note(error)
+                    is_complete = False
+        if has_marked and is_complete:
+            await self.backstop.judge(self._queue(b""))
+            async for expired in self._still_expired(candidates, start, end):
+                await self._drop_scanned([one for one in expired if self.backstop.may_drop(expired[one])], candidates)
+        return True
+
+    async def _still_expired(
+        self, candidates: Candidates, start: bytes, end: bytes
+    ) -> AsyncIterator[dict[Reference, QueueEntry]]:
+        """Yield the candidates by pages. One that was confirmed or released again meanwhile has no valid note."""
         async for page in self._queue(start):
-            # A reference that was confirmed or released again in the meantime has no valid note.
-            noted = (
-                one.reference
-                for one in page
-                if one.reference and self.grace.is_over(one.reference, self.grace.first_check_s(one))
-            )
-            is_used = {one: candidates.is_used(one.chunk_id) for one in noted if one in candidates}
-            await self._drop_all([one for one in is_used if not is_used[one]], keeps_last=False)
-            # Now, beside the reference that the scan has restored: a handoff may remove that before the next run.
-            await self._drop_all([one for one in is_used if is_used[one]], keeps_last=True)
+            entries = {one.reference: one for one in page if one.reference and one.reference in candidates}
+            yield {one: at for one, at in entries.items() if self.grace.is_over(one, self.grace.first_check_s(at))}
             if page[-1].row >= end:
                 break
-        return True
+
+    async def _drop_scanned(self, expired: Sequence[Reference], candidates: Candidates) -> None:
+        await self._drop_all([one for one in expired if not candidates.is_used(one.chunk_id)], keeps_last=False)
+        # Now, beside the reference that the scan has restored: a handoff may remove that before the next run.
+        await self._drop_all([one for one in expired if candidates.is_used(one.chunk_id)], keeps_last=True)
 
     async def _hint_misplaced(self, misplaced: list[Reference]) -> None:
         """Hint chunks that belong to other nodes since the ring changed, before their references are due.
@@ -324,6 +356,9 @@ class GarbageCollector:
 
     async def _keep(self, reference: Reference) -> None:
         """Confirm a reference, and hint its chunk if other nodes own it."""
-        await self._store.confirm_reference(reference.chunk_id, reference.upload_id, reference.key)
+        chunk_id, upload_id, key, _ = reference
+        # A release that has arrived during the check is the only record of its delete here.
+        keeps_release = not reference.is_released or self._store.reference(chunk_id, upload_id) != reference
+        await self._store.confirm_reference(chunk_id, upload_id, key, keeps_release=keeps_release)
         if await self._handoff.hint_chunk(reference):
             self.job.note_repair()

@@ -40,6 +40,7 @@ from dynafs.jobs.tasks import gather_bounded
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Answer, Reference, Store
 from dynafs.ports.peers import R
+from dynafs.ports.rows import GUESSED_MS
 from dynafs.ring.fragments import SLOTS, fragment_id
 from dynafs.ring.view import RingView
 from dynafs.wire.messages.message import Question
@@ -79,7 +80,7 @@ class ManifestScan:
                     if candidates.note_use(chunk_id) or view.partition_of(chunk_id) in repaired:
                         # Due at once, because the version may be deleted and its release sent before this is stored.
                         missing += [
-                            Reference(one, use.upload_id, use.key, since_ms=0)
+                            Reference(one, use.upload_id, use.key, GUESSED_MS)
                             for one in _piece_ids(view, chunk_id)
                             if await self._lacks_reference(one, use.upload_id)
                         ]

@@ -1,33 +1,84 @@
 """An operator's reclaim: starts one on every member, and collects their reports."""
 
+import hashlib
+import math
+
+import msgspec
+
+from dynafs.api.operating.orphans import NodeOrphans, Orphans
 from dynafs.api.operating.reclaim import NodeReclaim, Reclaim
+from dynafs.background.garbage_collection.backstop import Backstop
+from dynafs.background.garbage_collection.orphan_reports import OrphanReport, ask_about_orphans, must_hold
 from dynafs.background.reclaim.confirmation import reason_of
 from dynafs.background.reclaim.reclaimer import Reclaimer
+from dynafs.errors import NotSafe
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.poll import Poll
 from dynafs.membership.reports import ask_reports, report_answer
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer
-from dynafs.wire.messages.operations import Report
+from dynafs.wire.messages.operations import Report, decode_report
 from dynafs.wire.messages.reclaim import ControlReclaim
+
+_FREEING = "freeing orphans"
 
 
 class ReclaimControl:
     """Passes orders to all members, and takes those for this node."""
 
-    def __init__(self, cluster: Cluster, reclaimer: Reclaimer) -> None:
-        self._cluster, self._reclaimer = cluster, reclaimer
+    def __init__(self, cluster: Cluster, reclaimer: Reclaimer, backstop: Backstop) -> None:
+        self._cluster = cluster
+        self._reclaimer = reclaimer
+        self._backstop = backstop
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer the node that an operator talks to."""
-        dispatcher.register(ControlReclaim, lambda _, request, _body: self._serve(request))
+        dispatcher.register(ControlReclaim, lambda _, request, body: self._serve(request, bytes(body)))
 
-    def _serve(self, request: ControlReclaim) -> Answer[Report]:
+    def _serve(self, request: ControlReclaim, body: bytes) -> Answer[Report]:
         if request.starts:
-            self._reclaimer.start()
-        return report_answer(self._reclaimer.report())
+            given_up = decode_report(body, dict[str, float]) if body else {}
+            if self._cluster.me in given_up:
+                self._reclaimer.free_orphans(given_up[self._cluster.me])
+            else:
+                self._reclaimer.start()
+        return report_answer({**msgspec.structs.asdict(self._reclaimer.report()), "orphans": self._backstop.report()})
 
     async def ask(self, *, starts: bool) -> Reclaim:
         """Return the latest reclaim of all members. starts: begin one first, which lets them share their scans."""
         members = sorted(self._cluster.view.required)
         asked = await ask_reports(self._cluster, members, ControlReclaim(starts), NodeReclaim)
         return Reclaim(list(asked.replies.values()), {node: reason_of(error) for node, error in asked.failures.items()})
+
+    async def orphans(self) -> Orphans:
+        """Return the orphans that the members have found."""
+        return _preview_of(await ask_about_orphans(self._cluster))
+
+    async def free_orphans(self, preview: str) -> Reclaim:
+        """Start a reclaim that also frees the orphans of a preview. Raises NotSafe."""
+        asked = await ask_about_orphans(self._cluster)
+        found = _preview_of(asked)
+        if found.silent:
+            raise NotSafe(_FREEING, [f"{node} has not reported: {why}" for node, why in found.silent.items()])
+        if preview != found.preview:
+            raise NotSafe(_FREEING, ["they are not those of this preview; look again with `dynafs space orphans`"])
+        given_up = {node: one.tally.latest_s for node, one in asked.replies.items() if one.tally.chunks}
+        body = msgspec.msgpack.encode(given_up)
+        started = await self._cluster.ask_all(asked.replies, ControlReclaim(starts=True), body)
+        nodes = [decode_report(answer.body, NodeReclaim) for answer in started.replies.values()]
+        return Reclaim(nodes, {node: reason_of(error) for node, error in started.failures.items()})
+
+
+def _preview_of(asked: Poll[OrphanReport]) -> Orphans:
+    tallies = {node: one.tally for node, one in asked.replies.items() if one.tally.chunks}
+    is_held = must_hold(asked)
+    nodes = []
+    for node, tally in tallies.items():
+        left_s = None if is_held else math.ceil(asked.replies[node].left_s)
+        nodes.append(NodeOrphans(node, tally.chunks, tally.size_bytes, tally.names, left_s))
+    return Orphans(
+        nodes,
+        any(one.is_alarming for one in tallies.values()),
+        {node: reason_of(error) for node, error in asked.failures.items()},
+        hashlib.sha256(msgspec.msgpack.encode(tallies)).hexdigest()[:16],
+    )

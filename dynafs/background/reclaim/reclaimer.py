@@ -43,6 +43,8 @@ class Reclaimer:
         self._step_began_s, self._is_automatic = 0.0, False
         #: whether the next run counts as one with the last
         self._is_repeated = False
+        #: for the next run; see `Backstop.given_up_s`
+        self._given_up_s = -math.inf
         #: of the latest reclaim: the time of its checks, checkpoints and scan, and the loop time of its end
         self.worked_s, self.ended_s = 0.0, -math.inf
 
@@ -65,12 +67,19 @@ class Reclaimer:
         self._is_repeated |= self._state in STEPS
         self.job.run_now()
 
+    def free_orphans(self, marked_until_s: float) -> None:
+        """Start a reclaim that also frees the orphans of a preview. If it fails, no later one frees them."""
+        self._given_up_s = marked_until_s
+        self.start()
+
     async def _reclaim(self, _: Job) -> None:
         self._progress, self._unconfirmed, self._error, self.worked_s = 0.0, {}, "", 0.0
         is_automatic, self._is_automatic = self._is_automatic, False
         if not self._is_repeated:
             self._freed_bytes = 0
         self._is_repeated = False
+        self._collector.backstop.given_up_s = self._given_up_s
+        self._given_up_s = -math.inf
         try:
             with self._noting():
                 await self._collect()
@@ -80,6 +89,7 @@ class Reclaimer:
                 with self._noting():
                     self._freed_bytes += await self._compactor.free_now()
         finally:
+            self._collector.backstop.given_up_s = -math.inf
             self._state, self.ended_s = "done", self._cluster.loop.time()
 
     async def _collect(self) -> None:

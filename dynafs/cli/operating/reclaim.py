@@ -1,5 +1,7 @@
 """`dynafs space reclaim`: frees deleted data now."""
 
+from collections.abc import Awaitable, Callable
+
 import typer
 
 from dynafs.api.operating.reclaim import NodeReclaim, Reclaim
@@ -24,6 +26,13 @@ def reclaim(connection: Connection) -> None:
     Every member first confirms that no transfer in flight needs the data. If one cannot, the data waits for the usual
     grace, and the exit code is 1. The nodes go on if you interrupt the command.
     """
+    follow_reclaim(connection, DynafsClient.reclaim_space, "dynafs space reclaim")
+
+
+def follow_reclaim(
+    connection: Connection, run: Callable[[DynafsClient, Callable[[Reclaim], None]], Awaitable[Reclaim]], command: str
+) -> None:
+    """Show the progress and the outcome of a reclaim. command: what repeats it."""
 
     async def work(client: DynafsClient) -> Reclaim:
         with waiting_bar("starting") as update:
@@ -32,15 +41,15 @@ def reclaim(connection: Connection) -> None:
                 last = min((one for one in found.nodes if one.is_running), key=lambda one: one.progress)
                 update(f"{last.node}: {_STEPS.get(last.state, last.state)}", last.progress)
 
-            return await client.reclaim_space(show)
+            return await run(client, show)
 
     found = connection.talk(work)
-    connection.show(found, _print)
+    connection.show(found, lambda _: _print(found, command))
     if not found.is_complete:
         raise typer.Exit(EXIT_REFUSED)
 
 
-def _print(found: Reclaim) -> None:
+def _print(found: Reclaim, command: str) -> None:
     for one in found.nodes:
         out.say(f"{one.node}: {_outcome(one)}")
     unconfirmed = {node: why for one in found.nodes for node, why in one.unconfirmed.items()}
@@ -48,7 +57,7 @@ def _print(found: Reclaim) -> None:
         what = "cannot confirm its transfers, so the grace stands" if node in unconfirmed else "has not reported"
         out.say(f"{node} {what}: {why}")
     if not found.is_complete:
-        out.say("`dynafs status` has the next step; then run `dynafs space reclaim` again")
+        out.say(f"`dynafs status` has the next step; then run `{command}` again")
 
 
 def _outcome(one: NodeReclaim) -> str:

@@ -7,6 +7,7 @@ from rich.table import Table
 
 from dynafs.api.operating.space import Space
 from dynafs.cli.connection import Connection, connected
+from dynafs.cli.operating.orphans import orphans
 from dynafs.cli.operating.reclaim import reclaim
 from dynafs.cli.output import human_size
 from dynafs.cli.terminal import out
@@ -16,6 +17,7 @@ BUCKETS_MAX = 20
 
 space_app = typer.Typer(rich_markup_mode=None, subcommand_metavar="[COMMAND]")
 space_app.command()(reclaim)
+space_app.command()(orphans)
 
 
 @space_app.callback(invoke_without_command=True)

@@ -51,6 +51,7 @@ from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
 from dynafs.api.operating.join_tokens import IssuedJoinToken, NewJoinToken
 from dynafs.api.operating.losses import LostObjects
 from dynafs.api.operating.nodes import ClusterView, Health, MachineAction, NodeAction, Readiness, RestartCheck, Throttle
+from dynafs.api.operating.orphans import OrphanRemoval, Orphans
 from dynafs.api.operating.placement import Explanation, Places
 from dynafs.api.operating.reclaim import Reclaim
 from dynafs.api.operating.ring import Ring, RingHistory, RingOwners, RingPlan, RingStatus, RingTransfers
@@ -367,6 +368,12 @@ CLOCKS = Resource(ClockRoutes, (
 RECLAIM = Resource(ReclaimRoutes, (
     Route("POST", "/v1/space/reclaim", Action.OPERATE, ReclaimRoutes.start, "Free deleted data now", Reclaim, 202),
     Route("GET", "/v1/space/reclaim", Action.INSPECT, ReclaimRoutes.show, "Show the latest reclaim", Reclaim),
+    Route("GET", "/v1/space/orphans", Action.OPERATE, ReclaimRoutes.orphans,
+          "Show data that no object lists and nobody deleted", Orphans),
+    Route("POST", "/v1/space/orphans/free", Action.OPERATE, ReclaimRoutes.free_orphans,
+          "Delete the orphans of a preview permanently", Reclaim, 202,
+          takes=JsonBody(OrphanRemoval, '{"preview": "5d1c7e0b94a3f268"}'),
+          others={409: ("the preview is outdated, or a member is down", None)}),
 ))  # fmt: skip
 
 TRUST = Resource(TrustRoutes, (

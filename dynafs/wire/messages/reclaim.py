@@ -24,7 +24,10 @@ class ConfirmTransfers(Question[PinnedUploads], frozen=True):
 
 
 class ControlReclaim(Question[Report], frozen=True):
-    """Return the node's latest reclaim, as NodeReclaim. starts: begin another one first."""
+    """Return the node's latest reclaim, as NodeReclaim, and the report about its orphans.
+
+    starts: begin another one first. Body: empty, or {node: the running time up to which its orphans are given up}.
+    """
 
     since: ClassVar[int] = 9
 

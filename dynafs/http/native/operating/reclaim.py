@@ -2,8 +2,10 @@
 
 from aiohttp import web
 
+from dynafs.api.operating.orphans import OrphanRemoval
 from dynafs.http.responses import json_response
-from dynafs.http.routing.route import PlainCall
+from dynafs.http.routing.parameters import NoQuery
+from dynafs.http.routing.route import Call, PlainCall
 from dynafs.services import Services
 
 
@@ -20,3 +22,11 @@ class ReclaimRoutes:
     async def show(self, _: PlainCall) -> web.StreamResponse:
         """Describe the latest reclaim of every member."""
         return json_response(await self._reclaims.ask(starts=False))
+
+    async def orphans(self, _: PlainCall) -> web.StreamResponse:
+        """List the data that no object lists and nobody deleted."""
+        return json_response(await self._reclaims.orphans())
+
+    async def free_orphans(self, call: Call[None, NoQuery, OrphanRemoval]) -> web.StreamResponse:
+        """Start a reclaim that also deletes the orphans of a preview."""
+        return json_response(await self._reclaims.free_orphans(call.body.preview), 202)

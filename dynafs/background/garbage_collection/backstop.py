@@ -1,0 +1,212 @@
+"""The backstop: only a recorded delete frees a chunk quickly, and missing records alone never empty a disk.
+
+Problem: the scan proves that no record lists a chunk, but the records may be what is missing. If all nodes start once
+without their indexes, they agree that nothing is in use.
+
+Rule: a chunk whose reference expires without a release is an orphan (`orphans`). It waits a week of running time,
+whatever the settings, and is then checked and scanned for again. No orphan goes while a member has lost records that
+no peer could give back (`record_gap`), or has more orphans than ordinary events explain. The status then fails until
+the records return, or until an operator frees the orphans of a preview.
+
+Alternatives: a share of the disk alone would miss a lost log in a large store, and would take an interrupted upload
+into a small one for a disaster. Known losses alone would miss those that no node notices.
+
+Tested by the scenarios in `sim.scenarios.orphans`, and with real nodes in `tests/recovery/test_orphans.py`.
+"""
+
+import math
+from collections.abc import AsyncIterator, Mapping, Sequence
+from functools import partial
+
+import msgspec
+
+from dynafs.background.garbage_collection.grace import Grace
+from dynafs.background.garbage_collection.orphan_reports import OrphanReport, ask_about_orphans, must_hold
+from dynafs.background.garbage_collection.orphans import Kind, Mark, OrphanCount, Tally, mark_of, with_mark
+from dynafs.background.garbage_collection.record_gap import RecordGap
+from dynafs.background.repair.record_comparison import differing_keys
+from dynafs.membership import DiskHistory
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.facts import put_fact_soon
+from dynafs.ports import Clock, QueueEntry, Reference, Store
+from dynafs.ports.rows import Gap
+from dynafs.ring import file_hash
+from dynafs.storage.index.stored import decode_stored
+from dynafs.wire.messages.bulk import ROWS_MAX
+
+#: The running time for which an orphan stays at least. It is no setting, so that no mistake in the settings ends it.
+ORPHAN_GRACE_S = 7 * 86_400
+TALLY_FACT = "orphans"
+
+
+class Backstop:
+    """Decides about one node's expired references that no delete has released."""
+
+    def __init__(
+        self, cluster: Cluster, store: Store, disk: DiskHistory, clock: Clock, grace: Grace, reference_age_s: float
+    ) -> None:
+        self._cluster = cluster
+        self._store = store
+        self._disk = disk
+        self._grace = grace
+        self._reference_age_s = reference_age_s
+        self._started_ms = clock.wall_ms()
+        self.gap = RecordGap(cluster, store, disk, grace)
+        stored = store.fact(TALLY_FACT) or b"{}"
+        #: as of the last count. It is stored, so that a restart does not clear the status.
+        self.tally = decode_stored("count of orphans", partial(msgspec.json.decode, type=Tally), stored)
+        #: whether the queue may have references that have yet to be marked
+        self.has_unchecked = True
+        #: whether the marked references are to be checked again, because their records may have returned
+        self._needs_review = False
+        self._is_reviewing = False
+        #: during a reclaim: an operator has given up the orphans that were marked up to this running time
+        self.given_up_s = -math.inf
+        self._is_held = True
+        self._has_marks = False
+        #: {member: when it has started, and whether its disk is complete}
+        self._members: dict[str, tuple[int, bool]] = {}
+
+    def report(self) -> OrphanReport:
+        """Return what other members and previews need to know."""
+        left_s = max(self.tally.latest_s + ORPHAN_GRACE_S - self._grace.now_s(), 0.0)
+        is_complete = self._disk.is_complete
+        return OrphanReport(self.tally, self.gap.state, self.has_unchecked, is_complete, self._started_ms, left_s)
+
+    def ask_for_review(self) -> None:
+        """Have the marked references checked again at the collector's next turn."""
+        self._needs_review = True
+
+    def begin_run(self, *, has_turn: bool) -> None:
+        """Note that the collector begins to read its queue. Without a turn, a review makes it ask for one."""
+        self._is_reviewing = self._needs_review
+        self._needs_review &= not has_turn
+
+    def is_waiting(self, entry: QueueEntry) -> bool:
+        """Return whether a reference is marked, and nothing could follow from another check."""
+        return self._mark_of(entry) is not None and not self._is_reviewing and not self.may_drop(entry)
+
+    def may_drop(self, entry: QueueEntry) -> bool:
+        """Return whether a marked reference may go, if a check and a scan bear its mark out."""
+        mark = self._mark_of(entry)
+        if mark is None or entry.reference is None:
+            return False
+        if mark.kind is not Kind.SHARED and mark.at_s <= self.given_up_s:
+            return True
+        if self._is_held:
+            return False
+        # A ring change has copied the orphan to its new owners, and a node that leaves must become empty.
+        is_extra = self._cluster.me not in self._cluster.owners(entry.reference.chunk_id)
+        return mark.kind is Kind.SHARED or is_extra or self._grace.now_s() - mark.at_s >= ORPHAN_GRACE_S
+
+    def _mark_of(self, entry: QueueEntry) -> Mark | None:
+        return None if self._grace.first_check_s(entry) is None else mark_of(entry)
+
+    async def mark(self, is_used: Mapping[QueueEntry, bool]) -> None:
+        """Store what a scan has found. An orphan keeps its first mark. Raises DynafsError."""
+        kinds: dict[QueueEntry, Kind] = {}
+        orphans: dict[QueueEntry, Reference] = {}
+        for entry, is_shared in is_used.items():
+            mark = self._mark_of(entry)
+            if entry.reference is None or (mark is not None and is_shared == (mark.kind is Kind.SHARED)):
+                continue
+            if is_shared:
+                kinds[entry] = Kind.SHARED
+            else:
+                orphans[entry] = entry.reference
+        recorded = await self._recorded(sorted({one.key for one in orphans.values() if one.key}))
+        for entry, reference in orphans.items():
+            kinds[entry] = Kind.EXPLAINED if reference.key in recorded else self._kind_without_record(reference)
+        self._has_marks = True
+        if kinds:
+            now_s = self._grace.now_s()
+            await self._store.update_queue([with_mark(entry, Mark(kind, now_s)) for entry, kind in kinds.items()])
+
+    async def _recorded(self, keys: Sequence[bytes]) -> set[bytes]:
+        """Return the keys under which an owner has a record, which may be a tombstone."""
+        asked: dict[str, list[tuple[bytes, bytes]]] = {}
+        for key in keys:
+            for node in self._cluster.owners(file_hash(key)):
+                if node not in self._cluster.view.out:
+                    asked.setdefault(node, []).append((key, b""))
+        found: set[bytes] = set()
+        for node, rows in asked.items():
+            for start in range(0, len(rows), ROWS_MAX):
+                found.update(await differing_keys(self._cluster, node, rows[start : start + ROWS_MAX]))
+        return found
+
+    def _kind_without_record(self, reference: Reference) -> Kind:
+        if reference.is_released:
+            return Kind.FOUND
+        # After a long absence, the tombstones of the missed deletes are reaped before their chunks are looked at.
+        may_be_reaped = reference.since_ms <= (self._disk.reaped_ms or 0)
+        return Kind.VANISHED if reference.was_listed and not may_be_reaped else Kind.EXPLAINED
+
+    async def judge(self, queue: AsyncIterator[list[QueueEntry]]) -> None:
+        """Count the orphans in the whole queue, and find out whether they are held. Raises StoreError."""
+        self._is_held = True
+        count = await self._count(queue) if self.has_unchecked or self._has_marks else OrphanCount(self._store)
+        tally = count.tally
+        reports: Mapping[str, OrphanReport] = {}
+        is_held = True
+        if self._has_marks:
+            asked = await ask_about_orphans(self._cluster)
+            reports = asked.replies
+            is_held = must_hold(asked)
+            self._note_members(reports)
+        if tally.chunks:
+            self._grace.count_until(tally.latest_s + ORPHAN_GRACE_S)
+            tally.is_alarming = self._is_alarming(count, reports)
+        if tally != self.tally:
+            self.tally = tally
+            put_fact_soon(self._store, TALLY_FACT, msgspec.json.encode(tally))
+        self._is_held = is_held or tally.is_alarming
+        await self._forget_harmless_gap()
+
+    async def _count(self, queue: AsyncIterator[list[QueueEntry]]) -> OrphanCount:
+        count = OrphanCount(self._store)
+        has_unchecked = has_marks = False
+        async for page in queue:
+            orphans: list[tuple[Reference, Mark]] = []
+            for entry in page:
+                if entry.reference is None or entry.reference.has_ended:
+                    continue
+                mark = self._mark_of(entry)
+                has_unchecked |= mark is None
+                has_marks |= mark is not None
+                if mark is not None and mark.kind is not Kind.SHARED:
+                    orphans.append((entry.reference, mark))
+            if orphans:
+                await count.add(orphans)
+        self.has_unchecked = has_unchecked
+        self._has_marks = has_marks
+        return count
+
+    def _is_alarming(self, count: OrphanCount, reports: Mapping[str, OrphanReport]) -> bool:
+        # New data lowers the orphans' share, and the member with the gap may leave. Neither brings a record back.
+        if self.tally.is_alarming and 2 * count.tally.size_bytes >= self.tally.size_bytes:
+            return True
+        if any(one.gap is Gap.LASTING for one in reports.values()):
+            return True
+        return count.is_suspect(is_rebuilt=self.gap.state is not Gap.NONE)
+
+    def _note_members(self, reports: Mapping[str, OrphanReport]) -> None:
+        """A member that has restarted may have its real disk back."""
+        members = {node: (one.started_ms, one.is_complete) for node, one in reports.items()}
+        self._needs_review |= bool(self._members) and members != self._members
+        self._members = members
+
+    async def _forget_harmless_gap(self) -> None:
+        """Otherwise the remains of a crash would raise an alarm years after a loss."""
+        since_s = self.gap.since_s
+        if self.gap.state not in (Gap.FILLED, Gap.LASTING):
+            return
+        # By then, the sweeps have queued every reference that has lost its record.
+        due_s = since_s + ORPHAN_GRACE_S + 2 * self._reference_age_s
+        self._grace.count_until(due_s)
+        if self._grace.now_s() < due_s:
+            return
+        asked = await ask_about_orphans(self._cluster)
+        has_orphans = any(one.tally.chunks or one.has_unchecked for one in asked.replies.values())
+        if not (has_orphans or asked.failures or self._cluster.view.out) and self.gap.since_s == since_s:
+            self.gap.forget()

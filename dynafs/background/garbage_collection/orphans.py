@@ -1,0 +1,113 @@
+"""Orphans: chunks that no version lists, although no delete has released them. Their marks, and their count.
+
+A crash during an upload, a missed delete and a rebuilt index leave orphans, and so does a loss of records. The count
+tells the two kinds apart as far as the references allow, without knowing what has happened.
+"""
+
+import struct
+from collections.abc import Sequence
+from enum import IntEnum
+from typing import NamedTuple
+
+import msgspec
+
+from dynafs.background.garbage_collection.grace import NOTE_SIZE_BYTES
+from dynafs.ports import QueueEntry, Reference, Store
+
+#: Unexplained orphans of more than this share of a node's segments point to missing records.
+SUSPECT_SHARE = 0.05
+#: The same after peers have refilled a rebuilt index, which finds all dead space in the segments again.
+SUSPECT_SHARE_REBUILT = 0.9
+#: A power cut keeps only the uploads in flight out of the index. More than these point to an outdated index.
+INTERRUPTED_UPLOADS_MAX = 64
+#: Objects that a preview names for each node.
+NAMES_MAX = 10
+_MARK = struct.Struct(">Bd")
+
+
+class Kind(IntEnum):
+    """What a scan has found out about an expired reference that no delete has released. The values are stored."""
+
+    #: A version of another upload lists the chunk, which is therefore no orphan.
+    SHARED = 0
+    #: The object was deleted or replaced, or the upload was never seen as a version.
+    EXPLAINED = 1
+    #: The reference is a guess, and the object has no record.
+    FOUND = 2
+    #: The upload was a version, and not even a tombstone is left of it.
+    VANISHED = 3
+
+
+class Mark(NamedTuple):
+    """Follows the note of the first check in the queue, and is valid as long as that is. at_s: running time."""
+
+    kind: Kind
+    at_s: float
+
+
+def mark_of(entry: QueueEntry) -> Mark | None:
+    """Return the mark in an entry's note, if it has one."""
+    if entry.note is None or len(entry.note) != NOTE_SIZE_BYTES + _MARK.size:
+        return None
+    kind, at_s = _MARK.unpack_from(entry.note, NOTE_SIZE_BYTES)
+    return Mark(Kind(kind), at_s)
+
+
+def with_mark(entry: QueueEntry, mark: Mark) -> QueueEntry:
+    """Return an entry that has had its first check, with another mark."""
+    assert entry.note, "a reference would be marked before its first check"
+    return entry._replace(note=entry.note[:NOTE_SIZE_BYTES] + _MARK.pack(*mark))
+
+
+class Tally(msgspec.Struct):
+    """The orphans of one node.
+
+    latest_s: the running time of the newest mark. names: of some objects that they were written for.
+    is_alarming: they may belong to objects whose records are missing.
+    """
+
+    chunks: int = 0
+    size_bytes: int = 0
+    latest_s: float = 0.0
+    names: list[str] = []
+    is_alarming: bool = False
+
+
+class OrphanCount:
+    """Adds up the orphans of one pass through the queue."""
+
+    def __init__(self, store: Store) -> None:
+        self._store = store
+        self.tally = Tally()
+        self._sizes_bytes = dict.fromkeys(Kind, 0)
+        self._found_uploads: set[bytes] = set()
+        self._last_chunk_id = b""
+
+    async def add(self, marked: Sequence[tuple[Reference, Mark]]) -> None:
+        """Count references, which must come in the order of their chunk ids. Raises StoreError."""
+        tally = self.tally
+        places = await self._store.locate_chunks([reference.chunk_id for reference, _ in marked])
+        for (reference, mark), place in zip(marked, places, strict=True):
+            tally.latest_s = max(tally.latest_s, mark.at_s)
+            if reference.chunk_id == self._last_chunk_id:
+                continue
+            self._last_chunk_id = reference.chunk_id
+            size_bytes = place.stored_bytes if place else 0
+            tally.chunks += 1
+            tally.size_bytes += size_bytes
+            self._sizes_bytes[mark.kind] += size_bytes
+            if mark.kind is Kind.FOUND and len(self._found_uploads) <= INTERRUPTED_UPLOADS_MAX:
+                self._found_uploads.add(reference.upload_id)
+            name = reference.key.replace(b"\0", b"/").decode(errors="replace")
+            if name and len(tally.names) < NAMES_MAX and name not in tally.names:
+                tally.names.append(name)
+
+    def is_suspect(self, *, is_rebuilt: bool) -> bool:
+        """Return whether there are more orphans than ordinary events explain."""
+        total_bytes = sum(self._store.segment_sizes().values())
+        suspect_bytes = self._sizes_bytes[Kind.VANISHED]
+        if not is_rebuilt and len(self._found_uploads) > INTERRUPTED_UPLOADS_MAX:
+            suspect_bytes += self._sizes_bytes[Kind.FOUND]
+        if is_rebuilt and self._sizes_bytes[Kind.FOUND] > SUSPECT_SHARE_REBUILT * total_bytes:
+            return True
+        return suspect_bytes > SUSPECT_SHARE * total_bytes

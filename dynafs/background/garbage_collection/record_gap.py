@@ -1,0 +1,82 @@
+"""Whether this node has lost records that no peer could give back.
+
+Rule: a gap opens when the disk is found lost or outdated, or when a new index meets old segments (`storage.recovery`).
+After the refill, it is filled if each of the node's partitions has another owner without a gap. If all owners of one
+have a gap, it is lasting. That verdict stands, since a member that joins later has no gap and no records either.
+"""
+
+import asyncio
+
+from dynafs.background.garbage_collection.grace import Grace
+from dynafs.background.garbage_collection.orphan_reports import ask_about_orphans
+from dynafs.membership import DiskHistory
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.facts import put_fact_soon
+from dynafs.observe.supervision import cancel_and_wait, supervised
+from dynafs.ports import Store
+from dynafs.ports.rows import GAP_FACT, Gap
+
+#: Between two looks at an open gap. It has to be filled before an operator replaces the other disks in turn.
+LOOK_S = 1.0
+
+
+class RecordGap:
+    """Follows the gap of one node, and stores it."""
+
+    def __init__(self, cluster: Cluster, store: Store, disk: DiskHistory, grace: Grace) -> None:
+        self._cluster = cluster
+        self._store = store
+        self._disk = disk
+        self._grace = grace
+        state, _, since_s = (store.fact(GAP_FACT) or b"").decode().partition(" ")
+        self.state = Gap(state or Gap.NONE)
+        #: the running time of the last change
+        self.since_s = float(since_s or 0)
+        self._changed = asyncio.Event()
+        self._task: asyncio.Task[None] | None = None
+        disk.observe(self._on_loss)
+        if disk.loss_reason or (disk.is_lost and disk.must_refill):
+            self._on_loss()
+
+    def start(self) -> None:
+        """Start watching."""
+        self._task = supervised("watch for missing records", self._watch)
+
+    async def close(self) -> None:
+        """Stop watching."""
+        await cancel_and_wait(self._task)
+
+    def forget(self) -> None:
+        """End a gap that has left no orphans."""
+        self._set(Gap.NONE)
+
+    def _on_loss(self) -> None:
+        self._set(Gap.LASTING if self.state is Gap.LASTING else Gap.OPEN)
+
+    def _set(self, state: Gap) -> None:
+        self.state = state
+        self.since_s = self._grace.now_s()
+        put_fact_soon(self._store, GAP_FACT, f"{state} {self.since_s}".encode())
+        self._changed.set()
+
+    async def _watch(self) -> None:
+        while True:
+            self._changed.clear()
+            if self.state is not Gap.OPEN:
+                await self._changed.wait()
+                continue
+            if self._disk.is_complete:
+                await self._judge()
+            await asyncio.sleep(LOOK_S)
+
+    async def _judge(self) -> None:
+        reports = (await ask_about_orphans(self._cluster)).replies
+        if self._changed.is_set():
+            return  # another loss was found meanwhile
+        lacking = {node for node, one in reports.items() if one.lacks_records}
+        witnesses = {node for node, one in reports.items() if one.is_complete} - lacking
+        owner_sets = [owners for owners in self._cluster.view.owner_sets if self._cluster.me in owners]
+        if any(owners <= lacking for owners in owner_sets):
+            self._set(Gap.LASTING)
+        elif all(owners & witnesses for owners in owner_sets):
+            self._set(Gap.FILLED)

@@ -1,0 +1,58 @@
+"""`dynafs space orphans`: shows and frees the data that no object lists and nobody deleted."""
+
+from typing import Annotated
+
+import typer
+
+from dynafs.api.operating.orphans import Orphans
+from dynafs.cli.connection import Connection, connected
+from dynafs.cli.operating.progress import duration_in_words
+from dynafs.cli.operating.reclaim import follow_reclaim
+from dynafs.cli.options import YesOption
+from dynafs.cli.output import EXIT_REFUSED, confirm, human_size
+from dynafs.cli.terminal import out
+from dynafs.errors.counts import counted
+
+NAMES_MAX = 10
+FREE = "dynafs space orphans --free"
+
+
+@connected
+def orphans(
+    connection: Connection,
+    *,
+    free: Annotated[bool, typer.Option("--free", help="Ask, then delete this data permanently.")] = False,
+    yes: YesOption = False,
+) -> None:
+    """Show the data that no object lists and nobody deleted.
+
+    Interrupted uploads, missed deletes and rebuilt indexes leave such orphans, which are freed after a week. If records
+    may be missing, they stay until the records are back or you free them.
+    """
+    found = connection.talk(lambda client: client.orphans())
+    if not (free and connection.as_json):
+        connection.show(found, _print)
+    if not free:
+        if found.nodes and not connection.as_json:
+            out.say(f"`{FREE}` asks, then deletes this data permanently")
+        raise typer.Exit(EXIT_REFUSED if found.silent else 0)
+    if found.nodes and not found.silent and not yes:
+        size = human_size(sum(one.size_bytes for one in found.nodes))
+        confirm(f"Permanently delete {size}? Objects whose records come back later will be unreadable.")
+    follow_reclaim(connection, lambda client, show: client.free_orphans(found.preview, show), FREE)
+
+
+def _print(found: Orphans) -> None:
+    for one in found.nodes:
+        fate = "held" if one.left_s is None else f"freed within about {duration_in_words(one.left_s)}"
+        out.say(f"{one.node}: {human_size(one.size_bytes)} in {counted(one.chunks, 'chunk')}, {fate}")
+    for node, why in found.silent.items():
+        out.say(f"{node} has not reported: {why}")
+    if not found.nodes:
+        out.say("Garbage collection has found no orphans.")
+        return
+    out.say("They were written for objects such as:")
+    for name in sorted({name for one in found.nodes for name in one.names})[:NAMES_MAX]:
+        out.say(f"  {name}")
+    if found.is_alarming:
+        out.say("Records may be missing. If these objects should exist, put the missing disk or index back first.")
