@@ -38,7 +38,7 @@ from dynafs.sim.client import SimClient, Target
 from dynafs.sim.coding.survival import ChunksSurvive
 from dynafs.sim.coding.workload import destroy_disks, store_stock
 from dynafs.sim.deleting import delete_step
-from dynafs.sim.environment.caps import NEVER_BUSY, SMALL_STRIPES, capped
+from dynafs.sim.environment.caps import NEVER_BUSY, NO_ORPHAN_GRACE, SMALL_STRIPES, capped
 from dynafs.sim.environment.loop import run_virtually
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.trace import Trace
@@ -191,7 +191,7 @@ def run_world(options: WorldOptions, script: Script, show: Callable[[str], None]
             outcome.digest, outcome.events = trace.digest, trace.count
             outcome.virtual_s, outcome.counts = world.loop.time(), history.counts
 
-    caps = options.caps | (SMALL_STRIPES if options.zones else {})
+    caps = NO_ORPHAN_GRACE | options.caps | (SMALL_STRIPES if options.zones else {})
     with isolated(), capped(caps), capped({} if options.has_busy_files else NEVER_BUSY):
         run_virtually(main())
     return outcome

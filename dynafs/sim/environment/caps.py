@@ -37,6 +37,8 @@ CAPS = (
 CODING_CAPS = ("BACKLOG_MAX", "RUN_PARTITIONS", "KEPT_BYTES_MAX")
 #: Half a simulated chunk is coded. No file of such a run has manifest pages, which real nodes keep whole by size.
 SMALL_STRIPES = {"CODED_SIZE_BYTES_MIN": 512}
+#: No run lasts a week, and that wait would hide the bugs of every other guard. Orphans that are held still stay.
+NO_ORPHAN_GRACE = {"ORPHAN_GRACE_S": 0}
 #: No file counts as busy, even by a wrong clock, so that writes in one round meet each other.
 NEVER_BUSY = {"BUSY_FILE_MS": -(10**10)}
 #: Chunks have four slices, like those of a new bucket, and the seats have room for two earlier ones.

@@ -1,11 +1,13 @@
 """Bugs in the queue of garbage collection."""
 
 from dynafs.background.garbage_collection import grace
+from dynafs.background.garbage_collection.backstop import Backstop
 from dynafs.background.garbage_collection.job import GarbageCollector
+from dynafs.background.garbage_collection.orphans import OrphanCount
 from dynafs.background.garbage_collection.reference_sweep import ReferenceSweep
 from dynafs.contents.missed_releases import MissedReleases
 from dynafs.contents.references import ReferenceNotifier
-from dynafs.storage import chunk_batch
+from dynafs.storage import chunk_batch, recovery
 
 _remove_unused, _is_due = GarbageCollector._remove_unused, ReferenceSweep.is_due
 
@@ -33,7 +35,7 @@ async def _scan_once_per_run(self, *arguments):
 
 def _trust_any_note(self, entry):
     """Count the grace from a check by an older version, whose clock was another one."""
-    return grace._NOTE.unpack(entry.note)[2] if entry.note else None
+    return grace._NOTE.unpack_from(entry.note)[2] if entry.note else None
 
 
 async def _keep_dead_references_of_used_chunks(self, *arguments):
@@ -62,7 +64,25 @@ def _forget_release(self, node, rows):
     """Send each release only once."""
 
 
+def _drop_unless_held(self, entry):
+    """Give an orphan no more time than a deleted chunk."""
+    return not self._is_held
+
+
+def _suspect_nothing(self, *, is_rebuilt):
+    """Hold orphans only after a loss that a node has noticed."""
+    return False
+
+
+def _trust_any_index(index):
+    """Take the chunks that a new index finds for the remains of a crash."""
+    return True
+
+
 COLLECTION_PLANTS = {
+    "orphan-freed-at-once": [(Backstop, "may_drop", _drop_unless_held)],
+    "vanished-records-believed": [(OrphanCount, "is_suspect", _suspect_nothing)],
+    "empty-index-believed": [(recovery, "has_commits", _trust_any_index)],
     "check-undoes-release": [(GarbageCollector, "_recheck", _trust_the_first_lookup)],
     "dead-reference-outlasts-scan": [(GarbageCollector, "_remove_unused", _keep_dead_references_of_used_chunks)],
     "swept-in-every-run": [(ReferenceSweep, "is_due", _sweep_always)],

@@ -1,0 +1,158 @@
+"""Chunks without a recorded delete outlast missing records, and ordinary leftovers go without an operator."""
+
+import json
+import os
+
+import pytest
+
+from dynafs.background.garbage_collection import backstop
+from dynafs.files import FileName
+from dynafs.ports.rows import Gap
+from dynafs.storage.index_home import open_directory
+from dynafs.storage.offline_repair import rebuild_index, set_index_aside
+from dynafs.wire.segments import chunk_id_of
+from tests.cli.in_process import dynafs
+from tests.recovery.test_lost_files import FILES, assert_readable, put, restart, segments, status, until_status
+from tests.support.lost_nodes import request, run
+from tests.support.waiting import until
+
+QUICK = {"collection_interval_s": 0.1, "collection_grace_s": 0.3, "reference_age_s": 1.0, "walk_interval_s": 0.3}
+ALONE = {"count": 1, "n": 1, "r": 1, "w": 1}
+ALARM = "no object lists and nobody deleted"
+
+
+@pytest.fixture
+def week_passes(monkeypatch):
+    return lambda: monkeypatch.setattr(backstop, "ORPHAN_GRACE_S", 0)
+
+
+async def started(make_cluster, **shape):
+    cluster = make_cluster(healing=QUICK, **shape)
+    await cluster.start()
+    await put(cluster, FILES)
+    return cluster
+
+
+def states(cluster, *bodies):
+    return {node.store.chunk_state(chunk_id_of(one)) for node in cluster.nodes.values() for one in bodies}
+
+
+async def until_orphans(cluster, count):
+    """Return the preview once it has so many chunks."""
+
+    async def preview():
+        return json.loads((await request(cluster, "n1", "/v1/space/orphans"))[1])
+
+    async def is_so():
+        return sum(one["chunks"] for one in (await preview())["nodes"]) == count
+
+    await until(is_so, 30)
+    return await preview()
+
+
+async def lose_records(cluster):
+    """Remove the records of all objects behind the nodes' backs, and return them."""
+    stores = [node.store for node in cluster.nodes.values()]
+    ids = [chunk_id_of(one) for one in FILES.values()]
+    await until(lambda: all(store.reference_of(one).was_listed for store in stores for one in ids))
+    records = {key: stores[0].read_record(key) for key in (FileName("demo", path).key for path in FILES)}
+    for removal in [store.put_record(key, b"") for store in stores for key in records]:
+        await removal
+    await until_orphans(cluster, len(FILES) * len(stores))
+    return records
+
+
+async def leave_a_chunk(cluster):
+    """Store what an upload leaves when its node crashes."""
+    body = os.urandom(500_000)
+    await cluster.nodes["n1"].store.put_chunk(chunk_id_of(body), os.urandom(16), FileName("demo", "cut").key, body)
+    return body
+
+
+async def test_chunks_outlast_missing_records_and_the_delete_of_equal_contents(make_cluster, week_passes):
+    cluster = await started(make_cluster, **ALONE)
+    records = await lose_records(cluster)
+    week_passes()
+    await restart(cluster)
+    assert ALARM in await status(cluster)
+    assert "--free" not in await status(cluster)
+    others = {"twin": FILES["a"], "other": os.urandom(100_000)}
+    await put(cluster, others)
+    await until_orphans(cluster, len(FILES) - 1)
+    await run(cluster, "rm demo/twin demo/other")
+    await run(cluster, "space reclaim")
+    assert states(cluster, others["other"]) == {"missing"}
+    await until_orphans(cluster, len(FILES))
+    for key, data in records.items():
+        await cluster.nodes["n1"].store.put_record(key, data)
+    await assert_readable(cluster, FILES)
+    await until_status(cluster, "healthy")
+
+
+async def test_an_operator_frees_orphans_on_full_disks_after_a_preview(make_cluster):
+    cluster = await started(make_cluster)
+    await lose_records(cluster)
+    await cluster.stop()
+    await cluster.start(storage={"soft_mark": 0.01, "hard_mark": 0.01})
+    assert all(node.store.is_full() for node in cluster.nodes.values())
+    assert "demo/a" in await run(cluster, "space orphans")
+    await run(cluster, "space reclaim")
+    for answer in (b"", b"n\n"):
+        assert (await dynafs("space", "orphans", "--free", url=cluster.url(), data=answer))[0] != 0
+    assert states(cluster, *FILES.values()) == {"present"}
+    await run(cluster, "space orphans --free --yes")
+    assert states(cluster, *FILES.values()) == {"missing"}
+    assert sum(path.stat().st_size for path in segments(cluster)) == 0
+    assert ALARM not in await status(cluster)
+
+
+async def test_the_remains_of_uploads_wait_a_week_without_an_alarm(make_cluster, week_passes):
+    cluster = await started(make_cluster, **ALONE)
+    first = await leave_a_chunk(cluster)
+    outdated = {"preview": (await until_orphans(cluster, 1))["preview"]}
+    second = await leave_a_chunk(cluster)
+    assert (await until_orphans(cluster, 2))["nodes"][0]["left_s"] > 6 * 86_400
+    assert (await request(cluster, "n1", "/v1/space/orphans/free", "POST", json=outdated))[0] == 409
+    await run(cluster, "space reclaim")
+    assert states(cluster, first, second) == {"present"}
+    await until_status(cluster, "healthy")
+    week_passes()
+    await until(lambda: states(cluster, first, second) == {"missing"})
+
+
+def rebuild(cluster, name, *, from_scratch=False):
+    settings = cluster.settings(name)
+    with open_directory(settings, os.urandom(4).hex()) as directory:
+        if from_scratch:
+            set_index_aside(directory)
+        assert rebuild_index(directory, settings.storage) == len(FILES)
+
+
+async def with_dead_space(make_cluster, **shape):
+    cluster = await started(make_cluster, **shape)
+    await run(cluster, "rm demo/a")
+    await until(lambda: states(cluster, FILES["a"]) == {"missing"})
+    return cluster
+
+
+async def test_a_repaired_index_knows_what_was_deleted(make_cluster):
+    cluster = await with_dead_space(make_cluster, **ALONE)
+    await cluster.stop()
+    rebuild(cluster, "n1")
+    await cluster.start()
+    await until(lambda: states(cluster, FILES["a"]) == {"missing"})
+    await assert_readable(cluster, {"b": FILES["b"]})
+
+
+async def test_indexes_that_are_replaced_in_turn_raise_no_alarm(make_cluster, week_passes):
+    cluster = await with_dead_space(make_cluster)
+    for name in cluster.names:
+        await cluster.stop(name)
+        rebuild(cluster, name, from_scratch=True)
+        await cluster.start(name)
+        gap = cluster.nodes[name].services.collector.backstop.gap
+        await until(lambda gap=gap: gap.state is Gap.FILLED)
+    assert not (await until_orphans(cluster, 3))["is_alarming"]
+    week_passes()
+    await until(lambda: states(cluster, FILES["a"]) == {"missing"})
+    await assert_readable(cluster, {"b": FILES["b"]})
