@@ -310,10 +310,10 @@ class References(Protocol):
         ...
 
     def confirm_reference(
-        self, chunk_id: bytes, upload_id: bytes, key: bytes, *, keeps_release: bool = False
+        self, chunk_id: bytes, upload_id: bytes, key: bytes, *, keeps_release: bool = False, is_listed: bool = False
     ) -> Future[None]:
         """Create a reference or renew its time; with keeps_release, a released one stays released. Fails with
-        ChunkMissing if the chunk is not stored here."""
+        ChunkMissing if the chunk is not stored here. is_listed: see `Reference.was_listed`."""
         ...
 
     def release_reference(self, chunk_id: bytes, upload_id: bytes, *, is_guess: bool = False) -> Future[None]:

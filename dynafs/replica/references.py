@@ -77,6 +77,7 @@ class ReferenceService:
         self._clock = clock
         self._fence = fence
         self._recent_ms = 1000 * reference_age_s / 4
+        self._routine_ms = 1000 * reference_age_s * 2
         self._on_released = on_released
 
     def register(self, dispatcher: Dispatcher) -> None:
@@ -129,7 +130,9 @@ class ReferenceService:
         # A repair must not undo a release that overtook it: the space would stay taken until the reference is old.
         confirm = partial(self._store.confirm_reference, keeps_release=not is_upload)
         renewals = {
-            number: self._fence.track(confirm(chunk_id, upload_id, key))
+            number: self._fence.track(
+                confirm(chunk_id, upload_id, key, is_listed=not is_upload and self._is_routine(chunk_id, upload_id))
+            )
             for number, (chunk_id, upload_id, key) in enumerate(items)
             if states[number] == "present" and (is_upload or self._needs_renewal(chunk_id, upload_id))
         }
@@ -154,6 +157,14 @@ class ReferenceService:
             return True
         # The store would leave a released reference unchanged too, but that would cost a sync.
         return not (reference.is_released or is_within(reference, self._clock.wall_ms(), self._recent_ms))
+
+    def _is_routine(self, chunk_id: bytes, upload_id: bytes) -> bool:
+        """Return whether a repair renews a reference in the usual time, which shows that its version is stored.
+
+        A new reference may be of an upload in flight. After a long absence, the sender's record may be outdated.
+        """
+        reference = self._store.reference(chunk_id, upload_id)
+        return reference is not None and is_within(reference, self._clock.wall_ms(), self._routine_ms)
 
     async def release(self, request: ReleaseReferences) -> Answer[Stored]:
         """Mark one write's references as released, so that garbage collection checks them soon."""

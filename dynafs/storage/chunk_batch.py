@@ -116,11 +116,12 @@ class NoteEnd(ChunkWrite):
 @dataclass(slots=True)
 class Confirm(ChunkWrite):
     """Create a reference or renew its time; with keeps_release, a released one stays released. Fails with ChunkMissing
-    if the chunk is not stored here."""
+    if the chunk is not stored here. is_listed: see `Reference.was_listed`."""
 
     upload_id: bytes
     key: bytes
     keeps_release: bool = False
+    is_listed: bool = False
 
 
 @dataclass(slots=True)
@@ -427,8 +428,7 @@ class ChunkBatch:
     def _renew(self, write: PutChunk | Confirm) -> None:
         held = self._reference(write.chunk_id, write.upload_id) if write.keeps_release else None
         if held is None or not held.is_released:
-            # A repair may create the reference of an upload in flight, but it renews those of stored versions.
-            since_ms = confirmation_ms(self._wall_ms(), is_listed=held is not None and isinstance(write, Confirm))
+            since_ms = confirmation_ms(self._wall_ms(), is_listed=isinstance(write, Confirm) and write.is_listed)
             self._refer(write.chunk_id, write.upload_id, write.key, since_ms)
             if write.chunk_id not in self.entries:
                 self.renewed.add(write.chunk_id)

@@ -142,11 +142,11 @@ class ChunkTable:
         return self._submit(write)
 
     def confirm_reference(
-        self, chunk_id: bytes, upload_id: bytes, key: bytes, *, keeps_release: bool = False
+        self, chunk_id: bytes, upload_id: bytes, key: bytes, *, keeps_release: bool = False, is_listed: bool = False
     ) -> asyncio.Future[None]:
         """Create a reference or renew its time; with keeps_release, a released one stays released. Fails with
-        ChunkMissing if the chunk is not stored here."""
-        return self._submit(Confirm(chunk_id, self._loop.create_future(), upload_id, key, keeps_release))
+        ChunkMissing if the chunk is not stored here. is_listed: see `Reference.was_listed`."""
+        return self._submit(Confirm(chunk_id, self._loop.create_future(), upload_id, key, keeps_release, is_listed))
 
     def release_reference(self, chunk_id: bytes, upload_id: bytes, *, is_guess: bool = False) -> asyncio.Future[None]:
         """Mark a reference to be checked soon, if it exists."""

@@ -69,9 +69,15 @@ class Backstop:
 
     def report(self) -> OrphanReport:
         """Return what other members and previews need to know."""
-        left_s = max(self.tally.latest_s + ORPHAN_GRACE_S - self._grace.now_s(), 0.0)
-        is_complete = self._disk.is_complete
-        return OrphanReport(self.tally, self.gap.state, self.has_unchecked, is_complete, self._started_ms, left_s)
+        return OrphanReport(
+            self.tally,
+            self.gap.state,
+            self.has_unchecked,
+            self._disk.is_complete,
+            self._started_ms,
+            left_s=max(self.tally.latest_s + ORPHAN_GRACE_S - self._grace.now_s(), 0.0),
+            reaped_ms=self._disk.reaped_ms or 0,
+        )
 
     def ask_for_review(self) -> None:
         """Have the marked references checked again at the collector's next turn."""
@@ -115,8 +121,9 @@ class Backstop:
             else:
                 orphans[entry] = entry.reference
         recorded = await self._recorded(sorted({one.key for one in orphans.values() if one.key}))
+        reaped_ms = await self._reaped_ms() if any(one.was_listed for one in orphans.values()) else 0
         for entry, reference in orphans.items():
-            kinds[entry] = Kind.EXPLAINED if reference.key in recorded else self._kind_without_record(reference)
+            kinds[entry] = Kind.EXPLAINED if reference.key in recorded else _kind_without_record(reference, reaped_ms)
         self._has_marks = True
         if kinds:
             now_s = self._grace.now_s()
@@ -135,12 +142,10 @@ class Backstop:
                 found.update(await differing_keys(self._cluster, node, rows[start : start + ROWS_MAX]))
         return found
 
-    def _kind_without_record(self, reference: Reference) -> Kind:
-        if reference.is_released:
-            return Kind.FOUND
-        # After a long absence, the tombstones of the missed deletes are reaped before their chunks are looked at.
-        may_be_reaped = reference.since_ms <= (self._disk.reaped_ms or 0)
-        return Kind.VANISHED if reference.was_listed and not may_be_reaped else Kind.EXPLAINED
+    async def _reaped_ms(self) -> int:
+        """Return the time of the newest tombstone that a member has reaped. A restored disk does not know it."""
+        reports = (await ask_about_orphans(self._cluster)).replies
+        return max((one.reaped_ms for one in reports.values()), default=0)
 
     async def judge(self, queue: AsyncIterator[list[QueueEntry]]) -> None:
         """Count the orphans in the whole queue, and find out whether they are held. Raises StoreError."""
@@ -210,3 +215,10 @@ class Backstop:
         has_orphans = any(one.tally.chunks or one.has_unchecked for one in asked.replies.values())
         if not (has_orphans or asked.failures or self._cluster.view.out) and self.gap.since_s == since_s:
             self.gap.forget()
+
+
+def _kind_without_record(reference: Reference, reaped_ms: int) -> Kind:
+    if reference.is_released:
+        return Kind.FOUND
+    # After a long absence, the tombstones of the missed deletes are reaped before their chunks are looked at.
+    return Kind.VANISHED if reference.was_listed and reference.since_ms > reaped_ms else Kind.EXPLAINED

@@ -359,6 +359,6 @@ class GarbageCollector:
         chunk_id, upload_id, key, _ = reference
         # A release that has arrived during the check is the only record of its delete here.
         keeps_release = not reference.is_released or self._store.reference(chunk_id, upload_id) != reference
-        await self._store.confirm_reference(chunk_id, upload_id, key, keeps_release=keeps_release)
+        await self._store.confirm_reference(chunk_id, upload_id, key, keeps_release=keeps_release, is_listed=True)
         if await self._handoff.hint_chunk(reference):
             self.job.note_repair()

@@ -18,7 +18,7 @@ class OrphanReport(msgspec.Struct, frozen=True):
     """The report of one node. The defaults stand for an earlier release.
 
     has_unchecked: it has references that may turn out to be orphans. is_complete: it is not refilling its disk.
-    left_s: the running time until the last of its orphans is due.
+    left_s: the running time until the last of its orphans is due. reaped_ms: see `DiskHistory`.
     """
 
     tally: Tally = msgspec.field(default_factory=Tally)
@@ -27,6 +27,7 @@ class OrphanReport(msgspec.Struct, frozen=True):
     is_complete: bool = True
     started_ms: int = 0
     left_s: float = 0.0
+    reaped_ms: int = 0
 
     @property
     def lacks_records(self) -> bool:
