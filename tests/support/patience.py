@@ -1,11 +1,16 @@
 """Timeouts that outlast a busy machine, without the long waits that a node derives from them."""
 
+import os
+
+from dynafs.background.garbage_collection import backstop
 from dynafs.config.time_limits import TimeLimits
 from dynafs.membership import rollback_watch
 from dynafs.replica import disk_gate
 
 #: Set for forked nodes that have these timeouts.
 VARIABLE = "TESTS_WITH_PATIENCE"
+#: Set in addition for those whose orphans need not wait a week.
+ORPHANS_VARIABLE = "TESTS_WITHOUT_ORPHAN_GRACE"
 #: Settings of `[timeouts]`. Pings are rare, not patient: a node that stops waits `ping_timeout_s` for older releases.
 TIMEOUTS = {"request_s": 15.0, "connect_s": 5.0, "ping_interval_s": 20.0, "reconnect_max_s": 0.3}
 #: How long a node waits before it refills a lost disk, and for a peer before it reads its own disk.
@@ -38,3 +43,5 @@ def install(assign=setattr):
     assign(TimeLimits, "settled_s", ShortWaits.settled_s)
     assign(disk_gate.DiskGate, "hold_own_reads", hold_own_reads)
     assign(rollback_watch, "STOP_S_MAX", TIMEOUTS["request_s"])
+    if ORPHANS_VARIABLE in os.environ:
+        assign(backstop, "ORPHAN_GRACE_S", 0)

@@ -6,6 +6,7 @@ import pytest
 
 from tests.background.garbage_collection.test_garbage_collection import delete
 from tests.support.file_requests import get, put
+from tests.support.patience import ORPHANS_VARIABLE
 from tests.support.processes import PatientCluster
 from tests.support.releases import release
 from tests.support.waiting import until
@@ -17,6 +18,7 @@ async def test_chunks_are_freed_on_old_and_new_members(tmp_path, session, commit
     # An earlier release can renew a reference while its file is being deleted. The chunk then waits for this age.
     healing = {"collection_interval_s": 0.2, "collection_grace_s": 1.0, "reference_age_s": 10.0}
     cluster = PatientCluster(tmp_path / "cluster", healing=healing)
+    cluster.environment = {name: {ORPHANS_VARIABLE: "1"} for name in cluster.names}
     url = f"{cluster.url('n1')}/v1/files/demo"
 
     async def collection(name):

@@ -30,6 +30,8 @@ from dynafs.wire.records import decode_record
 AGELESS = msgspec.structs.replace(HEALING, reference_age_s=86_400.0)
 #: Virtual seconds from a release or a start to the removal: the grace, and the waits for the runs before and after it.
 FREED_S = HEALING.collection_grace_s + 4 * HEALING.collection_interval_s
+#: Only a recorded delete can free a chunk within such a run.
+ORPHANS_STAY = WorldOptions(caps={"ORPHAN_GRACE_S": 7 * 86_400})
 TINY_CAPS = {"DEAD_MAX": 2, "PAGE_REFERENCES": 3, "PAGE_RECORDS": 3, "ROWS_MAX": 2}
 
 
@@ -296,7 +298,7 @@ async def release_fails_at_running_owners(stage: Stage) -> None:
     expect(chunk_count(stage) == 0, f"{chunk_count(stage)} chunks are left of a deleted file")
 
 
-@scenario()
+@scenario(ORPHANS_STAY)
 async def releases_of_an_older_version(stage: Stage) -> None:
     """References are released without entries in the queue, as by an older version of dynafs. After the next start they
     are collected."""
@@ -309,7 +311,7 @@ async def releases_of_an_older_version(stage: Stage) -> None:
     expect(chunk_count(stage) == kept, f"{chunk_count(stage) - kept} chunks are left of deleted files")
 
 
-@scenario()
+@scenario(ORPHANS_STAY)
 async def delete_overtakes_a_check(stage: Stage) -> None:
     """A collector checks the references of a living file, and one owner's answer is slow. The file is deleted and its
     references are released before that answer arrives. Its chunks are freed all the same."""

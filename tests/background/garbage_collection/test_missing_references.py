@@ -5,6 +5,7 @@ import os
 
 import pytest
 
+from dynafs.background.garbage_collection import backstop
 from dynafs.contents.assembly import Assembly
 from dynafs.contents.chunker import BodyInfo, UploadPlan
 from dynafs.contents.publish import WriteTarget
@@ -136,7 +137,8 @@ async def test_record_that_is_handed_off_does_not_slip_past_the_scan(make_cluste
     assert await get(session, cluster.file_url(f"demo/{path}")) == (200, BODY)
 
 
-async def test_copy_that_outlasts_its_chunks_is_not_committed(make_cluster, session) -> None:
+async def test_copy_that_outlasts_its_chunks_is_not_committed(make_cluster, session, monkeypatch) -> None:
+    monkeypatch.setattr(backstop, "ORPHAN_GRACE_S", 0)
     cluster = make_cluster(healing={**QUICK, "reference_age_s": 1.0, "walk_interval_s": 0.25}, **SINGLE)
     await cluster.start()
     assert await put(session, cluster.file_url("demo/gone"), BODY) == 201
