@@ -174,12 +174,13 @@ class ClockSkewed(DynafsError):
 
 class ReplicaIncomplete(DynafsError):
     """This node's disk was empty or may have gone back in time, and has not caught up yet. missing: the peers that
-    it waits for. reason: replaces the message if no peer can help."""
+    it waits for."""
 
     code = "replica_incomplete"
     retryable = True
 
     def __init__(self, missing: Sequence[str], reason: str = "") -> None:
+        """reason: replaces the message if no peer can help."""
         super().__init__(
             reason or f"this node's disk may lack records, and has yet to catch up with {', '.join(missing)}",
             missing=list(missing),

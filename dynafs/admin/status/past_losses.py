@@ -8,7 +8,8 @@ from dynafs.admin.survey.node_health import Survey
 from dynafs.api.operating.status import Problem
 from dynafs.membership.lost_writes import LostWrites
 from dynafs.observe.failures import sendable
-from dynafs.storage.remains import LOSS_FILE, Remains
+from dynafs.storage.directory import LOSS_FILE
+from dynafs.storage.remains import Remains
 
 
 class PastLosses:

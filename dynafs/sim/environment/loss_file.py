@@ -1,7 +1,7 @@
 """The LossFile port over a simulated platter."""
 
 from dynafs.sim.environment.medium import Platter
-from dynafs.storage.remains import LOSS_FILE
+from dynafs.storage.directory import LOSS_FILE
 
 
 class SimLossFile:
