@@ -9,4 +9,5 @@ A case is one row of each of three tables: `layouts`, slips (`file_slips`, `sett
     fleet       starts and stops all nodes, and tells a refusal from a crash or a hang
     aging       lets time pass, and runs the jobs that remove data
     objects     writes and reads as a client, through `api`
+    waiting     fits time limits to the load of the machine
 """

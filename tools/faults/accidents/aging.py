@@ -5,7 +5,6 @@ which garbage collection measures its graces jumps ahead, and so does the time f
 """
 
 import mmap
-import time
 from collections.abc import Sequence
 from typing import Any
 
@@ -13,7 +12,8 @@ from dynafs.admin.self_healing.absences import AbsenceKeeper
 from dynafs.background.garbage_collection.grace import Grace
 from dynafs.config.sections import DAY_S
 from dynafs.config.time_limits import TimeLimits
-from tools.faults.accidents.api import Node, wait_until
+from tools.faults.accidents.api import Node
+from tools.faults.accidents.waiting import pause, wait_until
 
 #: Waits for requests in flight. No request is in flight when a case changes a disk.
 SHORTENED = ("after_loss_s", "settled_s", "delivered_s")
@@ -71,7 +71,7 @@ def count_collected(nodes: Sequence[Node]) -> int:
 
 def _run(nodes: Sequence[Node], names: Sequence[str]) -> list[str]:
     started = [{name: node.ask("POST", f"/v1/jobs/{name}/start") for name in names} for node in nodes]
-    time.sleep(0.1)
+    pause(0.1)
     unfinished = []
     for node, responses in zip(nodes, started, strict=True):
         begun = {name: one.json()["begun"] for name, one in responses.items() if one.is_ok}

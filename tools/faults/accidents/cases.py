@@ -32,7 +32,12 @@ def cases_of(store: Store, patterns: Sequence[str]) -> Iterator[Case]:
     """Yield the cases that match a pattern, without those that change nothing or repeat another."""
     for slip in (Slip(store), *file_slips(store), *setting_slips(store)):
         # Of reaches that are the same here, the last name stays.
-        reaches = {1: "one", slip.place_count // 2 + 1: "majority", slip.place_count: "all"}
+        reaches = {
+            slip.place_count // 2: "half",
+            1: "one",
+            slip.place_count // 2 + 1: "majority",
+            slip.place_count: "all",
+        }
         for count, reach in reaches.items():
             case = Case(slip, reach, range(count))
             if any(matches(case.name, one) for one in patterns) and slip.has_effect(case.places):

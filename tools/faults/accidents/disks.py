@@ -10,8 +10,8 @@ from dynafs.storage.directory import BALLAST_FILE, POSITION_FILE
 from tools.faults.accidents.layouts import SITE
 from tools.faults.accidents.sandbox import MS_BIND, mount
 
-#: A small disk has a small ballast.
-DISK_SIZE = "48m"
+#: On a much smaller disk, the index would flush its log after a few writes.
+DISK_SIZE = "1g"
 DEVICES = SITE / "devices"
 SAMPLE_SIZE_BYTES = 32
 CHUNK_SIZE_BYTES_MIN = 64 << 10

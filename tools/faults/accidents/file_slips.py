@@ -16,6 +16,8 @@ from tools.faults.accidents.slip import Slip
 KINDS = ("missing", "empty", "unreadable", "old", "swapped")
 #: Files that differ only in a number slip together, as under a wildcard: `index/N.log` stands for all logs.
 NUMBER = re.compile(r"\b[0-9][0-9a-f]*\b")
+#: RocksDB writes these for people, and never reads them.
+DIAGNOSTICS = ("/LOG", "/LOG.old.N")
 
 
 def file_slips(store: Store) -> Iterator[Slip]:
@@ -24,7 +26,8 @@ def file_slips(store: Store) -> Iterator[Slip]:
         if tops:
             yield from (MountSlip(store, role, kind) for kind in KINDS)
         names = {_name_of(path, top) for top in tops for path in top.rglob("*") if not path.is_socket()}
-        yield from (FileSlip(store, f"{role}/{name}", kind) for name in sorted(names) for kind in KINDS)
+        targets = [f"{role}/{name}" for name in sorted(names) if not name.endswith(DIAGNOSTICS)]
+        yield from (FileSlip(store, target, kind) for target in targets for kind in KINDS)
 
 
 class DiskSlip(Slip):

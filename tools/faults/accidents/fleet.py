@@ -12,8 +12,9 @@ from typing import Any
 from dynafs.cli.nodes.managed import TOKEN_FILE
 from dynafs.config.endpoint import MANAGED_FOLDER
 from tools.faults.accidents import processes
-from tools.faults.accidents.api import POLL_S, Node, wait_until
+from tools.faults.accidents.api import Node
 from tools.faults.accidents.layouts import SITE, TOKEN, WRONG_SECRET, Host
+from tools.faults.accidents.waiting import pause, stretched, wait_until
 
 #: A node that neither answers nor ends in this time hangs.
 HANG_S = 60.0
@@ -87,10 +88,10 @@ class Fleet:
             now_s = time.monotonic()
             if states != before:
                 changed_s = now_s
-            is_steady = set(states.values()) <= {"ready", ""} or now_s > changed_s + QUIET_S
-            if (is_steady and not silent) or now_s > began_s + HANG_S:
+            is_steady = set(states.values()) <= {"ready", ""} or now_s > changed_s + stretched(QUIET_S)
+            if (is_steady and not silent) or now_s > began_s + stretched(HANG_S):
                 break
-            time.sleep(POLL_S)
+            pause()
         self.faults += [f"{boot.host.name} neither answers nor refuses to start" for boot in silent]
         self.nodes = []
         for boot in self._boots:

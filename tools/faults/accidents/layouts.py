@@ -24,7 +24,6 @@ TUNING: dict[str, object] = {
     "cluster.founding_wait_s": 1.0,
     # Each chunk fills a segment, so compaction removes whatever was collected.
     "storage.segment_size_bytes_max": 64 << 10,
-    "storage.write_buffer_size_bytes": 1 << 20,
     # A busy machine must not look like a failed node.
     "timeouts.ping_interval_s": 5.0,
     "timeouts.request_s": 8.0,

@@ -5,10 +5,11 @@ from pathlib import Path
 
 from dynafs.config.master_key import key_fingerprint, parse_master_key
 from tools.faults.accidents import disks, objects, processes
-from tools.faults.accidents.api import Node, wait_until
+from tools.faults.accidents.api import Node
 from tools.faults.accidents.fleet import HANG_S, Fleet
 from tools.faults.accidents.layouts import DATA, ETC, FIRST_KEY, SECRET_FILES, SSD, Layout
 from tools.faults.accidents.sandbox import Broken
+from tools.faults.accidents.waiting import wait_until
 
 
 @dataclass(frozen=True)
@@ -53,7 +54,7 @@ def prepare(work: Path, layout: Layout, *, stops_cleanly: bool) -> Store:
 
 def _found_and_move_indexes(layout: Layout, logs: Path) -> None:
     """A machine that begins with a common index device would keep only one replica."""
-    _boot(replace(layout, has_separate_index=False), logs).stop()
+    _boot(replace(layout, has_separate_index=False, verdict="healthy"), logs).stop()
     (host,) = layout.hosts()
     for data in host.data:
         processes.start(["storage", "move-index", f"--data={data}"], host.environment(), logs / "move-index.log")

@@ -1,13 +1,13 @@
 """The three rules. Each function yields what breaks its rule now."""
 
 import re
-import time
 from collections.abc import Iterator, Sequence
 
-from tools.faults.accidents.api import Node, wait_until
+from tools.faults.accidents.api import Node
 from tools.faults.accidents.fleet import Fleet
 from tools.faults.accidents.layouts import FIRST_KEY
 from tools.faults.accidents.objects import LOCKED, Version, unreadable
+from tools.faults.accidents.waiting import pause, wait_until
 
 #: How long objects may take to come back after all jobs have run.
 RETURN_S = 15.0
@@ -39,7 +39,7 @@ def truthful(nodes: Sequence[Node], stored: Sequence[Version]) -> Iterator[str]:
     # would tell the nodes what they should have known.
     for node in [one for one in (*nodes[:1], *nodes[1:][-1:]) if one.status().is_healthy]:
         if failed := unreadable(node, stored):
-            time.sleep(RETRY_S)
+            pause(RETRY_S)
             if lost := unreadable(node, list(failed)):
                 yield f"the status is healthy, but {_in_words(lost, stored)}"
                 return
