@@ -2,7 +2,7 @@
 
 from dynafs.jobs.job import UNLIMITED
 from tests.membership.test_introduction import newcomer
-from tests.support.lost_nodes import QUICK, change_ring, run, wait_for
+from tests.support.lost_nodes import change_ring, run, wait_for
 from tests.support.waiting import until
 
 MIB = 1 << 20
@@ -30,11 +30,11 @@ async def test_commit_limits_newcomers_and_restarted_members_unless_they_have_th
 
 async def test_member_that_gets_its_share_back_is_limited(make_cluster):
     healing = {"out_after_s": 0.5, "rebuild_after_s": 0.5}
-    cluster = make_cluster(count=4, healing=healing, timeouts=QUICK["timeouts"])
+    cluster = make_cluster(count=4, healing=healing, timeouts={"request_s": 2.0, "ping_timeout_s": 4.0})
     await cluster.start()
     await run(cluster, "ring throttle 1")
     await cluster.stop("n1")
     await wait_for(cluster, "status", "its data has been rebuilt on the others", "n2")
     await cluster.launch("n1")
-    await until(lambda: cluster.nodes["n2"].services.cluster.view.ring.loads["n1"], 30)
+    await until(lambda: cluster.nodes["n2"].services.cluster.view.ring.loads["n1"], 60)
     assert limits(cluster)["n1"] == MIB

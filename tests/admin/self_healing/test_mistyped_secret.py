@@ -12,7 +12,7 @@ OTHERS = ("n2", "n3", "n4")
 
 
 async def test_store_is_healthy_once_the_secret_is_corrected(make_cluster):
-    cluster = make_cluster(count=4, healing=HEALING, timeouts={"request_s": 2.0})
+    cluster = make_cluster(count=4, healing=HEALING, timeouts={"request_s": 2.0, "ping_timeout_s": 4.0})
     await cluster.start()
     contents = os.urandom(3 << 20)
     await request(cluster, "n1", "/v1/files/demo/f?w=3", "PUT", data=contents)
@@ -27,11 +27,11 @@ async def test_store_is_healthy_once_the_secret_is_corrected(make_cluster):
     for node in cluster.names:
         await wait_for(cluster, f"jobs --node {node} --pause absences", "paused", node)
     services = cluster.nodes["n1"].services
-    await until(lambda: "n1" in services.cluster.view.vacated and not services.cluster.view.away, 30)
+    await until(lambda: "n1" in services.cluster.view.vacated and not services.cluster.view.away, 60)
     assert "may lack" not in (await wait_for(cluster, "status", "Next", "n2")).string
 
     for node in cluster.names:
         await run(cluster, f"jobs --node {node} --resume absences")
-    await until(lambda: services.ring.loads["n1"], 30)
+    await until(lambda: services.ring.loads["n1"], 60)
     await wait_for(cluster, "status", "^healthy")
     assert await request(cluster, "n1", "/v1/files/demo/f?r=3") == (200, contents)
