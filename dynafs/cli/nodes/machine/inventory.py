@@ -8,6 +8,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from dynafs.cli.nodes.machine.disks import Finding
+from dynafs.cli.nodes.managed import MACHINE_FILE, ManagedDirectory
 from dynafs.cli.nodes.seat import Roster, Volume
 from dynafs.errors import StoreRefused
 from dynafs.ring.survival import domains_of
@@ -23,6 +24,10 @@ def conflicts(roster: Roster, found: Mapping[Path, Finding]) -> dict[Path, str]:
         if one.seat is None or one.seat.roster.id != roster.id:
             name = one.seat.node if one.seat else one.node
             problems[path] = f"{path} holds node {name}, which is not part of machine {roster.machine}"
+            if one.seat is None:
+                problems[path] += (
+                    f". If it has only lost {MACHINE_FILE}, {ManagedDirectory(path).cure_for(MACHINE_FILE)}"
+                )
         elif one.seat.number != one.seat.volume.numbers[0]:
             problems[path] = f"{path} is a further node of {one.seat.volume.path}; name that directory instead"
         elif seen.setdefault(one.seat.number, path) != path:
