@@ -188,6 +188,9 @@ class Backstop:
         return count
 
     def _is_alarming(self, count: OrphanCount, reports: Mapping[str, OrphanReport]) -> bool:
+        if not self._cluster.is_member:
+            # Its data was copied to the members or set aside (`repair.rescue`), and no status would show its alarm.
+            return False
         # New data lowers the orphans' share, and the member with the gap may leave. Neither brings a record back.
         if self.tally.is_alarming and 2 * count.tally.size_bytes >= self.tally.size_bytes:
             return True
