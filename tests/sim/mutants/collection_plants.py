@@ -79,6 +79,13 @@ def _trust_any_index(index):
     return True
 
 
+async def _mark_nothing(self, is_used):
+    """Ask no owner about the records of orphans."""
+
+
+#: For bugs about silent members, which the backstop would hide, since it waits for them too.
+WITHOUT_BACKSTOP = [(Backstop, "mark", _mark_nothing), (Backstop, "may_drop", lambda *_: True)]
+
 COLLECTION_PLANTS = {
     "orphan-freed-at-once": [(Backstop, "may_drop", _drop_unless_held)],
     "vanished-records-believed": [(OrphanCount, "is_suspect", _suspect_nothing)],

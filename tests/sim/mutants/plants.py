@@ -52,7 +52,7 @@ from tests.sim.mutants.bucket_plants import BUCKET_PLANTS
 from tests.sim.mutants.bulk_plants import BULK_PLANTS
 from tests.sim.mutants.clock_plants import CLOCK_PLANTS
 from tests.sim.mutants.coding_plants import CODING_PLANTS
-from tests.sim.mutants.collection_plants import COLLECTION_PLANTS
+from tests.sim.mutants.collection_plants import COLLECTION_PLANTS, WITHOUT_BACKSTOP
 from tests.sim.mutants.compression_plants import COMPRESSION_PLANTS
 from tests.sim.mutants.condition_plants import CONDITION_PLANTS
 from tests.sim.mutants.copies_plants import COPIES_PLANTS
@@ -276,6 +276,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     ],
     "commit-repeated": [(CommitService, "serve", _commit_again)],
     "collected-on-silence": [
+        *WITHOUT_BACKSTOP,
         (UploadLookup, "_ask", _count_silence_as_unused),
         (GarbageCollector, "_answerable", lambda _, due: due),
         (ManifestScan, "note_uses", _trust_references),
