@@ -22,8 +22,8 @@ SHORT_WAIT_S = 0.5
 HARMLESS_JOBS = ("census", "losses", "refill", "fragments", "tree-rebuild", "recount")
 #: These run last, one after another.
 FREEING_JOBS = ("reclaim", "compaction")
-#: Garbage collection checks a reference twice, and may only have found it in the run before.
-COLLECTIONS = 3
+#: Garbage collection finds a reference, checks it twice, and then lets it wait as an orphan.
+COLLECTIONS = 4
 JOB_S_MAX = 40.0
 
 

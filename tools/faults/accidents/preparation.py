@@ -3,7 +3,9 @@
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from dynafs.background.compaction import job as compaction
 from dynafs.config.master_key import key_fingerprint, parse_master_key
+from dynafs.config.sections import DAY_S
 from tools.faults.accidents import disks, objects, processes
 from tools.faults.accidents.api import Node
 from tools.faults.accidents.fleet import HANG_S, Fleet
@@ -24,6 +26,8 @@ class Store:
 
 def prepare(work: Path, layout: Layout, *, stops_cleanly: bool) -> Store:
     """Unless the nodes stop cleanly they are killed, and the later writes are only in the logs of the indexes."""
+    # Its first run would flush those logs.
+    compaction.SOON_S = DAY_S
     folder = work / layout.name
     store = Store(layout, folder / "image", folder / "old-image", [])
     names = layout.disks(DATA, SSD, ETC)

@@ -33,10 +33,13 @@ def _choose(options: Namespace, work: Path) -> list[Case]:
         if isinstance(store, Broken):
             raise Broken(f"the layout {layout.name} cannot be prepared: {store}")
         cases += cases_of(store, patterns)
+    chosen: dict[str, Case] = {}
     for pattern in patterns:
-        if not any(matches(case.name, pattern) for case in cases):
+        matching = {case.name: case for case in cases if matches(case.name, pattern)}
+        if not matching:
             raise Broken(f"no case matches {pattern}; --list prints the names")
-    return draw(cases, options.draw, options.seed) if options.draw else sorted(cases, key=lambda case: case.name)
+        chosen |= sorted(matching.items())
+    return draw(cases, options.draw, options.seed) if options.draw else list(chosen.values())
 
 
 def _run_cases(cases: Sequence[Case], options: Namespace, logs: Path) -> int:
