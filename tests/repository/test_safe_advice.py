@@ -38,6 +38,7 @@ REMOVALS = {
     "target remove": Removal("--force", asks=NEVER),
     "apply": Removal("--prune", warns=True),
     "lost": Removal("--accept", warns=True),
+    "space orphans": Removal("--free", warns=True),
     "encryption give-up": Removal("", warns=True),
     "ring recover": Removal("", warns=True),
     "ring choose": Removal("", warns=True),
