@@ -9,6 +9,7 @@
     attach.sock    prompt for operators, while the node runs
     ballast        disk space that the node releases when the disk is full
     ring           copy of the ring for offline commands
+    revoked-keys   copy of the revocations of access keys, for an index that loses them
     managed/       secrets and identity of a node that runs with --data
     settings.toml  optional, the operator's settings for such a node
     index/         RocksDB, unless it has a directory of its own (`index_home`)
@@ -63,6 +64,7 @@ OWNER_FILE = "owner.json"
 NODE_FOLDER_PREFIX, INIT_FILE = "node-", "init-disk"
 #: An empty file, so that it fits on a full disk. Not in the index, which is what has lost writes.
 LOSS_FILE = "lost-writes"
+REVOCATIONS_FILE = "revoked-keys"
 REMOVE_AND_RESTART = "restore the file, or remove it and start again: the node then prints a command that writes it"
 KEY_SIZE_BYTES = 32
 #: A directory gets format 2 with the first feature that 0.1.0 would misread, and this one with its first compressed
@@ -85,7 +87,7 @@ PRIVATE_DIRECTORY, OTHERS = 0o700, 0o077
 #: Entries that a data directory can contain, besides old indexes; lost+found appears on a file system of its own.
 OUR_ENTRIES = frozenset(
     {LOCK_FILE, IDENTITY_FILE, KEY_FILE, "audit.log", "dynafs.new", "attach.sock", "index", "segments", "lost+found"}
-    | {MANAGED_FOLDER, SETTINGS_FILE, BALLAST_FILE, RING_FILE, LOSS_FILE}
+    | {MANAGED_FOLDER, SETTINGS_FILE, BALLAST_FILE, RING_FILE, LOSS_FILE, REVOCATIONS_FILE}
     | {CA_FILE, CA_KEY_FILE, CERTIFICATE_FILE}
     | {CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, INDEX_DRAFT, MOVING_FILE, INIT_FILE}
 )

@@ -21,6 +21,7 @@ from dynafs.storage.directory import (
 from dynafs.storage.held_index import release_index
 from dynafs.storage.os_errors import translate
 from dynafs.storage.position_file import RUN_SIZE_BYTES, PositionFile
+from dynafs.storage.revocations import note_if_revoked
 
 log = get_logger()
 
@@ -100,6 +101,10 @@ class PosixRoot:
             self._directory.raise_format(number)
         except OSError as error:
             raise translate(error, "raise the format of the data directory") from error
+
+    def note_access_key(self, key: bytes, record: bytes) -> None:
+        """Keep the new record of an access key outside the index too, if it is a revocation."""
+        note_if_revoked(self._directory.path, key, record)
 
     def release_index(self, *, is_damaged: bool) -> None:
         """Delete the files that `hold_index` has linked, or set them aside if they are damaged."""

@@ -96,6 +96,23 @@ async def test_logs_that_return_bring_their_objects_back(make_cluster, is_runnin
     assert (cluster.path / "out/demo/later").read_bytes() == LATER["later"]
 
 
+@pytest.mark.everyday
+async def test_old_index_revives_no_revoked_key(make_cluster):
+    cluster = make_cluster(count=1, n=1, r=1, w=1, storage={"checkpoint_interval_s": 0})
+    await cluster.start()
+    for key_id in ("revoked-one", "valid-one"):
+        assert (await dynafs("key", "create", key_id, "--id", key_id, url=cluster.url()))[0] == 0
+    await cluster.stop()
+    old = shutil.copytree(cluster.path / "n1/index", cluster.path / "old")
+    await cluster.start()
+    assert (await dynafs("key", "revoke", "revoked-one", "--yes", url=cluster.url()))[0] == 0
+    await cluster.stop()
+    swap(cluster.path / "n1/index", old)
+    await cluster.start()
+    _, out, _ = await dynafs("key", "list", url=cluster.url())
+    assert ("valid-one" in out, "revoked-one" in out) == (True, False)
+
+
 async def test_displaced_index_without_missing_objects_raises_no_alarm(make_cluster):
     cluster = make_cluster(count=1, n=1, r=1, w=1)
     await cluster.start()

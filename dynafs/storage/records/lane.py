@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from dynafs.files.name import KEYS_BUCKET, FileName
 from dynafs.ports import Hint
 from dynafs.ports.progress import PEER_POSITION_FACT
 from dynafs.ring import file_hash
@@ -23,6 +24,8 @@ from dynafs.storage.index.row_codecs import encode_hint, hint_row
 from dynafs.storage.progress import DiskProgress
 
 _PEER_POSITION = PEER_POSITION_FACT.encode()
+_ACCESS_KEYS = FileName(KEYS_BUCKET, "").key
+_ACCESS_KEYS_END = _ACCESS_KEYS + b"\xff"
 #: Minimum time between two syncs of records. Under load, each sync then serves twice as many writers: on a cluster with
 #: two cores this gave 18% more small PUTs at lower latency. An idle store commits immediately.
 RECORD_INTERVAL_S = 0.002
@@ -111,11 +114,8 @@ class RecordLane:
             # Write nothing more while syncs fail, so that the amount of unsynced data stays bounded.
             self._sync_index()
         batch = self._index.batch()
-        replaced = [write.key for write in writes if write.family == "records" and not write.is_new]
-        if len(replaced) > 1:
-            # Load the old rows together, instead of one by one in the loop below. "live" has the listing rows.
-            load_digests(self._index, replaced)
-            self._index.load("live", replaced)
+        if len(writes) > 1:
+            self._load_replaced(writes)
         trees = TreeWrites(self._index, self._sums.take())
         counts = CountWrites(self._index, self._counts.take())
         markers = MarkerWrites(self._index, batch)  # the rows by which version listings find deleted objects
@@ -151,8 +151,23 @@ class RecordLane:
         self._sums.put_back(trees.applied())
         self._counts.put_back(counts.applied())
         self._progress.confirm(position)
+        self._note_access_keys(writes)
         if has_changed:
             self._progress.has_changed = True
+
+    def _load_replaced(self, writes: Sequence[RowWrite]) -> None:
+        """Load the old rows of a batch together, instead of one by one. "live" has the listing rows."""
+        replaced = [write.key for write in writes if write.family == "records" and not write.is_new]
+        if len(replaced) > 1:
+            load_digests(self._index, replaced)
+            self._index.load("live", replaced)
+
+    def _note_access_keys(self, writes: Sequence[RowWrite]) -> None:
+        """Let revocations outlast the index; see `storage.revocations`."""
+        for write in writes:
+            # Compared rather than tested for its prefix, which would be a call for every write.
+            if _ACCESS_KEYS <= write.key < _ACCESS_KEYS_END and write.family == "records":
+                self._disk.root.note_access_key(write.key, write.data)
 
     def _sync_index(self) -> None:
         """Sync the index. If that fails, `_must_sync` stays set, and the next commit retries it before writing."""

@@ -1,0 +1,54 @@
+"""The file `revoked-keys`: the tombstones of access keys, outside the index.
+
+Problem: if every node starts with an old index, or without its logs, no replica knows that a key was revoked since.
+
+Rule: a node appends the tombstone before it confirms it. If its index has lost writes, it applies them again at its
+start. Errors are ignored, because a key must also be revocable on a full disk.
+"""
+
+import os
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from dynafs.errors import DynafsError
+from dynafs.files import Record
+from dynafs.ports import Store
+from dynafs.ports.progress import Doubt
+from dynafs.storage.directory import REVOCATIONS_FILE, sync_directory
+from dynafs.storage.index.stored import DAMAGE, stored_record
+from dynafs.wire.records import decode_record, encode_record
+
+
+def note_if_revoked(data_dir: Path, key: bytes, record: bytes) -> None:
+    """Durably append the record of an access key, if that is a tombstone."""
+    with suppress(OSError, DynafsError):
+        if not record or decode_record(record).files:
+            return
+        fd = os.open(data_dir / REVOCATIONS_FILE, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        with os.fdopen(fd, "wb", buffering=0) as file:
+            # The newline comes first, so that a torn line does not spoil the next one.
+            file.write(b"\n" + msgspec.json.encode((key, record)))
+            os.fsync(fd)
+        sync_directory(data_dir)
+
+
+async def revoke_again(store: Store, data_dir: Path) -> None:
+    """Remove the revoked keys that an index with lost writes still has. Raises StoreError."""
+    if store.progress.doubt is not Doubt.BEHIND:
+        return
+    for key, tombstone in _revocations(data_dir):
+        stored = stored_record(store.latest_record(key))
+        merged = stored.merge(tombstone).resolved()
+        if stored.files and not merged.files:
+            await store.put_record(key, encode_record(merged), is_forced=True)
+
+
+def _revocations(data_dir: Path) -> Iterator[tuple[bytes, Record]]:
+    with suppress(OSError):
+        for line in (data_dir / REVOCATIONS_FILE).read_bytes().splitlines():
+            with suppress(*DAMAGE):
+                key, record = msgspec.json.decode(line, type=tuple[bytes, bytes])
+                yield key, decode_record(record)
