@@ -22,8 +22,8 @@ HANG_S = 60.0
 QUIET_S = 8.0
 #: What a supervisor logs when it leaves out a node, and the field that tells such nodes apart.
 LEFT_OUT = {"machine.node_exited": "node", "machine.disk_unusable": "path"}
-#: A cause names a path, a setting, a variable or an option.
-CAUSE = re.compile(rf"{SITE}/|\b[a-z3]+\.[a-z_]+\b|\b(DYNAFS|MINIO)_|--[a-z]|127\.0\.0\.")
+#: A cause names a path, a setting, a variable, an option, an address, or the command that cures it.
+CAUSE = re.compile(rf"{SITE}/|\b[a-z3]+\.[a-z_]+\b|\b(DYNAFS|MINIO)_|--[a-z]|`dynafs |127\.0\.0\.")
 TRACEBACK = "Traceback (most recent call last)"
 
 

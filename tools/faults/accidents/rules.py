@@ -13,7 +13,7 @@ from tools.faults.accidents.waiting import pause, wait_until
 RETURN_S = 15.0
 RETRY_S = 2.0
 #: By these words, the status says how to get objects back, or that a node has no login.
-WAY_BACK = re.compile(r"storage export|missing-disks")
+WAY_BACK = re.compile(r"storage export|\.segment is missing.* copy those files")
 NO_LOGIN = re.compile(r"token|login", re.IGNORECASE)
 
 
