@@ -109,6 +109,13 @@ async def test_cluster_with_a_token_has_its_s3_key_and_curl_examples(tmp_path: P
     finally:
         process.terminate()
         await process.communicate()
+    monkeypatch.delenv("DYNAFS_HTTP_TOKEN")
+    process = await start_dev("--nodes", 1, "--port", dev_port(1), cwd=tmp_path)
+    try:
+        await asyncio.wait_for(process.stdout.readuntil(b"(no login)"), START_S)
+    finally:
+        process.terminate()
+        await process.communicate()
 
 
 async def test_ports_that_cannot_be_are_refused(tmp_path: Path) -> None:

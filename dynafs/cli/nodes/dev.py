@@ -18,6 +18,7 @@ from dynafs.cli.nodes.dev_certificate import certificate_files
 from dynafs.cli.nodes.dev_s3 import s3_lines
 from dynafs.cli.nodes.dev_settings import add_websites, prepare, prepare_newcomer
 from dynafs.cli.nodes.interpreter import own_command, own_environment
+from dynafs.cli.nodes.kept_login import forget_login
 from dynafs.cli.nodes.shared_disks import options_if_crowded
 from dynafs.cli.terminal import err, out
 
@@ -53,6 +54,9 @@ async def _run(paths: dict[int, Path], port: int, data: Path, done: Sequence[str
         loop.add_signal_handler(one, stopped.set)
     if marks := options_if_crowded(data):
         err.say(f"the disk is nearly full, so the nodes get higher watermarks: {shlex.join(marks)}")
+    for number in paths:
+        # Each run chooses anew, and prints whether it needs a login.
+        forget_login(data / f"n{number}")
     processes = {number: await _start(path, data / f"n{number}.log") for number, path in paths.items()}
     watchers = [asyncio.create_task(_watch(number, one, stopped, data)) for number, one in processes.items()]
     try:

@@ -83,6 +83,12 @@ def remember_login(settings: Settings) -> None:
         managed.write(LOGIN_FILE, "\n".join([*earlier, present][-TOKENS_MAX:]))
 
 
+def forget_login(data_dir: Path) -> None:
+    """Let a node start without a token again."""
+    with suppress(OSError):  # the node reports a directory that it cannot use
+        (ManagedDirectory(data_dir).path / LOGIN_FILE).unlink()
+
+
 def _managed(settings: Settings) -> ManagedDirectory:
     return ManagedDirectory(Path(settings.node.data_dir))
 
