@@ -20,6 +20,8 @@ SUSPECT_SHARE = 0.05
 SUSPECT_SHARE_REBUILT = 0.9
 #: A power cut keeps only the uploads in flight out of the index. More than these point to an outdated index.
 INTERRUPTED_UPLOADS_MAX = 64
+#: Likewise: the index is synced about twice a second while chunks arrive.
+UNINDEXED_BYTES_MAX = 1 << 30
 #: Objects that a preview names for each node.
 NAMES_MAX = 10
 _MARK = struct.Struct(">Bd")
@@ -106,7 +108,8 @@ class OrphanCount:
         """Return whether there are more orphans than ordinary events explain."""
         total_bytes = sum(self._store.segment_sizes().values())
         suspect_bytes = self._sizes_bytes[Kind.VANISHED]
-        if not is_rebuilt and len(self._found_uploads) > INTERRUPTED_UPLOADS_MAX:
+        are_many = len(self._found_uploads) > INTERRUPTED_UPLOADS_MAX
+        if not is_rebuilt and (are_many or self._sizes_bytes[Kind.FOUND] > UNINDEXED_BYTES_MAX):
             suspect_bytes += self._sizes_bytes[Kind.FOUND]
         if is_rebuilt and self._sizes_bytes[Kind.FOUND] > SUSPECT_SHARE_REBUILT * total_bytes:
             return True

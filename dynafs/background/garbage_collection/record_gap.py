@@ -14,6 +14,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.membership.facts import put_fact_soon
 from dynafs.observe.supervision import cancel_and_wait, supervised
 from dynafs.ports import Store
+from dynafs.ports.progress import Doubt
 from dynafs.ports.rows import GAP_FACT, Gap
 
 #: Between two looks at an open gap. It has to be filled before an operator replaces the other disks in turn.
@@ -51,6 +52,8 @@ class RecordGap:
         self._set(Gap.NONE)
 
     def _on_loss(self) -> None:
+        if self._disk.loss_reason == Doubt.CHUNKS_BEHIND and self._disk.progress.missing is None:
+            return
         self._set(Gap.LASTING if self.state is Gap.LASTING else Gap.OPEN)
 
     def _set(self, state: Gap) -> None:
@@ -70,6 +73,11 @@ class RecordGap:
             await asyncio.sleep(LOOK_S)
 
     async def _judge(self) -> None:
+        loss = self._disk.loss
+        if loss.is_undone and not loss.is_outdated:
+            # The real disk is back, and its stand-in has taken no writes.
+            self._set(Gap.FILLED)
+            return
         reports = (await ask_about_orphans(self._cluster)).replies
         if self._changed.is_set():
             return  # another loss was found meanwhile
