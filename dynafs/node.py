@@ -46,7 +46,7 @@ from dynafs.storage.checkpoints import CheckpointWriter
 from dynafs.storage.directory import GENERATION_SIZE_BYTES, KEY_SIZE_BYTES, DataDirectory
 from dynafs.storage.index_home import index_home_of, open_directory
 from dynafs.storage.remains import Remains
-from dynafs.storage.revocations import revoke_again
+from dynafs.storage.revocations import reconcile_revocations
 from dynafs.system import SystemClock, keep_freed_memory
 from dynafs.wire.erasure import check_backend
 from dynafs.wire.handshake import WIRE_VERSION, Hello
@@ -142,7 +142,7 @@ class Node:
             await self._find_cluster()
             settings = self.settings
         await check_ring(self.store, self._ring_digest)
-        await revoke_again(self.store, directory.path)
+        await reconcile_revocations(self.store, directory.path)
         state = await load_ring(self.store, self.ring, remembered)
         check_backend(state)
         self.keys = PeerKeys(state)

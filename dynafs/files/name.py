@@ -190,3 +190,7 @@ def common_prefix(path: str, prefix: str, delimiter: str) -> str:
         return ""
     cut = path.find(delimiter, len(prefix))
     return "" if cut < 0 else path[: cut + len(delimiter)]
+
+
+#: What the keys of the records of access keys begin with.
+ACCESS_KEYS = FileName(KEYS_BUCKET, "").key

@@ -9,7 +9,6 @@ from dynafs.membership.kept_keys import KeptKeys
 from dynafs.membership.ring_register import STATE_FACT as RING_FACT
 from dynafs.membership.ring_register import store_ring_state
 from dynafs.ports import Store
-from dynafs.ports.progress import Doubt
 from dynafs.ring import Ring
 from dynafs.ring.descent import Relation, relation
 from dynafs.ring.transition import RingState
@@ -59,7 +58,7 @@ async def load_ring(store: Store, first: Ring, remembered: RingState | None) -> 
     state = RingState.first(first) if stored is None else decode_stored("ring state", decode_ring_state, stored)
     if remembered is None:
         return state
-    is_outdated = store.progress.doubt is Doubt.BEHIND and relation(remembered, state) is Relation.LATER
+    is_outdated = store.progress.missing is not None and relation(remembered, state) is Relation.LATER
     if remembered.version <= state.version or not (is_outdated or state.ring.n == 1):
         # The file is about to be overwritten.
         await KeptKeys(store).keep(remembered.store_keys.sets, state)

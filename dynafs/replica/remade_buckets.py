@@ -25,8 +25,9 @@ import msgspec
 from dynafs.causality import Stamp
 from dynafs.files import FileName, Record, StoredPolicy, Version
 from dynafs.files.bucket_fields import CREATED, GUESSED, KNOWN_SINCE, MAY_DENY, created_ms
+from dynafs.files.name import ACCESS_KEYS
 from dynafs.files.versioning import VERSIONING, versioning_of
-from dynafs.replica.remade_keys import ACCESS_KEYS, resolved_key
+from dynafs.replica.remade_keys import resolved_key
 
 #: What the keys of the records of buckets begin with.
 _BUCKET_KEYS = FileName("", "").key

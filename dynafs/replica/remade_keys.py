@@ -15,13 +15,10 @@ start without disks creates this key again.
 import msgspec
 
 from dynafs.causality import Stamp
-from dynafs.files import FileName, Record, Version
+from dynafs.files import Record, Version
 from dynafs.files.bucket_fields import CREATED, KNOWN_SINCE, created_ms
 from dynafs.files.history.upkeep import PERMANENT
-from dynafs.files.name import KEYS_BUCKET
 
-#: What the keys of the records of access keys begin with.
-ACCESS_KEYS = FileName(KEYS_BUCKET, "").key
 #: In a version that a merge has stamped anew: the hybrid time of its original stamp.
 _WRITTEN = "written"
 

@@ -4,7 +4,7 @@ Problem: RocksDB opens an index without its logs, or with a truncated manifest, 
 knows. When the missing files return, it takes them for obsolete, and deletes them too.
 
 Rule: each start first links the index's files into a second folder. If the index turns out to lack confirmed writes,
-that folder stays, with a note of the position that it should have had. Files that return to `index/` are linked there
+that folder stays, named after the position that it should have had. Files that return to `index/` are linked there
 as well. If they complete the held index, it becomes the live one again.
 
 Alternatives: a node that refused to start could not resync by itself after a real loss.
@@ -12,16 +12,18 @@ Alternatives: a node that refused to start could not resync by itself after a re
 
 import mmap
 import os
+import re
+import secrets
 import shutil
+import time
 from contextlib import closing, suppress
 from pathlib import Path
 
-import msgspec
-
 from dynafs.config.path_checks import exists
+from dynafs.errors import StoreRefused
 from dynafs.observe.events import get_logger
 from dynafs.ports.progress import Position
-from dynafs.storage.directory import ASIDE_PREFIX, new_aside, sync_directory, write_durably
+from dynafs.storage.directory import ASIDE_PREFIX, sync_directory, write_durably
 from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, current_naming, data_files, manifests
 from dynafs.storage.index.read_only_index import ReadOnlyIndex
 from dynafs.storage.index_asides import bring_back, contains_position
@@ -32,24 +34,38 @@ from dynafs.storage.progress import run_key
 log = get_logger()
 
 HELD_INDEX = ASIDE_PREFIX + "held"
-#: Beside a held index: the position that it lacks, and an empty mark that files have returned to it.
-_LACKED_FILE = "lacks.json"
+#: The position is part of the folder's name, because a full disk may allow nothing but a rename.
+_LACKING = re.compile(r".*-lacks-([0-9a-f]+)-([0-9]+)")
+#: Beside a held index: an empty mark that files have returned to it.
 _RETURNED_FILE = "returned"
 
 
-def hold_index(home: Path) -> None:
-    """Link the files of the index in a directory, before RocksDB opens it."""
+def hold_index(home: Path, confirmed: Position | None) -> None:
+    """Link the files of the index in a directory, before RocksDB opens it.
+
+    Raises StoreRefused if that fails while the logs with a confirmed position are missing: they could never return.
+    """
     index = home / "index"
-    held = home / HELD_INDEX / index.name
-    with suppress(OSError):
-        files = [*data_files(index), *manifests(index)]
-        if any(_is_other_file(held / file.name, file) for file in files):
-            # A start has failed, and files were exchanged since. Either set may be the good one.
-            _keep_held(home)
-        for file in files:
-            held.mkdir(mode=0o700, parents=True, exist_ok=True)
-            with suppress(FileExistsError):
-                os.link(file, held / file.name)
+    try:
+        _link_files(index, home / HELD_INDEX / index.name)
+    except OSError as error:
+        if confirmed and not files_in(index, suffix=".log") and not contains_position(index, confirmed):
+            raise StoreRefused(
+                f"{index} lacks its *.log files, which have confirmed writes, and cannot be preserved as it is "
+                f"({error.strerror}); put them back. If they are lost, save the objects with `dynafs storage export`, "
+                f"and empty {index}"
+            ) from error
+
+
+def _link_files(index: Path, held: Path) -> None:
+    files = [*data_files(index), *manifests(index)]
+    if any(_is_other_file(held / file.name, file) for file in files):
+        # A start has failed, and files were exchanged since. Either set may be the good one.
+        _keep(held.parent)
+    for file in files:
+        held.mkdir(mode=0o700, parents=True, exist_ok=True)
+        with suppress(FileExistsError):
+            os.link(file, held / file.name)
 
 
 def release_index(home: Path, lacked: Position | None) -> None:
@@ -59,10 +75,10 @@ def release_index(home: Path, lacked: Position | None) -> None:
     """
     held = home / HELD_INDEX
     with suppress(OSError):
-        if lacked is None:
+        if lacked is not None and files_in(held / "index"):
+            _keep(held, f"-lacks-{lacked.run}-{lacked.commits}")
+        else:
             shutil.rmtree(held)
-        elif exists(held):
-            write_durably(_keep_held(home) / _LACKED_FILE, msgspec.json.encode(lacked))
 
 
 def hold_returned_files(home: Path) -> None:
@@ -72,10 +88,14 @@ def hold_returned_files(home: Path) -> None:
     """
     for aside, lacked in _incomplete_indexes(home).items():
         held = aside / "index"
-        for file in _files_of_run(home / "index", held, lacked.run):
+        logs = _logs_of_run(home / "index", lacked.run)
+        if logs and not _logs_of_run(held, lacked.run):
+            for stand_in in files_in(held, suffix=".log"):
+                _take_out(stand_in)
+        for file in (*logs, *_returned_manifests(home / "index", held)):
             link = held / file.name
             if _is_other_file(link, file):
-                link.rename(link.with_name(f"replaced-{link.stat().st_ino}"))
+                _take_out(link)
             if not exists(link):
                 (aside / _RETURNED_FILE).touch(0o600)
                 os.link(file, link)
@@ -90,21 +110,26 @@ def restore_held_index(home: Path) -> None:
         if not exists(aside / _RETURNED_FILE):
             continue
         if contains_position(home / "index", lacked):
-            # The whole index was put back.
-            (aside / _LACKED_FILE).unlink()
+            # The whole index was put back, so the held one waits for nothing any more.
+            _keep(aside)
         elif manifest := _complete_manifest(aside / "index", lacked):
             write_durably(aside / "index" / CURRENT_FILE, current_naming(manifest))
             bring_back(aside)
             shutil.rmtree(aside)
             return
-        (aside / _RETURNED_FILE).unlink()
+        else:
+            (aside / _RETURNED_FILE).unlink()
 
 
-def _keep_held(home: Path) -> Path:
-    aside = (home / HELD_INDEX).rename(new_aside(home))
-    sync_directory(home)
+def _keep(folder: Path, suffix: str = "") -> None:
+    aside = folder.rename(folder.with_name(f"{ASIDE_PREFIX}{int(time.time())}-{secrets.token_hex(4)}{suffix}"))
+    sync_directory(aside.parent)
     log.warning("store.set_aside", path=str(aside))
-    return aside
+
+
+def _take_out(file: Path) -> None:
+    """Give a file of a held index a name that RocksDB ignores."""
+    file.rename(file.with_name(f"replaced-{file.stat().st_ino}"))
 
 
 def _is_other_file(link: Path, file: Path) -> bool:
@@ -115,19 +140,23 @@ def _incomplete_indexes(home: Path) -> dict[Path, Position]:
     """Return {folder of a held index: the position that it lacks}, the oldest first."""
     found = {}
     for aside in sorted(files_in(home, ASIDE_PREFIX)):
-        with suppress(OSError, UnicodeDecodeError, msgspec.DecodeError):
-            if exists(aside / "index"):
-                found[aside] = msgspec.json.decode((aside / _LACKED_FILE).read_bytes(), type=Position)
+        if (named := _LACKING.fullmatch(aside.name)) and exists(aside / "index"):
+            found[aside] = Position(named[1], int(named[2]))
     return found
 
 
-def _files_of_run(index: Path, held: Path, run: str) -> list[Path]:
-    """Return the logs and manifests in the live index that are those of a held one, whose last run is given."""
-    # Every batch of records names its run, and no log outlives its run.
-    logs = [one for one in files_in(index, suffix=".log") if _contains(one, run_key(run))]
+def _logs_of_run(index: Path, run: str) -> list[Path]:
+    """Return the logs that a run has written. Every batch of records names its run, and no log outlives its run."""
+    logs = files_in(index, suffix=".log")
+    named = [one for one in logs if _contains(one, run_key(run))]
+    # A log with nothing but chunk entries names no run, but RocksDB would stop at the gap that it leaves.
+    earlier = [one for one in logs if named and one < max(named) and not _contains(one, run_key(""))]
+    return [*earlier, *named]
+
+
+def _returned_manifests(index: Path, held: Path) -> list[Path]:
     current = current_manifest(index)
-    former = [one for one in manifests(index) if one != current and exists(held / one.name)]
-    return [*logs, *former]
+    return [one for one in manifests(index) if one != current and exists(held / one.name)]
 
 
 def _contains(path: Path, wanted: bytes) -> bool:
@@ -145,7 +174,5 @@ def _complete_manifest(held: Path, lacked: Position) -> Path | None:
     """Return the manifest of a held index if that no longer lacks confirmed writes, else None."""
     # After a truncated manifest, only the run of the position is known.
     wanted = Position(lacked.run, 1) if lacked.commits == UNREACHABLE_COMMITS else lacked
-    if not contains_position(held, wanted):
-        return None
     with closing(ReadOnlyIndex(held)) as index:
-        return index.manifest
+        return index.manifest if index.would_open_with(wanted) else None

@@ -71,9 +71,12 @@ def has_index_of(home: Path, data: Path, identity: Identity | None) -> bool:
         return False
     if exists(home / MOVING_FILE) and home.resolve() != Path(identity.index_dir or data).resolve():
         return False
-    if home == data or _is_paired(home, identity):
-        return True
-    return contains_position(home / "index", confirmed_position(data, home / "index"))
+    return home == data or _is_paired(home, identity) or _has_last_write(home / "index", data)
+
+
+def _has_last_write(index: Path, data: Path) -> bool:
+    """Return whether a closed index has the last write that a data directory has confirmed."""
+    return contains_position(index, confirmed_position(data, index))
 
 
 def _is_paired(home: Path, identity: Identity) -> bool:
@@ -168,11 +171,10 @@ class SplitDirectory(DataDirectory):
 
     def _find_own_index(self) -> bool:
         """Put the index in place that has this directory's last confirmed write; return False if there is none."""
-        position = confirmed_position(self.path, self.index_path)
-        if contains_position(self.index_path, position):
+        if _has_last_write(self.index_path, self.path):
             return True
         for aside in reversed(displaced_indexes(self.index_home)):
-            if contains_position(aside / "index", position):
+            if _has_last_write(aside / "index", self.path):
                 bring_back(aside)
                 return True
         return False

@@ -281,8 +281,8 @@ class PosixDisk:
         self._path = directory.pin()
         self._is_split = directory.index_home != directory.path
         self._index_home = directory.pin(directory.index_home) if self._is_split else self._path
-        hold_index(directory.index_home)
         position = directory.open_position()
+        hold_index(directory.index_home, position.noted)
         try:
             index_path = self._index_home / directory.index_path.name
             self.index = RocksIndex(index_path, settings.cache_size_bytes, settings.write_buffer_size_bytes)

@@ -13,13 +13,15 @@ from pathlib import Path
 
 import msgspec
 
-from dynafs.errors import DynafsError
+from dynafs.errors import DynafsError, StoreError
 from dynafs.files import Record
+from dynafs.files.name import ACCESS_KEYS
 from dynafs.ports import Store
-from dynafs.ports.progress import Doubt
 from dynafs.storage.directory import REVOCATIONS_FILE, sync_directory
 from dynafs.storage.index.stored import DAMAGE, stored_record
 from dynafs.wire.records import decode_record, encode_record
+
+PAGE_ROWS = 32
 
 
 def note_if_revoked(data_dir: Path, key: bytes, record: bytes) -> None:
@@ -35,15 +37,32 @@ def note_if_revoked(data_dir: Path, key: bytes, record: bytes) -> None:
         sync_directory(data_dir)
 
 
-async def revoke_again(store: Store, data_dir: Path) -> None:
-    """Remove the revoked keys that an index with lost writes still has. Raises StoreError."""
-    if store.progress.doubt is not Doubt.BEHIND:
-        return
+async def reconcile_revocations(store: Store, data_dir: Path) -> None:
+    """At a start, give the index and the file the revocations that only the other has. Raises StoreError."""
+    if store.progress.missing is not None:
+        await _revoke_again(store, data_dir)
+    await _note_earlier_revocations(store, data_dir)
+
+
+async def _revoke_again(store: Store, data_dir: Path) -> None:
+    """Remove the revoked keys that an index with lost writes still has."""
     for key, tombstone in _revocations(data_dir):
         stored = stored_record(store.latest_record(key))
         merged = stored.merge(tombstone).resolved()
         if stored.files and not merged.files:
             await store.put_record(key, encode_record(merged), is_forced=True)
+
+
+async def _note_earlier_revocations(store: Store, data_dir: Path) -> None:
+    """Append the tombstones that the file lacks, such as those that an earlier release has stored."""
+    noted = {(key, tombstone.stamps) for key, tombstone in _revocations(data_dir)}
+    after = ACCESS_KEYS
+    with suppress(StoreError):
+        while after.startswith(ACCESS_KEYS) and (rows := (await store.scan_records(after, PAGE_ROWS)).rows):
+            for key, record in rows:
+                if key.startswith(ACCESS_KEYS) and (key, stored_record(record).stamps) not in noted:
+                    note_if_revoked(data_dir, key, record)
+            after = rows[-1][0]
 
 
 def _revocations(data_dir: Path) -> Iterator[tuple[bytes, Record]]:

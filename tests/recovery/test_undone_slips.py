@@ -4,6 +4,7 @@ import os
 import re
 import shutil
 import subprocess
+import tempfile
 
 import pytest
 
@@ -47,7 +48,11 @@ def swap(one, other):
 async def test_mounts_that_were_missing_everywhere_return(make_cluster, part, is_split):
     cluster = make_cluster()
     await start(cluster, is_split=is_split)
-    await store(cluster, FILES)
+    # Flushes make the real manifest longer than that of the index which will stand in for it.
+    for number in range(6):
+        await store(cluster, FILES)
+        for name, node in cluster.nodes.items():
+            node.store.snapshot_index(cluster.path / f"flushed-{name}-{number}")
     await cluster.stop()
     mounts = {cluster.path / part.format(name): cluster.path / f"away-{name}" for name in cluster.names}
     for mount, away in mounts.items():
@@ -96,8 +101,31 @@ async def test_logs_that_return_bring_their_objects_back(make_cluster, is_runnin
     assert (cluster.path / "out/demo/later").read_bytes() == LATER["later"]
 
 
+async def test_index_on_another_file_system_does_not_start_without_its_logs(make_cluster):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    index = cluster.path / "n1/index"
+    await cluster.start()
+    await cluster.stop()
+    await cluster.start()
+    await store(cluster, FILES)
+    await crash(cluster)
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as device:
+        index.symlink_to(shutil.move(index, device))
+        if index.stat().st_dev == cluster.path.stat().st_dev:
+            pytest.skip("needs two file systems")
+        logs = [shutil.move(log, device) for log in list(index.glob("*.log"))]
+        with pytest.raises(StoreRefused, match="put them back"):
+            await cluster.start()
+        for log in logs:
+            shutil.move(log, index)
+        await cluster.start()
+        await read_back(cluster, FILES)
+        await cluster.stop()
+
+
 @pytest.mark.everyday
-async def test_old_index_revives_no_revoked_key(make_cluster):
+@pytest.mark.parametrize("is_upgraded", [False, True])
+async def test_old_index_revives_no_revoked_key(make_cluster, is_upgraded):
     cluster = make_cluster(count=1, n=1, r=1, w=1, storage={"checkpoint_interval_s": 0})
     await cluster.start()
     for key_id in ("revoked-one", "valid-one"):
@@ -107,6 +135,10 @@ async def test_old_index_revives_no_revoked_key(make_cluster):
     await cluster.start()
     assert (await dynafs("key", "revoke", "revoked-one", "--yes", url=cluster.url()))[0] == 0
     await cluster.stop()
+    if is_upgraded:
+        (cluster.path / "n1/revoked-keys").unlink()
+        await cluster.start()
+        await cluster.stop()
     swap(cluster.path / "n1/index", old)
     await cluster.start()
     _, out, _ = await dynafs("key", "list", url=cluster.url())

@@ -35,6 +35,7 @@ from dynafs.peers.credentials import Credentials
 from dynafs.storage.access import ownership_warning
 from dynafs.storage.directory import KEY_FILE, read_identity, read_node_key
 from dynafs.storage.index_home import index_home_of
+from dynafs.storage.remains import Remains
 from dynafs.system import SystemClock
 from dynafs.wire.erasure import check_backend
 from dynafs.wire.handshake import LATER_VERSION_MAX, WIRE_VERSION, Hello
@@ -126,6 +127,11 @@ def _check(settings: Settings, found: StartCheck, *, with_peers: bool) -> None:
     check_disks(settings)
     check_login(settings)
     found.warnings += map(str, login_warnings(settings, os.environ))
+    for folder in Remains(path, index_home_of(settings)).unchecked_indexes():
+        found.warnings.append(
+            f"garbage collection will wait while the index in {folder} has objects that the node lacks; "
+            "delete that folder only if you miss none"
+        )
     check_backend(read_ring_file(path))
     identity = read_identity(path, settings.cluster.id, settings.node.name)
     if not with_peers:

@@ -94,6 +94,10 @@ class ReadOnlyIndex(Index):
         listed = {Path(one["name"]).name for one in self._tables["records"].live_files()}
         return any(table.name not in listed for table in files_in(self.path, suffix=".sst"))
 
+    def would_open_with(self, position: Position) -> bool:
+        """Return whether a node could open the index, and would find all commits up to a position. Read no more."""
+        return self.manifest is not None and self._open_prefix(self.manifest, position)
+
     def _open_prefix(self, manifest: Path, confirmed: Position | None) -> bool:
         """Open the index as its node would. Return False, with nothing open, if it fails or loses confirmed writes."""
         with suppress(OSError, StoreError):

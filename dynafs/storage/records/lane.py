@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from dynafs.files.name import KEYS_BUCKET, FileName
+from dynafs.files.name import ACCESS_KEYS
 from dynafs.ports import Hint
 from dynafs.ports.progress import PEER_POSITION_FACT
 from dynafs.ring import file_hash
@@ -24,8 +24,7 @@ from dynafs.storage.index.row_codecs import encode_hint, hint_row
 from dynafs.storage.progress import DiskProgress
 
 _PEER_POSITION = PEER_POSITION_FACT.encode()
-_ACCESS_KEYS = FileName(KEYS_BUCKET, "").key
-_ACCESS_KEYS_END = _ACCESS_KEYS + b"\xff"
+_ACCESS_KEYS_END = ACCESS_KEYS + b"\xff"
 #: Minimum time between two syncs of records. Under load, each sync then serves twice as many writers: on a cluster with
 #: two cores this gave 18% more small PUTs at lower latency. An idle store commits immediately.
 RECORD_INTERVAL_S = 0.002
@@ -166,7 +165,7 @@ class RecordLane:
         """Let revocations outlast the index; see `storage.revocations`."""
         for write in writes:
             # Compared rather than tested for its prefix, which would be a call for every write.
-            if _ACCESS_KEYS <= write.key < _ACCESS_KEYS_END and write.family == "records":
+            if ACCESS_KEYS <= write.key < _ACCESS_KEYS_END and write.family == "records":
                 self._disk.root.note_access_key(write.key, write.data)
 
     def _sync_index(self) -> None:
