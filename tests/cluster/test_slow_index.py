@@ -1,4 +1,4 @@
-"""Real processes whose index is on a disk that does not answer: only the requests that need the disk wait."""
+"""Real processes on a disk that does not answer: the requests that need the disk wait, and no others."""
 
 import asyncio
 import itertools
@@ -22,12 +22,16 @@ INLINE_SIZE_BYTES = 60_000
 
 
 class SlowDisk:
-    """The tables of one node's index, see slow_tables.c."""
+    """Some files of one node, by default the tables of its index; see slow_files.c."""
 
     def __init__(self, cluster: PatientCluster, name: str, library: Path) -> None:
         self._path = cluster.path / f"{name}-hold"
         self._path.mkdir()
+        self.choose(".sst")
         cluster.environment[name] = {"LD_PRELOAD": str(library), "HOLD": str(self._path)}
+
+    def choose(self, suffix: str) -> None:
+        (self._path / "suffix").write_text(suffix)
 
     @contextmanager
     def holding(self, call: str) -> Iterator[None]:
@@ -50,8 +54,8 @@ class SlowDisk:
 def library(tmp_path_factory: pytest.TempPathFactory) -> Path:
     if (compiler := shutil.which("gcc")) is None:
         skip_unless_ci("gcc is not installed")
-    built = tmp_path_factory.mktemp("preload") / "slow_tables.so"
-    subprocess.run([compiler, "-shared", "-fPIC", "-o", built, ROOT / "tests/support/slow_tables.c"], check=True)
+    built = tmp_path_factory.mktemp("preload") / "slow_files.so"
+    subprocess.run([compiler, "-shared", "-fPIC", "-o", built, ROOT / "tests/support/slow_files.c"], check=True)
     return built
 
 
@@ -66,6 +70,33 @@ async def clusters() -> AsyncIterator[list[PatientCluster]]:
 async def send(method: str, url: str, **arguments) -> tuple[int, bytes]:
     async with aiohttp.request(method, url, timeout=aiohttp.ClientTimeout(total=20), **arguments) as response:
         return response.status, await response.read()
+
+
+@pytest.mark.everyday
+async def test_no_write_is_acknowledged_before_its_syncs(tmp_path: Path, library: Path, clusters: list) -> None:
+    """The simulator replaces the classes that make these calls, and a killed process loses no cached page."""
+    cluster = PatientCluster(tmp_path, 1)
+    clusters.append(cluster)
+    disk = SlowDisk(cluster, "n1", library)
+    url = f"{cluster.url('n1')}/v1/files/demo/file"
+    await cluster.start()
+    assert (await send("PUT", url, data=b"creates the bucket"))[0] == 201
+
+    async def status_after_sync(suffix: str, method: str, size_bytes: int = 0) -> int:
+        disk.choose(suffix)
+        with disk.holding("sync"):
+            request = asyncio.create_task(send(method, url, data=os.urandom(size_bytes)))
+            await until(lambda: disk.is_held() or request.done())
+            await asyncio.wait([request], timeout=0.15)
+            assert not request.done(), f"a {method} of {size_bytes} bytes did not wait for the sync of *{suffix}"
+        return (await request)[0]
+
+    # The first chunk creates a segment.
+    assert await status_after_sync("/segments", "PUT", 100_000) == 201
+    assert await status_after_sync(".segment", "PUT", 100_000) == 201
+    assert await status_after_sync(".segment", "PUT", 3 * MIB) == 201
+    assert await status_after_sync(".log", "PUT", 10) == 201
+    assert await status_after_sync(".log", "DELETE") == 204
 
 
 async def test_node_answers_while_a_request_waits_for_its_rows(tmp_path: Path, library: Path, clusters: list) -> None:
@@ -114,7 +145,7 @@ async def test_node_answers_while_writes_wait_for_a_flush(tmp_path: Path, librar
     disk, body, files = SlowDisk(cluster, "n1", library), os.urandom(INLINE_SIZE_BYTES), "/v1/files/demo"
     await cluster.start()
     url = cluster.url("n1")
-    with disk.holding("fdatasync"):
+    with disk.holding("sync"):
         for number in range(500):
             stalled = asyncio.create_task(send("PUT", f"{url}{files}/{number}", data=body))
             # On a busy machine, a write can also take this long without having been stopped.

@@ -9,7 +9,7 @@ from dynafs.access import Action
 from tests.contract.policies import bucket_policy, on_path, refused
 from tests.contract.write_requests import ALL, Attempt, copy, fast_path, native, s3, s3_copy, s3_tagging
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.everyday, pytest.mark.asyncio(loop_scope="module")]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -59,6 +59,13 @@ async def test_copy_sources(one) -> None:
         await refused(copy(one))
         await refused(s3_copy(one))
         await refused(s3(one.user.s3.upload_part_copy(**upload, PartNumber=1, CopySource=f"{one.bucket}/source")))
+
+
+async def test_a_copy_needs_the_right_in_the_bucket_of_its_source(one) -> None:
+    target = {"Bucket": await one.deployment.bucket(), "Key": "copy", "CopySource": f"{one.bucket}/{one.path}"}
+    async with denied(one, Action.GET_FILE, one.bucket, one.path):
+        await refused(s3(one.user.s3.copy_object(**target)))
+    await one.user.s3.copy_object(**target)
 
 
 async def test_deletes(one) -> None:

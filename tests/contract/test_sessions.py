@@ -153,6 +153,7 @@ async def test_links_forms_and_cookies_end_with_their_session(deployment, browse
     assert await over_s3(deployment, browser, session, bucket) == {code}
 
 
+@pytest.mark.everyday
 async def test_a_session_ends_after_its_duration(tmp_path, browser) -> None:
     async with deploy(tmp_path, 1) as own:
         await own.admin.client.put("bucket", "in/file", b"contents")

@@ -80,6 +80,7 @@ def test_a_malformed_frame_stores_nothing_and_ends_the_connection(tmp_path, move
     assert moved["receive"]
 
 
+@pytest.mark.everyday
 @pytest.mark.parametrize("offset", [2 * MIB + 5, 4 * MIB + 200_000], ids=["checksums", "hash"])
 def test_the_first_read_of_a_damaged_chunk_sends_none_of_the_damage(tmp_path, rng, offset):
     start = rng.randrange(MIB)

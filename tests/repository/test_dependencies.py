@@ -9,6 +9,21 @@ import pytest
 from dynafs.http.s3.checksums import SIZES_BYTES, new_checksum
 from tests.support.planted_faults import OTHER_AIOHTTP
 
+#: The checksums of "123456789": the standard check values of the CRCs, and the results of coreutils and libxxhash.
+CHECK_VALUES = {
+    "crc32": "cbf43926",
+    "crc32c": "e3069283",
+    "crc64nvme": "ae8b14860a799888",
+    "md5": "25f9e794323b453885f5181f1b624d0b",
+    "sha1": "f7c3bc1d808e04732adf679965ccc34ca7ae3441",
+    "sha256": "15e2b0d3c33891ebb0f1ef609ec419420c20e320ce94c65fbc8c3312448eb225",
+    "sha512": "d9e6762dd1c8eaf6d61b3c6192fc408d4d6d5f1176d0c29169bc24e71c3f274a"
+    "d27fcd5811b313d681f7e55ec02d73d499c95455b6b5bb503acf574fba8ffe85",
+    "xxhash3": "72dcb18b67a17dff",
+    "xxhash64": "8cb841db40e6ae83",
+    "xxhash128": "33119477ede5dcd5e9716427681d5860",
+}
+
 
 @pytest.mark.parametrize("command", [(), ("ring", "stage")])
 def test_help_is_shown(command) -> None:
@@ -17,11 +32,13 @@ def test_help_is_shown(command) -> None:
     assert b"Usage" in done.stdout
 
 
+@pytest.mark.everyday
 @pytest.mark.parametrize("algorithm", SIZES_BYTES)
-def test_every_s3_checksum_can_be_computed(algorithm) -> None:
+def test_every_s3_checksum_has_its_known_value(algorithm) -> None:
     checksum = new_checksum(algorithm)
-    checksum.update(b"contents")
-    checksum.update(bytearray(b"as a thread receives them"))
+    checksum.update(b"1234")
+    checksum.update(bytearray(b"56789"))  # as a thread receives them
+    assert checksum.digest().hex() == CHECK_VALUES[algorithm]
     assert len(checksum.digest()) == SIZES_BYTES[algorithm]
 
 

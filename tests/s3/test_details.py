@@ -324,6 +324,7 @@ async def test_version_4_urls_last_at_most_a_week(server, file) -> None:
                 assert response.status == status
 
 
+@pytest.mark.everyday
 @pytest.mark.parametrize(("age_s", "status"), [(30, 200), (90, 403)])
 async def test_version_4_urls_expire(server, file, monkeypatch, age_s, status) -> None:
     s3 = server.connect("tester", SECRET, signature_version="s3v4")

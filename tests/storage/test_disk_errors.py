@@ -58,6 +58,7 @@ async def test_refused_append_means_full_and_leaves_no_segment(posix_box, monkey
         store.check_room()
 
 
+@pytest.mark.everyday
 async def test_truncation_spares_a_hard_linked_backup(posix_box, tmp_path) -> None:
     store = posix_box.open()
     await put(store, b"body")
