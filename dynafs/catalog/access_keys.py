@@ -15,17 +15,19 @@ from typing import NamedTuple
 
 import msgspec
 
-from dynafs.access import ANONYMOUS_ID, AccessKey
-from dynafs.access.key import FIRST_KEY_NAME
+from dynafs.access import ANONYMOUS_ID, AccessKey, Right
+from dynafs.access.key import FIRST_KEY_NAME, ROOT_KEY
 from dynafs.access.sealed_secret import NONCE_SIZE_BYTES, SecretSealer
+from dynafs.access.session import SessionKey
 from dynafs.access.stored_key import decode_key, encode_key
-from dynafs.catalog.expiring_cache import ExpiringCache
+from dynafs.catalog.expiring_cache import EXPIRED, ExpiringCache
 from dynafs.catalog.listing import ListingReader
 from dynafs.catalog.policy_support import PolicySupport
 from dynafs.causality import Stamp
 from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import (
+    Forbidden,
     NotFound,
     OutcomeUnknown,
     Overloaded,
@@ -33,6 +35,7 @@ from dynafs.errors import (
     QuorumError,
     ReadQuorumLost,
     RequestInvalid,
+    Unauthorized,
 )
 from dynafs.files import FileName, Version, VersionKind
 from dynafs.files.history.upkeep import PERMANENT
@@ -109,11 +112,20 @@ class AccessKeys:
     async def confirmed(self, key_id: str, *, is_fresh: bool = False) -> KnownKey | None:
         """Like `find`, but a partitioned node does not trust its own copy. is_fresh: bypass the cache."""
         known = await (self._read(key_id) if is_fresh else self.find(key_id))
-        if known is not None and known.doubt is not None and not is_fresh:
-            known = await self._cache.reads.run(key_id, self._read)  # the quorum may be back
         if known is not None and known.doubt is not None:
             raise known.doubt.with_traceback(None)
         return known
+
+    async def confirm_operator(self, caller: AccessKey) -> None:
+        """Check at a quorum, past the cache, that a caller may still change keys. Otherwise a key that was just revoked
+        could make itself a successor. Raises Unauthorized, Forbidden, ReadQuorumLost."""
+        if caller.id == ROOT_KEY.id or isinstance(caller, SessionKey):
+            return  # the token has no record, and a session can neither make a key nor add to one
+        known = await self.confirmed(caller.id, is_fresh=True)
+        if known is None or known.secret != self.secret_of(caller) or known.key.is_expired(self._clock.wall_ms()):
+            raise Unauthorized("the key was revoked, has expired, or has a new secret", is_wrong=True)
+        if not known.key.allows(Right.OPERATE):
+            raise Forbidden(Right.OPERATE)
 
     async def _is_invented(self, key_id: str) -> bool:
         """Return whether there is no such key, without a read of its record. False as long as few ids are unknown."""
@@ -153,7 +165,8 @@ class AccessKeys:
         if known is not None and doubt is not None:
             known = known._replace(doubt=doubt)
         cache, other = (self._missing, self._cache) if known is None else (self._cache, self._missing)
-        cache.keep(key_id, known, expiry())
+        # A single copy may have missed a revocation, and the quorum can be back for the next request.
+        cache.keep(key_id, known, expiry() if doubt is None else EXPIRED)
         other.remove(key_id)
         return known
 

@@ -114,7 +114,7 @@ class BucketPolicies:
         else:
             rules = BucketRules(file_acls="private-only") if acls.SETTING in state.version.metadata else NO_RULES
         entry = _Entry(KnownRules(rules, state.lost), drops)
-        self._cache.keep(bucket, entry, EXPIRED if state.is_closing else expiry())
+        self._cache.keep(bucket, entry, EXPIRED if state.is_closing or state.lost else expiry())
         return entry
 
     def _drop(self, bucket: str) -> None:

@@ -64,6 +64,8 @@ class _Known:
     quota: Quota
     until_s: float
     counts_uploads: bool = False
+    #: If the quota could not be read, the members that were down. It is read again as soon as one of them is back.
+    awaited: tuple[str, ...] = ()
     usage: Usage | None = None
     usage_until_s: float = 0.0
     files: int = 0
@@ -209,11 +211,15 @@ class Quotas:
     async def _find(self, bucket: str) -> _Known:
         known = self._known.get(bucket)
         if known is not None and self._now_s() < known.until_s:
-            return known
+            may_be_readable = known.awaited and any(map(self._cluster.is_up, known.awaited))
+            if not may_be_readable:
+                return known
         return await self._reads.run(bucket, self._read)
 
     async def _read(self, bucket: str) -> _Known:
         began_s, before = self._now_s(), self._known.pop(bucket, None)
+        were_up = set(filter(self._cluster.is_up, self._cluster.others))
+        awaited: tuple[str, ...] = ()
         try:
             settings = await self._settings.read(bucket)
             quota = Quota.of(settings)
@@ -222,8 +228,9 @@ class Quotas:
             quota, counts_uploads = UNLIMITED, False
         except QuorumError:
             quota, counts_uploads = (UNLIMITED, False) if before is None else (before.quota, before.counts_uploads)
+            awaited = tuple(one for one in self._cluster.others if not (one in were_up and self._cluster.is_up(one)))
         self._checks_parts |= counts_uploads
-        known = self._known[bucket] = _Known(quota, began_s + QUOTA_LIFETIME_S, counts_uploads)
+        known = self._known[bucket] = _Known(quota, began_s + QUOTA_LIFETIME_S, counts_uploads, awaited)
         if len(self._known) > CACHED_MAX:
             self._known.popitem(last=False)
         return known

@@ -66,6 +66,7 @@ class KeyRoutes:
         for bucket, rights in new.grants.items():
             key = key.with_grant(bucket, rights)
         shown = await self._with_notes(self._shown(key), expected_buckets(key))
+        await self._keys.confirm_operator(call.caller.key)
         if await self._find(made_id) is not None:
             raise KeyExists(made_id)
         await self._keys.store(key, secret)
@@ -74,6 +75,7 @@ class KeyRoutes:
     async def reissue(self, call: Call[str, NoQuery, KeySecret]) -> web.StreamResponse:
         """Give a secret to a key that became unreadable with the loss of the cluster secret."""
         secret = self._secret(call.body.secret)
+        await self._keys.confirm_operator(call.caller.key)
         return json_response(MadeKey(self._shown(await self._keys.reissue(call.target, secret)), secret))
 
     async def set_secret(self, call: Call[str, NoQuery, KeySecret]) -> web.StreamResponse:
@@ -81,6 +83,7 @@ class KeyRoutes:
         if call.target == TOKEN_ID:
             raise RequestInvalid("id", f"{TOKEN_ID} stands for the setting http.token; change it on each node")
         secret = self._secret(call.body.secret)
+        await self._keys.confirm_operator(call.caller.key)
         return json_response(MadeKey(self._shown(await self._keys.set_secret(call.target, secret)), secret))
 
     async def allow(self, call: Call[str, NoQuery, KeyGrant]) -> web.StreamResponse:
@@ -93,6 +96,7 @@ class KeyRoutes:
 
     async def expire(self, call: Call[str, NoQuery, KeyExpiry]) -> web.StreamResponse:
         """Set when a key ends."""
+        await self._keys.confirm_operator(call.caller.key)
         found = await self._change(
             call.target, lambda key: msgspec.structs.replace(key, expires_unix_ms=call.body.expires_unix_ms)
         )
@@ -100,15 +104,18 @@ class KeyRoutes:
 
     async def revoke(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """End a key permanently."""
+        await self._keys.confirm_operator(call.caller.key)
         await self._keys.revoke(call.target)
         return web.Response(status=204)
 
     async def end_sessions(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """End the temporary credentials of a key or role, which itself stays valid."""
+        await self._keys.confirm_operator(call.caller.key)
         await self._keys.end_sessions(call.target)
         return web.Response(status=204)
 
     async def _grant(self, call: Call[str, NoQuery, KeyGrant], *, is_given: bool) -> web.StreamResponse:
+        await self._keys.confirm_operator(call.caller.key)
         bucket, rights = call.body.bucket, call.body.rights
         if bucket:
             if any(one not in BUCKET_RIGHTS for one in rights):

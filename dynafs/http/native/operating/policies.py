@@ -56,11 +56,13 @@ class PolicyRoutes:
     async def set_of_key(self, call: Call[str, NoQuery, PolicyText]) -> web.StreamResponse:
         """Replace a key's policy."""
         text = _valid(call.body.policy, None)
+        await self._keys.confirm_operator(call.caller.key)
         await self._change_key(call.request, call.target, text)
         return _shown(text)
 
     async def remove_of_key(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Remove a key's policy."""
+        await self._keys.confirm_operator(call.caller.key)
         await self._change_key(call.request, call.target, "")
         return web.Response(status=204)
 
