@@ -3,6 +3,9 @@
 Both have the node's name and key, but each would lack the writes that the other has acknowledged. So the process that
 is connected keeps its place until it stops or falls silent. Its successor is checked like any copied disk
 (`membership.rollback_watch`). That check runs at the start, so a process that was succeeded must restart.
+
+A process that has vanished without closing its connections looks connected for a few seconds. Its successor waits like
+a clone, but the status reports a duplicate only if the former process is heard after that.
 """
 
 import asyncio
@@ -19,6 +22,8 @@ from dynafs.wire.handshake import Hello
 
 #: Marks the reason of a refusal, also for the process that receives it.
 STARTED_TWICE = "was started twice"
+#: Marks a refusal that a quick restart explains too. It includes the other mark, which earlier releases look for.
+_UNPROVEN = f"has restarted or {STARTED_TWICE}"
 
 
 @dataclass
@@ -29,6 +34,8 @@ class _Seat:
     connections: WeakSet[FramedConnection] = field(default_factory=WeakSet)
     #: {process that was refused: the loop time at which it first found the seat free}
     waiting: dict[bytes, float] = field(default_factory=dict)
+    #: {process: the loop time of its first refusal}
+    refused_s: dict[bytes, float] = field(default_factory=dict)
 
 
 class Duplicates:
@@ -40,8 +47,10 @@ class Duplicates:
         self._return_s = 2 * (timeouts.connect_s + timeouts.reconnect_max_s)
         self._now_s = asyncio.get_running_loop().time
         self._seats = defaultdict[str, _Seat](_Seat)
-        #: {node: (loop time, reason)} of its latest refusal
-        self._refusals: dict[str, tuple[float, str]] = {}
+        #: {node: loop time of its latest refusal}
+        self._refused_s: dict[str, float] = {}
+        #: {node: (loop time, reason)} of its latest refusal that no restart explains
+        self._reports: dict[str, tuple[float, str]] = {}
 
     def admit(self, peer: Hello, connection: FramedConnection) -> None:
         """Count a new connection. Raises RemoteProtocolError if another process speaks for its node."""
@@ -56,14 +65,17 @@ class Duplicates:
             host = split_address(connection.address)[0]
             address = peer.address if peer.address.startswith(f"{host}:") else f"{peer.address} (host {host})"
             if peer.process in seat.processes or self._must_wait(seat, peer.process):
-                reason = f"{peer.node} {STARTED_TWICE}: at {seat.address}, and at {address}, which is refused"
+                seat.refused_s.setdefault(peer.process, self._now_s())
+                finding = _UNPROVEN if _may_be_restart(seat, peer.process) else STARTED_TWICE
+                reason = f"{peer.node} {finding}: at {seat.address}, and at {address}, which is refused"
                 self.note_refusal(peer.node, reason)
                 raise RemoteProtocolError(reason)
             for former in list(seat.connections):
                 former.abort()
             seat.processes.append(peer.process)
             seat.address = address
-            self._refusals.pop(peer.node, None)
+            self._refused_s.pop(peer.node, None)
+            self._reports.pop(peer.node, None)
         seat.connections.add(connection)
 
     def _must_wait(self, seat: _Seat, process: bytes) -> bool:
@@ -77,12 +89,21 @@ class Duplicates:
 
     def note_refusal(self, node: str, reason: str) -> None:
         """Note that a process was refused, which may be this one."""
-        self._refusals[node] = self._now_s(), reason
+        self._refused_s[node] = self._now_s()
+        if _UNPROVEN not in reason:
+            self._reports[node] = self._now_s(), reason
 
     def is_refused(self, node: str) -> bool:
         """Return whether a refused process of a node is still calling."""
-        return node in self._refusals and self._now_s() < self._refusals[node][0] + self._return_s
+        return self._now_s() < self._refused_s.get(node, -math.inf) + self._return_s
 
     def refusals(self) -> list[str]:
-        """Return a sentence for each node of which a refused process is still calling."""
-        return [reason for node, (_, reason) in self._refusals.items() if self.is_refused(node)]
+        """Return a sentence for each node of which a duplicate is still calling."""
+        return [reason for at_s, reason in self._reports.values() if self._now_s() < at_s + self._return_s]
+
+
+def _may_be_restart(seat: _Seat, process: bytes) -> bool:
+    """Return whether a refused process is new, and the seated one has been silent since its first refusal."""
+    if not seat.processes or process in seat.processes:
+        return False
+    return not any(one.is_open and one.heard_at > seat.refused_s[process] for one in seat.connections)
