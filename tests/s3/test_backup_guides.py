@@ -103,6 +103,19 @@ async def test_key_of_the_restic_page_cannot_destroy_a_locked_backup(bash, login
     await check_cannot_destroy(login["AWS_ENDPOINT_URL"], *output.split()[-2:])
 
 
+async def test_quota_of_the_guide_stops_incomplete_uploads_and_empty_objects(bash, login):
+    lock = blocks("safe-backups.md")[0].replace("500GiB", "1KiB").replace("--files 1000000", "--files 1")
+    output = await bash(lock, ". ./restic.env", "echo $AWS_ACCESS_KEY_ID $AWS_SECRET_ACCESS_KEY")
+    s3 = S3Client(login["AWS_ENDPOINT_URL"], *output.split()[-2:])
+    junk = {"Bucket": "backup", "Key": "junk"}
+    upload = await s3.create_multipart_upload(**junk)
+    of_part, _ = await refusal(s3.upload_part(**junk, UploadId=upload["UploadId"], PartNumber=1, Body=bytes(2048)))
+    await s3.put_object(**junk)
+    of_version, _ = await refusal(s3.put_object(**junk))
+    s3.boto.close()
+    assert (of_part, of_version) == ("QuotaExceeded", "QuotaExceeded")
+
+
 async def test_undo_and_lifecycle_work_in_a_script(bash):
     output = await bash(*blocks("undo.md"), *blocks("lifecycle.md"))
     for text in "1 restored, 0 deleted\ngood\n", "legal hold", "daily/  deleted 30 days after", "beyond the newest 3":
