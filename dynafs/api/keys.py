@@ -31,7 +31,8 @@ class Key(Result, frozen=True):
     full_grants: present if it has the `purge` permission, which `grants` omits for older clients.
     policy: JSON text, empty for none. username: its name in policies, empty if that is its id.
     trust: present for a role. warnings: present if a role admits other users than it seems to.
-    notes: present if a bucket that it names does not exist, when it is created, shown alone or given a permission.
+    notes: likely mistakes, such as a grant for a missing bucket, when it is created, shown alone or given a permission.
+    owned_buckets: those that a key of this id has created, and in which it is admin; when it is created or shown alone.
     """
 
     id: str
@@ -47,6 +48,7 @@ class Key(Result, frozen=True):
     trust: Trust | UnsetType = UNSET
     warnings: tuple[str, ...] | UnsetType = UNSET
     notes: tuple[str, ...] | UnsetType = UNSET
+    owned_buckets: tuple[str, ...] | UnsetType = UNSET
 
 
 class KeyUses(msgspec.Struct, frozen=True):

@@ -149,7 +149,9 @@ async def test_export_of_a_store_on_an_empty_disk_keeps_the_earlier_one(store, t
 async def test_reused_secret_of_a_revoked_key_is_named(store):
     assert "already in" not in await store.apply("[keys.app]", "--generate-secrets", "secrets")
     await store.run("key", "revoke", "app", "--yes")
-    assert "already in secrets/app" in await store.apply("[keys.app]", "--generate-secrets", "secrets")
+    for options in ["--dry-run"], []:
+        assert "already in secrets/app" in await store.apply("[keys.app]", "--generate-secrets", "secrets", *options)
+    assert await store.apply("[keys.app]", "--generate-secrets", "secrets") == "no changes\n"
 
 
 async def test_a_restored_key_does_not_inherit_the_rights_of_the_first_key(store):

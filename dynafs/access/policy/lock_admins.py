@@ -39,7 +39,7 @@ def owner_warning(key_id: str, bucket: str) -> str:
     """Return the warning for the key that has created a locked bucket. No change of its grants helps."""
     return (
         f"{key_id} owns the locked bucket {bucket}, so it can bypass governance retention whatever its grants are. "
-        "If a backup program has this key, revoke it, and give the program a new one with only read,write"
+        "If a backup program has this key, revoke it, and give the program one with another id and only read,write"
     )
 
 

@@ -5,6 +5,7 @@ folders, for prefixes, and for buckets that do not exist yet.
 """
 
 import hmac
+from collections import defaultdict
 from collections.abc import Container, Mapping
 from datetime import UTC, datetime, timedelta
 from functools import partial
@@ -15,6 +16,7 @@ from msgspec import UNSET
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, check_key_id
 from dynafs.access.key import FIRST_KEY_ID, check_secret, new_anonymous_key, weak_secret_warning
+from dynafs.access.owned_buckets import inheritance_warning
 from dynafs.access.policy.document import is_reformatted
 from dynafs.access.rights import given_by
 from dynafs.admin.provisioning.catalog import State
@@ -22,6 +24,7 @@ from dynafs.admin.provisioning.plan import Plan, Step, given_fields
 from dynafs.admin.provisioning.policies import check_storable
 from dynafs.api.oidc import RoleSpec
 from dynafs.api.spec import KeySpec, Place, SpecChange
+from dynafs.catalog.buckets import MAKER
 from dynafs.errors import NotFound, RequestInvalid
 from dynafs.gateway.authorization import ROOT_KEY
 from dynafs.wire import features
@@ -53,6 +56,17 @@ def plan_keys(plan: Plan, caller: AccessKey) -> None:
             if key_id == caller.id:
                 plan.refuse(at, "pruning would revoke the key that you are using; add it to the spec")
             plan.steps.append(Step([SpecChange("remove", at)], partial(plan.catalog.keys.revoke, key_id)))
+    _warn_of_inheritance(plan)
+
+
+def _warn_of_inheritance(plan: Plan) -> None:
+    inherited = defaultdict[str, list[str]](list)
+    for name, bucket in plan.state.buckets.items():
+        owner = bucket.settings.get(MAKER, "")
+        if owner in plan.spec.access_keys and owner not in plan.state.keys:
+            inherited[owner].append(name)
+    for key_id, names in inherited.items():
+        plan.warn(("keys", key_id), inheritance_warning(key_id, names))
 
 
 def _plan_key(plan: Plan, key_id: str, spec: KeySpec) -> None:

@@ -194,6 +194,7 @@ def print_key(key: Key) -> None:
 
 def _described(key: Key) -> list[str]:
     lines = [f"{key.id}  {key.name}", f"expires  {_end_of(key)}", *(f"may  {one}" for one in _rights_of(key))]
+    lines += [f"owns  {bucket}: admin, whatever its grants are" for bucket in key.owned_buckets or ()]
     if key.trust:
         claims = " and ".join(_condition(key.trust, name) for name in key.trust.claims)
         lines.append(f"role  for users of provider {key.trust.provider} with {claims or 'its name in the role claim'}")

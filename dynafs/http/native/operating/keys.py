@@ -1,5 +1,6 @@
 """Access keys: making, showing, changing and revoking them."""
 
+import asyncio
 import base64
 import time
 from collections.abc import Callable, Iterable
@@ -10,9 +11,11 @@ from aiohttp import web
 from dynafs.access import ANONYMOUS_ID, AccessKey, Right, check_key_id, check_secret
 from dynafs.access.key import SECRET_SIZE_BYTES, new_anonymous_key
 from dynafs.access.missing_buckets import expected_buckets
+from dynafs.access.owned_buckets import inheritance_warning
 from dynafs.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, given_by
 from dynafs.api.keys import Key, KeyExpiry, KeyGrant, Keys, KeySecret, MadeKey, NewKey
-from dynafs.errors import KeyExists, NotFound, RequestInvalid
+from dynafs.catalog.buckets import MAKER
+from dynafs.errors import DynafsError, KeyExists, NotFound, RequestInvalid
 from dynafs.http.access.callers import TOKEN_ID
 from dynafs.http.native.missing_buckets import missing_warnings
 from dynafs.http.responses import json_response
@@ -22,11 +25,17 @@ from dynafs.services import Services
 
 #: Random bytes of an id: 16 characters, as S3 clients expect them.
 ID_SIZE_BYTES = 10
+#: For the listing that finds the buckets of a key. It outlasts a call to a frozen node.
+OWNED_WAIT_S = 10.0
 
 
 def key_id(rest: str) -> str:
     """Return the key that ID or ID/ACTION, still percent-encoded, names. Raises RequestInvalid."""
     return check_key_id(decoded(rest.partition("/")[0], "id"))
+
+
+def _with_note(key: Key, note: str) -> Key:
+    return msgspec.structs.replace(key, notes=(*(key.notes or ()), note))
 
 
 class KeyRoutes:
@@ -46,7 +55,8 @@ class KeyRoutes:
         """Show one key."""
         key = await self._keys.show(call.target)
         [shown] = await self._with_warnings([key])
-        return json_response(await self._with_notes(shown, expected_buckets(key)))
+        shown = await self._with_notes(shown, expected_buckets(key))
+        return json_response(shown if key.is_anonymous or key.trust else await self._with_owned(shown))
 
     async def make(self, call: Call[None, NoQuery, NewKey]) -> web.StreamResponse:
         """Make a key, or import one. Its secret is in this response alone."""
@@ -66,6 +76,10 @@ class KeyRoutes:
         for bucket, rights in new.grants.items():
             key = key.with_grant(bucket, rights)
         shown = await self._with_notes(self._shown(key), expected_buckets(key))
+        if new.id is not None:
+            shown = await self._with_owned(shown)
+        if shown.owned_buckets:
+            shown = _with_note(shown, inheritance_warning(made_id, shown.owned_buckets))
         await self._keys.confirm_operator(call.caller.key)
         if await self._find(made_id) is not None:
             raise KeyExists(made_id)
@@ -168,6 +182,16 @@ class KeyRoutes:
 
     async def _with_notes(self, key: Key, buckets: Iterable[str]) -> Key:
         return msgspec.structs.replace(key, notes=await missing_warnings(self._services, buckets) or msgspec.UNSET)
+
+    async def _with_owned(self, key: Key) -> Key:
+        """Add the buckets that a key owns. Their listing needs more nodes than the key does, so it may fail."""
+        try:
+            async with asyncio.timeout(OWNED_WAIT_S):
+                buckets = self._services.gateway.all_buckets()
+                owned = [name async for name, version in buckets if version.metadata.get(MAKER) == key.id]
+        except (DynafsError, TimeoutError):
+            return _with_note(key, f"cannot tell now whether {key.id} owns buckets; see `dynafs key show` later")
+        return msgspec.structs.replace(key, owned_buckets=tuple(owned) or msgspec.UNSET)
 
     def _shown(self, key: AccessKey) -> Key:
         return Key(
