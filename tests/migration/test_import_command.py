@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from dynafs.api.spec import KeySpec, Spec
+from dynafs.api.spec import BucketSpec, KeySpec, Spec
 from dynafs.cli.minio.archive import SIZE_BYTES_MAX
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
@@ -68,6 +68,14 @@ async def test_a_real_export_is_tried_imported_and_updated(operator, tmp_path):
     assert await reads(operator, "ANNPHONE.phone-secret") == [401] * 3
     assert await reads(operator, "viewer.viewer-secret") == [403] * 3
     assert "revoke" in str((await report(operator, changed(tmp_path, svcaccts=b"{}")))["notes"]["key BOBJOB"])
+
+
+async def test_user_who_would_inherit_a_bucket_is_named(operator):
+    earlier = KeySpec(secret="another-viewer")
+    await operator.apply_spec(Spec({"private": BucketSpec(owner="viewer")}, {"viewer": earlier}))
+    await operator.revoke_key("viewer")
+    notes = (await report(operator, REAL, "--dry-run"))["notes"]
+    assert "inherits the bucket private" in str(notes["key viewer"])
 
 
 async def test_what_cannot_become_a_key_is_named(operator, tmp_path):
