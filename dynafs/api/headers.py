@@ -5,6 +5,8 @@
 CONTEXT = "X-Dynafs-Context"
 #: In responses to writes in available buckets, and in later reads that must include these writes: a token for them.
 SESSION = "X-Dynafs-Session"
+#: In writes of a client that repeats them after a 503: when this attempt was sent, in milliseconds since 1970.
+SENT = "X-Dynafs-Sent"
 #: Stamp of the version that was read or written.
 VERSION = "X-Dynafs-Version"
 #: Id of the version or delete marker that was read, written or removed; only in versioned buckets.

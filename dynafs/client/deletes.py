@@ -18,6 +18,7 @@ from dynafs.api.deletes import (
 )
 from dynafs.api.errors import ErrorDetail
 from dynafs.client.requests import retries
+from dynafs.client.requests.attempts import Attempts
 from dynafs.client.requests.connection import Connection, encoded
 from dynafs.client.requests.urls import quoted, quoted_name
 from dynafs.client.terms import write_terms
@@ -162,7 +163,9 @@ async def delete_all(
     error. Raises AnswerUnexpected."""
     for start in range(0, len(paths), DELETES_MAX):
         maybe_gone: set[str] = set()
-        errors = await _attempt(client, bucket, paths[start : start + DELETES_MAX], maybe_gone, etags)
+        attempts = Attempts()
+        with attempts.next():
+            errors = await _attempt(client, bucket, paths[start : start + DELETES_MAX], maybe_gone, etags)
         pauses_s = iter(retries.PAUSES_S)
         while errors:
             pause_s, again = next(pauses_s, None), []
@@ -176,7 +179,9 @@ async def delete_all(
             if pause_s is None or not again:
                 break
             await asyncio.sleep(pause_s)
-            errors = await _attempt(client, bucket, again, maybe_gone, etags)
+            attempts.note(errors.values())
+            with attempts.next():
+                errors = await _attempt(client, bucket, again, maybe_gone, etags)
             if any(error is None or _is_refusal(error, NotFound) for error in errors.values()):
                 pauses_s = iter(retries.PAUSES_S)  # under a rate limit, each attempt deletes only some
 

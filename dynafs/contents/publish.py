@@ -26,6 +26,7 @@ from dynafs.errors import (
     KeyReused,
     LockNotEnabled,
     NotFound,
+    Overtaken,
     PreconditionFailed,
     QuotaExceeded,
     RequestUnderWay,
@@ -253,6 +254,7 @@ def _is_not_written(error: DynafsError) -> bool:
         PreconditionFailed
         | KeyReused
         | NotFound
+        | Overtaken
         | QuotaExceeded
         | RequestUnderWay
         | LockNotEnabled

@@ -17,6 +17,7 @@ from dynafs.coordinator.forwarding import (
     CommitRequest,
     Receipt,
 )
+from dynafs.coordinator.late_writes import LateWrites
 from dynafs.coordinator.quorum_write import check_quorum_is_up, sloppy_writer
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import (
@@ -45,13 +46,20 @@ class AvailableWriter:
     """Stamps versions, and stores them at a sloppy quorum."""
 
     def __init__(
-        self, cluster: Cluster, reader: ReplicatedRecords, store: Store, stamps: StampSource, gate: CommitGate
+        self,
+        cluster: Cluster,
+        reader: ReplicatedRecords,
+        store: Store,
+        stamps: StampSource,
+        gate: CommitGate,
+        late_writes: LateWrites,
     ) -> None:
         self._cluster = cluster
         self._reader = reader
         self._store = store
         self._stamps = stamps
         self._gate = gate
+        self._late_writes = late_writes
         self._actors = ActorNames()
 
     async def write(self, commit: CommitRequest, known: Context) -> Receipt:
@@ -72,7 +80,7 @@ class AvailableWriter:
         check_quorum_is_up(self._cluster, place, policy)
         if commit.draft.keeps_both:
             others = await self._read_others(key, policy)
-            stamp, local = await self._stamp_above(key, join(known, seen), others)
+            stamp, local = await self._stamp_above(commit, join(known, seen), others)
             siblings = local.unseen(commit.draft, seen)
             if len(siblings) >= max(SIBLINGS_MAX, len(local.versions)):
                 raise TooManySiblings(SIBLINGS_MAX)
@@ -83,7 +91,7 @@ class AvailableWriter:
             record = local.with_sibling(version, seen).resolved()
         else:
             # Earlier versions of this actor have smaller stamps, so they lose even if this context does not cover them.
-            stamp, local = await self._stamp_above(key, join(known, seen), EMPTY)
+            stamp, local = await self._stamp_above(commit, join(known, seen), EMPTY)
             version = as_blind(self._stamps.dated(key, commit.draft, stamp), stamp)
             record = Record.of(join(known, local.context), [version])
         tally = await self._store_record(commit, record)
@@ -94,6 +102,7 @@ class AvailableWriter:
         check_quorum_is_up(self._cluster, file_hash(commit.key), commit.policy)
         above = max(join(known, commit.seen or {}).values(), default=0)
         stamp = await self._stamps.next(above=above)
+        await self._late_writes.check(commit.key, commit.policy, stamp, known, is_delete=not commit.draft.is_file)
         version = as_blind(self._stamps.dated(commit.key, commit.draft, stamp), stamp)
         tally = await self._store_record(commit, Record.of(known, [version]))
         return receipt_of(version, tally)
@@ -117,7 +126,7 @@ class AvailableWriter:
         except DynafsError:
             return EMPTY
 
-    async def _stamp_above(self, key: bytes, known: Context, others: Record) -> tuple[Stamp, Record]:
+    async def _stamp_above(self, commit: CommitRequest, known: Context, others: Record) -> tuple[Stamp, Record]:
         """Return a new stamp, and the current local record merged with `others`.
 
         The stamp exceeds every stamp in that record and in `known`, so the new version is newer than any it replaces.
@@ -125,9 +134,12 @@ class AvailableWriter:
 
         Raises BucketStateInvalid if the object was written under versioning, and Overloaded after too many attempts.
         """
+        key = commit.key
         above = max(known.values(), default=0)
         for _ in range(STAMP_ATTEMPTS_MAX):
             stamp = await self._stamps.next(above=above)
+            if not commit.only_adds_sibling:
+                await self._late_writes.check(key, commit.policy, stamp, known, is_delete=not commit.draft.is_file)
             local = stored_record(self._store.latest_record(key))
             if others.context:
                 local = local.merge(others)

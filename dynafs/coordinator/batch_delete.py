@@ -32,7 +32,8 @@ from dynafs.coordinator.bulk.shared_rounds import BATCH_FILES_MAX
 from dynafs.coordinator.commit_gate import CommitGate
 from dynafs.coordinator.fast_read import may_read_fast
 from dynafs.coordinator.forwarding import CommitRequest, Receipt
-from dynafs.errors import DynafsError, NotFound
+from dynafs.coordinator.late_writes import LateWrites
+from dynafs.errors import DynafsError, NotFound, Overtaken
 from dynafs.files import FileName, Record, Version, VersionKind
 from dynafs.files.version import UNSTAMPED
 from dynafs.jobs.tasks import note_failure
@@ -69,11 +70,14 @@ class DeleteBatch(NamedTuple):
 class BatchDeleter:
     """Deletes batches of objects that this node owns, in buckets with strict quorums."""
 
-    def __init__(self, cluster: Cluster, stamps: StampSource, gate: CommitGate, blind: BlindWriter) -> None:
+    def __init__(
+        self, cluster: Cluster, stamps: StampSource, gate: CommitGate, blind: BlindWriter, late_writes: LateWrites
+    ) -> None:
         self._cluster = cluster
         self._stamps = stamps
         self._gate = gate
         self._blind = blind
+        self._late_writes = late_writes
 
     def batches(self, keys: Iterable[bytes], policy: QuorumPolicy) -> list[DeleteBatch]:
         """Return the batches for distinct keys of one bucket. Keys that fit into none are left out."""
@@ -119,9 +123,33 @@ class BatchDeleter:
                     tombstones[key] = await self._blind.stamped(_DRAFT, context)
                 except DynafsError as error:
                     outcomes[key] = error
+            if tombstones and not self._late_writes.passes():
+                tombstones = await self._not_overtaken(batch, tombstones, contexts)
             if tombstones:
                 outcomes |= await self._store(batch, tombstones)
             return outcomes
+
+    async def _not_overtaken(
+        self, batch: DeleteBatch, tombstones: Mapping[bytes, Record], contexts: Mapping[bytes, Context | None]
+    ) -> dict[bytes, Record]:
+        """Return the tombstones that a late request may store. One more read of the batch serves all their checks.
+
+        contexts: what was read before the tombstones were stamped.
+        """
+        try:
+            current = await self._read(batch, any_file)
+        except DynafsError:
+            return {}
+        allowed = {}
+        for key, record in tombstones.items():
+            if current.get(key) == contexts[key]:
+                stamp = record.versions[0].stamp
+                with suppress(Overtaken):
+                    await self._late_writes.check(
+                        key, batch.policy, stamp, current[key], is_delete=True, is_current=True
+                    )
+                    allowed[key] = record
+        return allowed
 
     async def _read(self, batch: DeleteBatch, chooses: Chooses) -> dict[bytes, Context | None]:
         """Read the batch at a quorum; return {key: causal context, or None if there is nothing to delete}.

@@ -79,6 +79,7 @@ class BlindWriter:
         self._store = store
         self._stamps = stamps
         self._decider = decider
+        self._late_writes = decider.late_writes
         self._may_skip_read = may_skip_read
 
     def can_skip_read(self, key: bytes, policy: QuorumPolicy) -> bool:
@@ -95,8 +96,8 @@ class BlindWriter:
     async def write_at_once(self, commit: CommitRequest) -> Receipt | None:
         """Write in one round, with a stamp above the local record.
 
-        Returns None if the write must start again in two rounds: the object is busy, an owner has just stopped, or the
-        version was refused and can never become visible.
+        Returns None if the write must start again in two rounds: the object is busy, an owner has just stopped, the
+        request is late, or the version was refused and can never become visible.
 
         Raises WriteQuorumLost and ClockSkewed.
         """
@@ -107,6 +108,8 @@ class BlindWriter:
         if local.context and self._is_busy(local):
             return None
         stamp = await self._stamps.next(above=local.time_max)
+        if not self._late_writes.passes(stamp):
+            return None  # the local record may lack the write that has overtaken this one
         draft = self._stamps.dated(key, commit.draft, stamp) if local.context else commit.draft
         version = as_blind(draft, stamp)
         if not view.only_node and not all(map(self._cluster.is_up, view.owners_of_key(key))):
@@ -143,6 +146,7 @@ class BlindWriter:
         """
         check_quorum_is_up(self._cluster, file_hash(commit.key), commit.policy)
         stamp = await self._stamps.next(above=max(known.values(), default=0))
+        await self._late_writes.check(commit.key, commit.policy, stamp, known, is_delete=not commit.draft.is_file)
         version = as_blind(self._stamps.dated(commit.key, commit.draft, stamp), stamp)
         return await self.store(commit, Record.of(known, [version]))
 

@@ -12,6 +12,8 @@ from dynafs.coordinator.forwarding import (
     answer_of,
     answer_of_batch,
 )
+from dynafs.coordinator.late_writes import LateWrites
+from dynafs.coordinator.sender import SENDER
 from dynafs.errors import (
     OutcomeUnknown,
     RingBehind,
@@ -36,10 +38,11 @@ SERVED_MAX = 4096
 class CommitService:
     """Answers forwarded commits, and the probes that come before them."""
 
-    def __init__(self, cluster: Cluster, committer: Committer, stamps: StampSource) -> None:
+    def __init__(self, cluster: Cluster, committer: Committer, stamps: StampSource, late_writes: LateWrites) -> None:
         self._cluster = cluster
         self._committer = committer
         self._stamps = stamps
+        self._late_writes = late_writes
         #: {commit id: the commit, None if its reply is dropped}, oldest first
         self._served: OrderedDict[bytes, asyncio.Task[Answer[CommitReply]] | None] = OrderedDict()
         #: commits for entry nodes that are in flight
@@ -109,6 +112,7 @@ class CommitService:
 
         Raises RingOutdated (the sender's ring is older) or RingBehind if this node may not coordinate the object.
         """
+        SENDER.set(self._late_writes.forwarding_sender(request.sent_ms))
         is_available = isinstance(request, CommitVersion) and request.is_available
         n = request.n or self._cluster.view.n
         policy = QuorumPolicy(n, request.r, request.w, is_available, request.asked_r, request.asked_w)

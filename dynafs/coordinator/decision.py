@@ -28,6 +28,7 @@ from dynafs.causality.stamp import hybrid_time
 from dynafs.causality.version_set import join
 from dynafs.coordinator.bulk.shared_rounds import WAVE, SharedRounds
 from dynafs.coordinator.goal import CommitDecision, Goal, PromisedState
+from dynafs.coordinator.late_writes import LateWrites
 from dynafs.coordinator.quorum_read import QuorumReader, ReadGoal
 from dynafs.coordinator.quorum_write import store_record_at
 from dynafs.coordinator.ring_retry import with_current_ring
@@ -75,12 +76,15 @@ GIVING_WAY_ATTEMPTS = 2
 class Decider:
     """Runs Paxos for one node's writes that depend on an object's current version."""
 
-    def __init__(self, cluster: Cluster, stamps: StampSource, clock: Clock, promises: PromiseBook) -> None:
+    def __init__(
+        self, cluster: Cluster, stamps: StampSource, clock: Clock, promises: PromiseBook, late_writes: LateWrites
+    ) -> None:
         """Create the proposer. `promises` holds what this node has promised as an acceptor."""
         self._cluster = cluster
         self._stamps = stamps
         self._clock = clock
         self.promises = promises
+        self.late_writes = late_writes
         self._latencies = PeerLatency(cluster.loop.time)
 
     def is_contended(self, promised: Stamp, newest: Version | None) -> bool:
@@ -236,6 +240,12 @@ class Decider:
         wanted = None
         if effective is None:
             wanted = await goal.wanted(promised, stamp)
+        if wanted is not None and not goal.is_upkeep:
+            await self.late_writes.check(
+                goal.key, goal.policy, stamp, promised.context, is_delete=not wanted.is_file, is_current=True
+            )
+        elif newest is not None:
+            self.late_writes.note_restamped(newest.stamp, stamp)
         if wanted is not None:
             if not self._cluster.may_commit:
                 # This node is marked out, returning or outside the ring, and could miss a change of versioning.

@@ -13,6 +13,7 @@ from typing import NamedTuple
 import msgspec
 
 from dynafs.causality import Context, Stamp
+from dynafs.coordinator.late_writes import LateWrites
 from dynafs.coordinator.owner_probe import OwnerProbe
 from dynafs.coordinator.ring_retry import VIEWS_MAX
 from dynafs.errors import (
@@ -26,6 +27,7 @@ from dynafs.errors import (
     NotSupported,
     OutcomeUnknown,
     Overloaded,
+    Overtaken,
     PeerError,
     PeerOutdated,
     PeerOverloaded,
@@ -58,6 +60,8 @@ from dynafs.wire.records import decode_removed, decode_version, encode_change, e
 COMMIT_ID_SIZE_BYTES = 16
 #: Concurrent versions that an object may have; a client then has to resolve them before it can add another.
 SIBLINGS_MAX = 32
+#: How often an owner may refuse a commit as overtaken, while its client waits, before it must take it as it is.
+REFUSALS_MAX = 2
 #: Error codes of a node that rejected a commit without starting it.
 NOT_STARTED = (RingOutdated.code, RingBehind.code, TooManyActors.code)
 #: Errors of calls that never left this node.
@@ -118,6 +122,11 @@ class CommitRequest(NamedTuple):
     seen: Context | None = None
     condition: WriteCondition | None = None
 
+    @property
+    def only_adds_sibling(self) -> bool:
+        """Whether the draft replaces no version."""
+        return self.draft.keeps_both and self.draft.is_file and not self.seen
+
 
 class ChangeRequest(NamedTuple):
     """A change of an object in a versioned bucket: a version is added, amended or removed.
@@ -150,10 +159,11 @@ def coordinators(cluster: Cluster, place: bytes, policy: QuorumPolicy) -> Sequen
 class CommitForwarder:
     """Sends commits to the nodes that may carry them out."""
 
-    def __init__(self, cluster: Cluster, clock: Clock, probe: OwnerProbe) -> None:
+    def __init__(self, cluster: Cluster, clock: Clock, probe: OwnerProbe, late_writes: LateWrites) -> None:
         self._cluster = cluster
         self._clock = clock
         self._probe = probe
+        self._late_writes = late_writes
 
     async def forward(
         self, commit: CommitRequest | ChangeRequest, failures: dict[str, str], try_here: TryHere | None = None
@@ -251,7 +261,8 @@ class CommitForwarder:
         """Have one node coordinate a commit, and build the receipt from its reply."""
         if isinstance(commit, ChangeRequest) and node == self._cluster.me:
             return await commit.decide_here()
-        answer = await self._cluster.call(node, *self._encoded(commit), timeout_s=timeout_s)
+        answer = await self._call(node, commit, timeout_s)
+        self._late_writes.note_written(Stamp(*answer.message.stamp))
         if isinstance(commit, ChangeRequest) and isinstance(commit.change, PurgeMany):
             first, *others = decode_removed(answer.body)
             return Receipt(first, answer.message.stored_on, others)
@@ -260,7 +271,32 @@ class CommitForwarder:
         stamped = msgspec.structs.replace(commit.draft, stamp=Stamp(*answer.message.stamp))
         return Receipt(stamped, answer.message.stored_on)
 
-    def _encoded(self, commit: CommitRequest | ChangeRequest) -> tuple[CommitVersion | CommitIf | CommitChange, bytes]:
+    async def _call(self, node: str, commit: CommitRequest | ChangeRequest, timeout_s: float) -> Answer[CommitReply]:
+        """Send a commit to a node, and again if it was overtaken on the way although its client still waits.
+
+        Only this node can see the client, so the other one treats every late commit as abandoned (`late_writes`).
+        """
+        began_s = self._cluster.loop.time()
+        is_delete = isinstance(commit, CommitRequest) and not commit.draft.is_file
+        refusals = 0
+        while True:
+            # Before the check, so that the other node answers for all the time after it.
+            sent_ms = self._late_writes.time_to_state_ms() if refusals < REFUSALS_MAX else 0
+            if isinstance(commit, ChangeRequest) or not commit.only_adds_sibling:
+                await self._late_writes.check(commit.key, commit.policy, None, None, is_delete=is_delete)
+            left_s = timeout_s - (self._cluster.loop.time() - began_s)
+            if left_s <= 0:
+                raise PeerUnreachable(node, "no time is left to send the commit", is_sent=False)
+            try:
+                return await self._cluster.call(node, *self._encoded(commit, sent_ms), timeout_s=left_s)
+            except PeerRefused as error:
+                if not Overtaken.is_shown_by(error.remote):
+                    raise
+            refusals += 1
+
+    def _encoded(
+        self, commit: CommitRequest | ChangeRequest, sent_ms: int
+    ) -> tuple[CommitVersion | CommitIf | CommitChange, bytes]:
         """Return the message for a commit and its body. A new commit id lets a node detect repeated requests."""
         key = commit.key
         policy = commit.policy
@@ -269,12 +305,14 @@ class CommitForwarder:
         quorum = (policy.n, policy.asked_r, policy.asked_w)
         if isinstance(commit, ChangeRequest):
             body = encode_change(commit.change)
-            return CommitChange(key, policy.r, policy.w, commit_id, ring_version, *quorum), body
+            return CommitChange(key, policy.r, policy.w, commit_id, ring_version, *quorum, sent_ms), body
         body = encode_version(commit.draft)
         seen = None if commit.seen is None else dict(commit.seen)
         if commit.condition is not None:
-            return CommitIf(key, commit.condition, policy.r, policy.w, commit_id, ring_version, *quorum), body
-        request = CommitVersion(key, policy.r, policy.w, commit_id, policy.is_available, seen, ring_version, *quorum)
+            return CommitIf(key, commit.condition, policy.r, policy.w, commit_id, ring_version, *quorum, sent_ms), body
+        request = CommitVersion(
+            key, policy.r, policy.w, commit_id, policy.is_available, seen, ring_version, *quorum, sent_ms
+        )
         return request, body
 
 

@@ -52,6 +52,8 @@ class Goal:
     gives_way = False
     #: whether it ends when others are in its way before it has offered a version, so that another node can take it
     gives_up = False
+    #: whether its version only tidies the current one up, and so replaces nobody's write
+    is_upkeep = False
 
     def __init__(
         self,

@@ -25,6 +25,7 @@ from dynafs.causality import Context
 from dynafs.coordinator.blind_write import BlindWriter, receipt_of
 from dynafs.coordinator.commit_gate import CommitGate
 from dynafs.coordinator.forwarding import CommitRequest, Receipt
+from dynafs.coordinator.late_writes import LateWrites
 from dynafs.coordinator.quorum_write import QuorumWriter, StandIns
 from dynafs.errors import (
     ClockSkewed,
@@ -68,11 +69,14 @@ _in_one_round = metrics.write_rounds.labels("one")
 class QuickDeleter:
     """Deletes unversioned objects that this node owns and stores, in buckets with strict quorums."""
 
-    def __init__(self, cluster: Cluster, read: Read, gate: CommitGate, blind: BlindWriter) -> None:
+    def __init__(
+        self, cluster: Cluster, read: Read, gate: CommitGate, blind: BlindWriter, late_writes: LateWrites
+    ) -> None:
         self._cluster = cluster
         self._read = read
         self._gate = gate
         self._blind = blind
+        self._late_writes = late_writes
         #: Keys being deleted. A second delete of one would be refused, and then depend on the slowest owner.
         self._deleting: set[bytes] = set()
 
@@ -138,6 +142,8 @@ class QuickDeleter:
         await asyncio.sleep(0)  # the read goes first, or it would find the tombstone
         tombstone = await self._blind.stamped(commit.draft, local_record.context)
         if cluster.view is not view or not self._is_possible(commit.key, commit.policy):
+            return None
+        if not self._late_writes.passes(tombstone.versions[0].stamp):
             return None
         request = ReplaceRecord(commit.key, ring_version=view.version, replaces=local_record.versions[0].stamp)
         data = encode_record(tombstone)

@@ -1,5 +1,7 @@
 """Errors in a request itself, found before any file or bucket is accessed."""
 
+from collections.abc import Mapping
+
 from dynafs.errors.counts import counted
 from dynafs.errors.root import DynafsError
 
@@ -328,3 +330,19 @@ class Overloaded(DynafsError):
         super().__init__(f"{what}; try again in {retry_after_s} s", retry_after_s=retry_after_s)
         self.is_clients_fault = is_clients_fault
         self.retry_after_s = retry_after_s
+
+
+class Overtaken(Overloaded):
+    """A late request whose sender may have gone would replace a later write. Nothing was written.
+
+    It keeps the code of Overloaded, which clients and nodes of all releases take as a reason to try again.
+    """
+
+    def __init__(self) -> None:
+        super().__init__("the request was delayed, and would replace a later write", is_clients_fault=True)
+        self.evidence["overtaken"] = True
+
+    @staticmethod
+    def is_shown_by(evidence: Mapping[str, object]) -> bool:
+        """Return whether another process has reported this error."""
+        return "overtaken" in evidence

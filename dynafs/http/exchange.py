@@ -72,6 +72,8 @@ class Exchange:
     async def _respond(self, request: ClientRequest, answer: Answer, refuse: Refuse) -> web.StreamResponse:
         began_s, refusal = time.monotonic(), None
         heartbeat = None if request.method in ("GET", "HEAD") else Heartbeat(request)
+        if heartbeat is not None:
+            request.client.begin_write(request.headers)
         if self._audit.has_reads:
             request[NOTE_READ] = self._note_read
         try:
@@ -98,6 +100,7 @@ class Exchange:
         finally:
             if heartbeat is not None:
                 heartbeat.stop()
+                request.client.end_write()
         self._end(request, began_s, response, refusal)
         await self._queue_stranger(request)
         return response if heartbeat is None else await heartbeat.finish(response)

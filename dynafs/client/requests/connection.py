@@ -20,6 +20,7 @@ from dynafs.aiohttp_internals import without_retries
 from dynafs.api.files import Siblings
 from dynafs.api.headers import SCHEME
 from dynafs.api.older_clients import widened
+from dynafs.client.requests.attempts import NodeClock
 from dynafs.client.requests.failures import reason_of, refusal
 from dynafs.client.requests.liveness import Liveness
 from dynafs.client.requests.own_writes import OwnWrites
@@ -99,6 +100,7 @@ class Connection:
             self._authorization["Authorization"] = f"Bearer {token}"
         self._session: aiohttp.ClientSession | None = None
         self._own_writes = OwnWrites()
+        self._node_clock = NodeClock()
         self._liveness = Liveness(self._trust, IDLE_TIMEOUT_S)
 
     async def __aenter__(self) -> Self:
@@ -202,7 +204,7 @@ class Connection:
                     request.method,
                     URL(base + request.target, encoded=True),
                     data=body,
-                    headers=request.headers,
+                    headers={**(request.headers or {}), **self._node_clock.fields(request.method)},
                     allow_redirects=False,
                     timeout=timeout,
                 )
@@ -214,6 +216,7 @@ class Connection:
             raise ServerUnreachable(f"no response from {base}: {reason_of(error)}", url=base) from error
         finally:
             self._liveness.follow(watch, response)
+        self._node_clock.note(response.headers)
         if SCHEME in response.headers:
             response.close()
             raise ServerUnreachable(f"{base} serves HTTPS; use https:// instead of http://", url=base)

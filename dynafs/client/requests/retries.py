@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TypeVar
 
+from dynafs.client.requests.attempts import Attempts
 from dynafs.errors import DynafsError, NotFound, RequestUnderWay, ServerRefused, ServerUnreachable
 
 #: Pauses between attempts, together about a minute: a node restarts in less.
@@ -34,10 +35,13 @@ async def with_retries(
 ) -> T:
     """Run an action, again after each pause while its error is temporary. Only for requests that may be sent twice.
     pauses_s: `PAUSES_S` by default. Raises the error of the last attempt."""
+    attempts = Attempts()
     for pause_s in PAUSES_S if pauses_s is None else pauses_s:
         try:
-            return await action()
+            with attempts.next():
+                return await action()
         except DynafsError as error:
+            attempts.note([error])
             if not is_temporary(error):
                 raise
         await asyncio.sleep(pause_s)

@@ -56,6 +56,7 @@ class HeadGoal(Goal):
         """settled: a head that is known to have taken effect."""
         super().__init__(name.key, policy, keep)
         self._services, self._name, self._change, self._versioning = services, name, change, versioning
+        self.is_upkeep = change is None
         self._settled = None if settled is None else settled.stamp
         # An unversioned write that failed before versioning was turned on must not surface above a head.
         self.exceed(versioning.floor)

@@ -5,8 +5,9 @@ Its errors are in `rejections`, and its limits on a client that does not read in
 
 import asyncio
 import contextlib
+import math
 import time
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any, cast
 
 from aiohttp import EMPTY_PAYLOAD, StreamReader, web
@@ -16,14 +17,16 @@ from dynafs.admission.reservation import Transfer
 from dynafs.admission.scheduler import Scheduler
 from dynafs.admission.tickets import Ticket
 from dynafs.aiohttp_internals import HandlerInternals, Parsed, without_body
-from dynafs.api.headers import SCHEME
+from dynafs.api.headers import SCHEME, SENT
 from dynafs.config import HttpSettings
+from dynafs.coordinator.sender import SENDER, Presence, Sender
 from dynafs.errors import DynafsError, HeadersTooLarge, Overloaded, RequestInvalid
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
 from dynafs.http.connections.intake import Intake
 from dynafs.http.connections.reading_watch import UNSENT_SIZE_BYTES_MAX, ReadingWatch, limit_unsent
 from dynafs.http.connections.rejections import Rejections
+from dynafs.http.connections.tcp_state import ACK_DELAY_S_MAX, tcp_state, wait_for_queued_close
 from dynafs.http.connections.tls.transport import TlsTransport
 from dynafs.http.overload import count_overload
 from dynafs.observe import metrics
@@ -39,12 +42,15 @@ LINGER_S = 1.0
 FINISH_CHECK_S = 0.01
 #: Least time for a handler to clean up after its request was cut off.
 CLEANUP_S = 0.25
+TIME_DIGITS_MAX = 15
 
 
 class ClientConnection(HandlerInternals, web.RequestHandler):
     """One accepted connection."""
 
     __slots__ = (
+        "_busy_since_s",
+        "_earlier_times",
         "_end",
         "_events",
         "_head_size_bytes",
@@ -58,6 +64,8 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         "_payload",
         "_reading",
         "_rejections",
+        "_sender",
+        "_sent_after_s",
         "_settings",
         "_size_bytes_max",
         "_socket",
@@ -106,12 +114,24 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         self.address = ""
         #: as OpenSSL names it, which it does only until the connection closes; empty without TLS
         self.tls_version = ""
+        #: of the write that is being handled
+        self._sender: Sender | None = None
+        #: for the next `Sender`
+        self._sent_after_s = -math.inf
+        self._earlier_times: Collection[int] = ()
+        self._busy_since_s = -math.inf
 
     def _count(self, transport: asyncio.Transport) -> str:
         """Take a place within the limits; return the limit that allows none, if any."""
         peer, socket = transport.get_extra_info("peername"), transport.get_extra_info("socket")
         self.address, self._is_counted = str(peer[0]) if isinstance(peer, tuple) else "", True
-        if limit := self._limits.admit(self, self.address, socket.fileno() if socket else 0, time.monotonic()):
+        now_s = time.monotonic()
+        # The kernel may have accepted the connection long ago.
+        if (state := tcp_state(transport)) is not None:
+            self._sent_after_s = now_s - state.age_s
+        elif not self.waking.is_catching_up():
+            self._sent_after_s = now_s
+        if limit := self._limits.admit(self, self.address, socket.fileno() if socket else 0, now_s):
             self._events.refused(limit, self.address)
         return limit
 
@@ -236,10 +256,14 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         """The connection has a request."""
         if not self._is_busy:
             self._is_busy = True
+            self._busy_since_s = time.monotonic()
             self._limits.begin_request(self)
 
-    def _become_idle(self) -> None:
-        """All requests of the connection have their responses."""
+    def _become_idle(self, *, has_more: bool = False) -> None:
+        """No request is being handled. has_more: one has arrived already, and is about to be parsed."""
+        if not has_more:
+            # Not the present: this process may have stood still since it sent the response.
+            self._sent_after_s = self._busy_since_s
         self._is_busy = False
         self._limits.end_request(self)
 
@@ -308,6 +332,39 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
     def has_left(self) -> bool:
         """Whether the client has closed the connection, or its side of it."""
         return self._is_half_closed or self.transport is None
+
+    def begin_write(self, headers: Mapping[str, str]) -> None:
+        """Tell the commits of the current task whose request they carry out (`coordinator.late_writes`)."""
+        stated_ms = _stated_ms(headers[SENT]) if SENT in headers else 0
+        # A proxy may have passed a later write on before this one, which only a stated time can show.
+        earlier_times = () if stated_ms else self._earlier_times
+        self._sender = Sender(self, self._sent_after_s, stated_ms, earlier_times=earlier_times)
+        SENDER.set(self._sender)
+
+    def end_write(self) -> None:
+        """Note that the handler has returned. Tasks that outlive it no longer act for the client."""
+        sender = self._sender
+        assert sender is not None
+        sender.is_answered = True
+        sender.line = None
+        self._earlier_times = sender.own_times or self._earlier_times
+        self._sender = None
+
+    def presence(self) -> Presence:
+        """Return whether the client still waits, also if its close has not been read yet."""
+        if self.transport is None or self.transport.is_closing() or self._is_half_closed:
+            return "gone"
+        state = tcp_state(self.transport)
+        if state is None:
+            return "unsure"
+        if not state.is_open:
+            return "gone"
+        return "waiting" if state.received_s_ago > ACK_DELAY_S_MAX + state.close_delay_s else "unsure"
+
+    async def settle(self) -> None:
+        """Wait until a close that was queued behind the request would have arrived."""
+        if self.transport is not None:
+            await wait_for_queued_close(self.transport)
 
     async def finish_response(
         self, request: web.BaseRequest, resp: web.StreamResponse, start_time: float | None
@@ -402,3 +459,8 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
     def log_exception(self, *args: object, **kw: Any) -> None:  # noqa: ARG002  aiohttp's signature
         """Log what aiohttp reports besides `handle_error`."""
         self._rejections.report(self, kw.get("exc_info"), has_left=self._is_half_closed)
+
+
+def _stated_ms(text: str) -> int:
+    """Return the time in an X-Dynafs-Sent, or 0 if it has none."""
+    return int(text) if text.isdecimal() and len(text) <= TIME_DIGITS_MAX else 0

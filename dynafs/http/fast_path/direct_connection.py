@@ -176,21 +176,24 @@ class DirectConnection(ClientConnection):
         # aiohttp does not see this request, so its keep-alive timer would eventually close the connection as idle.
         self.keep_alive(val=True)
         response = await respond(self)
+        if self._sender is not None:
+            self.end_write()
         if response is not None:
             metrics.http.fast_path_count += 1
             is_sent = await self._send(response)
             if not is_sent:
                 return
         self._direct = None
-        self._become_idle()
         body_size_bytes = self._body_size_bytes
         self._body_size_bytes = self._wanted_bytes = 0
         if response is None:
+            self._become_idle(has_more=True)
             self._fall_back(data)
             return
         self._has_invited = False
         self._next_skip_count = 0
         self._unparsed = self._unparsed[body_size_bytes:]
+        self._become_idle(has_more=bool(self._unparsed))
         if self._is_closing or (self._is_half_closed and not self._unparsed):
             self.force_close()
         else:

@@ -6,6 +6,7 @@ checkers (`run.settle`, `checkers`). Those in `majorities` bring their own check
 """
 
 from dynafs.sim.scenarios import (
+    abandoned,
     aborts,
     absence,
     advice,
@@ -84,6 +85,7 @@ from dynafs.sim.scenarios.stage import SCENARIOS, run_scenario
 
 __all__ = [
     "SCENARIOS",
+    "abandoned",
     "aborts",
     "absence",
     "advice",

@@ -128,6 +128,7 @@ class CommitVersion(Question[CommitReply], frozen=True):
     client, and bounded by the size of a context token, or of the context that a delete passes on. commit_id: random,
     the same when the request is repeated; a commit must happen at most once. ring_version: of the ring state in which
     the receiver owns the file. n, asked_r, asked_w: see `QuorumPolicy`; n is 0 from nodes that take it for fixed.
+    sent_ms: the sender's wall clock, if it repeats a commit that is refused as overtaken. Older nodes ignore it.
     """
 
     key: bytes
@@ -140,6 +141,7 @@ class CommitVersion(Question[CommitReply], frozen=True):
     n: Count = 0
     asked_r: Count = 0
     asked_w: Count = 0
+    sent_ms: int = 0
 
 
 class CommitIf(Question[CommitReply], frozen=True):
@@ -154,6 +156,7 @@ class CommitIf(Question[CommitReply], frozen=True):
     n: Count = 0
     asked_r: Count = 0
     asked_w: Count = 0
+    sent_ms: int = 0
 
 
 class CommitChange(Question[CommitReply], frozen=True):
@@ -167,6 +170,7 @@ class CommitChange(Question[CommitReply], frozen=True):
     n: Count
     asked_r: Count
     asked_w: Count
+    sent_ms: int = 0
 
 
 class ProbeCommit(Question[Stored], frozen=True):

@@ -62,6 +62,7 @@ from tests.sim.mutants.former_plants import FORMER_PLANTS
 from tests.sim.mutants.key_plants import KEY_PLANTS
 from tests.sim.mutants.large_cluster_plants import LARGE_CLUSTER_PLANTS
 from tests.sim.mutants.large_file_plants import LARGE_FILE_PLANTS
+from tests.sim.mutants.late_plants import LATE_PLANTS
 from tests.sim.mutants.link_plants import LINK_PLANTS
 from tests.sim.mutants.lock_plants import LOCK_PLANTS
 from tests.sim.mutants.majority_plants import MAJORITY_PLANTS
@@ -326,6 +327,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **DISK_PLANTS,
     **BULK_PLANTS,
     **LARGE_CLUSTER_PLANTS,
+    **LATE_PLANTS,
     **LINK_PLANTS,
     **KEY_PLANTS,
     **LOCK_PLANTS,

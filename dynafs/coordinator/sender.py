@@ -1,0 +1,50 @@
+"""What a coordinator knows of whoever sent the current request. `late_writes` has the rule that uses it."""
+
+import math
+from collections.abc import Collection
+from contextvars import ContextVar
+from typing import Literal, Protocol
+
+import msgspec
+
+#: unsure: the connection is open, but the request has only just arrived, and a close may be right behind it.
+Presence = Literal["waiting", "unsure", "gone"]
+
+
+class Line(Protocol):
+    """The connection on which a request has come."""
+
+    def presence(self) -> Presence:
+        """Return whether the client still waits. One that has closed only its sending side counts as gone."""
+        ...
+
+    async def settle(self) -> None:
+        """Wait until a close that was queued behind the request would have arrived."""
+        ...
+
+
+class Sender(msgspec.Struct):
+    """The sender of one request that changes something.
+
+    line: None if the request comes from another node.
+    sent_after_s: the monotonic time before which the request cannot have been sent on that connection.
+    stated_ms: the wall-clock time of sending, from a sender that repeats a refused request; otherwise 0.
+    own_times: the hybrid times of the versions that this request has written.
+    earlier_times: the same for the preceding request of its connection.
+    is_queued_here: it has reached this owner promptly, so the owner's writes since then were ahead of it in a queue.
+    is_settled: `Line.settle` has been awaited.
+    is_answered: the request has ended. Tasks that it has started inherit the sender, but no longer act for it.
+    """
+
+    line: Line | None = None
+    sent_after_s: float = math.inf
+    stated_ms: int = 0
+    own_times: set[int] = set()
+    earlier_times: Collection[int] = ()
+    is_queued_here: bool = False
+    is_settled: bool = False
+    is_answered: bool = False
+
+
+#: None for reads and for background work.
+SENDER: ContextVar[Sender | None] = ContextVar("sender", default=None)

@@ -1,0 +1,39 @@
+"""How far the slowest clock of the members is behind this node's: by so much, a write can look older than it is."""
+
+import asyncio
+import math
+
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.stragglers import has_replied, wait_for_enough
+from dynafs.ports import Clock
+from dynafs.wire.messages.records import ReadClock
+
+#: How long a measurement is reused.
+REUSED_S = 5.0
+#: How long the last members are waited for, once half of them have answered.
+WAIT_S = 0.1
+
+
+class ClockLag:
+    """Measures the lag on demand."""
+
+    def __init__(self, cluster: Cluster, clock: Clock) -> None:
+        self._cluster = cluster
+        self._clock = clock
+        self._turn = asyncio.Lock()
+        self._measured_s = -math.inf
+        #: as last measured; 0 unless some clock is certainly behind
+        self.lag_ms = 0
+
+    async def measure(self) -> None:
+        """Ask the live members for their clocks, unless that was done a moment ago."""
+        async with self._turn:
+            if self._clock.monotonic_s() - self._measured_s <= REUSED_S:
+                return
+            cluster = self._cluster
+            asked_ms = self._clock.wall_ms()
+            calls = [cluster.call(node, ReadClock()) for node in cluster.others if cluster.is_up(node)]
+            await wait_for_enough(calls, lambda: sum(map(has_replied, calls)) >= len(calls) // 2, WAIT_S)
+            slowest_ms = min((call.result().message.wall_ms for call in calls if has_replied(call)), default=asked_ms)
+            self.lag_ms = self._clock.wall_ms() - slowest_ms if slowest_ms < asked_ms else 0
+            self._measured_s = self._clock.monotonic_s()

@@ -1,0 +1,164 @@
+"""A request is held up until its client has repeated it elsewhere and written again (`coordinator.late_writes`)."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from functools import partial
+from itertools import product
+from typing import Any, TypeVar
+
+from dynafs.coordinator.sender import SENDER, Presence, Sender
+from dynafs.files.policy import BucketPolicy
+from dynafs.ring import file_hash
+from dynafs.services import Services
+from dynafs.sim.checks.whole_calls import WholeCalls
+from dynafs.sim.client import SimClient, Target
+from dynafs.sim.environment.options import WorldOptions
+from dynafs.sim.scenarios.coded_stage import Obstacle
+from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, scenario
+from dynafs.wire.messages.records import CommitVersion
+
+T = TypeVar("T")
+
+#: After this time, the client gives an attempt up.
+TIMEOUT_S = 1.2
+
+
+class _Attempt(SimClient):
+    """One request, which runs on after its client has gone, as it does behind a real connection."""
+
+    def __init__(self, stage: Stage) -> None:
+        super().__init__(stage.world, stage.history, "attempt", patience_s=100.0)
+        self.state: Presence = "waiting"
+        self.is_delivered = asyncio.Event()
+
+    def presence(self) -> Presence:
+        """Return what the node sees of the client."""
+        return self.state
+
+    async def settle(self) -> None:
+        """Deliver the close that was queued behind the request."""
+        self.state = "gone"
+
+    async def ask(self, node: str, work: Callable[[Services], Awaitable[T]]) -> T:
+        """Run a handler at a node, once the request is delivered."""
+
+        async def handle(services: Services) -> T:
+            sender = Sender(self, services.clock.monotonic_s())
+            SENDER.set(sender)
+            await self.is_delivered.wait()
+            try:
+                return await work(services)
+            finally:
+                sender.is_answered = True
+
+        return await super().ask(node, handle)
+
+
+async def _overtake(
+    stage: Stage,
+    target: Target,
+    nodes: tuple[str, str],
+    size_bytes: int | None,
+    state: Presence = "gone",
+    hold: Callable[[], Callable[[], None]] | None = None,
+) -> None:
+    """Give up a write at the first node, repeat it at the second, write again, and let the first attempt go on.
+
+    size_bytes: None for a delete.
+    hold: makes the attempt stall, and returns what ends that. By default, it stalls on its way to the node.
+    """
+    slow, other = nodes
+    calls = WholeCalls(stage.world.loop.time)
+    name = target.name
+
+    async def send(client: SimClient, node: str, value: str) -> bool:
+        if size_bytes is None:
+            return await client.delete(node, target)
+        return await client.put(node, target, f"{name} {value}", size_bytes)
+
+    expect(await stage.client.put(other, target, f"{name} first", SMALL), "the first write failed")
+    await asyncio.sleep(TIMEOUT_S)
+    attempt = _Attempt(stage)
+    release = attempt.is_delivered.set
+    if hold is not None:
+        release = hold()
+        attempt.is_delivered.set()
+    with calls.write(name, None if size_bytes is None else f"{name} old"):
+        abandoned = asyncio.create_task(send(attempt, slow, "old"))
+        await asyncio.sleep(TIMEOUT_S)
+        expect(not abandoned.done(), "the attempt was not held up")
+        attempt.state = state
+        expect(await send(stage.client, other, "old again"), "the retry failed")
+    await asyncio.sleep(0.01)
+    with calls.write(name, f"{name} new"):
+        expect(await stage.client.put(other, target, f"{name} new", SMALL), "the next write failed")
+    await asyncio.sleep(TIMEOUT_S)
+    release()
+    is_served = await abandoned
+    if state == "waiting":
+        expect(is_served, f"a client that still waited for {name} was refused")
+        return
+    called_s = stage.world.loop.time()
+    expect(await stage.client.get(other, target), "the read failed")
+    calls.read(name, stage.client.last_value(target), called_s)
+    calls.check()
+
+
+@scenario(WorldOptions(nodes=4, partitions=8))
+async def abandoned_request_arrives_late(stage: Stage) -> None:
+    """At an owner and at another node, with the close or just ahead of it."""
+    stage.history.available["loose"] = "last-writer-wins"
+    policy = BucketPolicy(r=2, w=2, consistency="available")
+    await stage.client.ask("n1", lambda services: services.buckets.make("loose", policy))
+    states: tuple[Presence, ...] = ("gone", "unsure", "waiting")
+    sizes_bytes = (None, SMALL, None, LARGE)
+    for number, (bucket, is_owner, state) in enumerate(product(("demo", "loose"), (True, False), states)):
+        size_bytes = sizes_bytes[(number + stage.world.options.seed) % len(sizes_bytes)]
+        target = Target(bucket, f"f{number}")
+        owners = stage.world.owners(file_hash(target.file.key))
+        slow = owners[0] if is_owner else next(name for name in stage.world.names if name not in owners)
+        await _overtake(stage, target, (slow, owners[1]), size_bytes, state)
+
+
+@scenario(WorldOptions(clock_offsets_ms={"n2": -20_000}))
+async def abandoned_request_meets_a_slow_clock(stage: Stage) -> None:
+    """By their stamps, the later writes are older than the request."""
+    await _overtake(stage, Target("demo", "f"), ("n1", "n2"), None)
+
+
+@scenario(WorldOptions(nodes=4, partitions=8))
+async def abandoned_request_waits_for_its_stamp(stage: Stage) -> None:
+    """A stamp waits for a disk that hangs, so what the node has read of the object is outdated."""
+    for number, (is_owner, size_bytes) in enumerate(product((True, False), (None, SMALL))):
+        path = f"f{number}"
+        owners = stage.owners(path)
+        slow = owners[0] if is_owner else stage.non_owner(path)
+        hold = partial(_hold_stamps, stage.world.nodes[slow].services.stamps)
+        await _overtake(stage, Target("demo", path), (slow, owners[1]), size_bytes, hold=hold)
+
+
+def _hold_stamps(stamps: Any) -> Callable[[], None]:
+    is_released = asyncio.Event()
+    make = stamps.next
+
+    async def make_late(above: int) -> Any:
+        if above:  # otherwise the node only tests its disk
+            await is_released.wait()
+        return await make(above)
+
+    stamps.next = make_late
+    return is_released.set
+
+
+@scenario(WorldOptions(n=1, r=1, w=1, partitions=8))
+async def abandoned_request_is_forwarded(stage: Stage) -> None:
+    """The client leaves when its commit is on the way to the owner, which cannot see that."""
+
+    def hold() -> Callable[[], None]:
+        return Obstacle(stage, "holds", lambda _, request: isinstance(request, CommitVersion)).lift
+
+    states: tuple[Presence, ...] = ("gone", "waiting")
+    for number, (size_bytes, state) in enumerate(product((None, SMALL), states)):
+        path = f"f{number}"
+        nodes = (stage.non_owner(path), stage.owners(path)[0])
+        await _overtake(stage, Target("demo", path), nodes, size_bytes, state, hold)
