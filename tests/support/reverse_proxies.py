@@ -15,8 +15,10 @@ from tests.support.waiting import until
 PAGES = Path(__file__).parents[2] / "dynafs/docs/clients"
 PROXIES = ("nginx", "caddy", "haproxy")
 #: What Debian's nginx has around the settings of a site, in a directory of the test.
+#: As root, nginx gives its folders to `user`, and a user namespace has no other one.
 NGINX_MAIN = """
 daemon off;
+user root;
 pid nginx.pid;
 error_log stderr;
 events {}
