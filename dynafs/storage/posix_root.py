@@ -137,5 +137,6 @@ def _link_all(files: Iterable[Path], target: Path) -> None:
         try:
             os.link(file, target / file.name)
         except OSError:
-            shutil.copy(file, target)
+            with Path(shutil.copy(file, target)).open("rb") as copy:
+                os.fsync(copy.fileno())
     sync_directory(target)

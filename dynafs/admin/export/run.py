@@ -16,6 +16,7 @@ from dynafs.admin.export.noncurrent import local_name, noncurrent_in
 from dynafs.admin.export.report import Entry
 from dynafs.admin.export.source import Source
 from dynafs.admin.export.target import REPORT_FILE, Target
+from dynafs.config.folder_sync import sync_folder_if_possible
 from dynafs.errors import DynafsError
 from dynafs.files import FileName, Record, Version
 from dynafs.files.name import ROWS_PREFIX, SYSTEM_BUCKETS
@@ -52,6 +53,10 @@ def export_files(
             yield entry
         report.flush()
         os.fsync(report.fileno())
+    # The operator may wipe the sources next.
+    for folder, _, _ in os.walk(to):
+        sync_folder_if_possible(Path(folder))
+    sync_folder_if_possible(to.parent)
 
 
 def _warning(former: Source) -> Entry:

@@ -23,6 +23,7 @@ from dynafs.cli.options import YesOption, shared_options
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, message_of
 from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import Screen, err, out
+from dynafs.config.folder_sync import sync_folder_if_possible
 from dynafs.config.master_key import key_fingerprint, parse_master_key, read_master_key
 from dynafs.config.user_files import user_path
 from dynafs.files.envelope import KEY_SIZE_BYTES
@@ -54,6 +55,7 @@ def new_key(file: Annotated[Path, typer.Argument(help="A new file outside the da
             new.write(b64encode(key) + b"\n")
             new.flush()
             os.fsync(new.fileno())
+        sync_folder_if_possible(path.parent)
     except FileExistsError:
         fail(f"{path} exists, and objects may depend on it; choose another name", EXIT_USAGE)
     except OSError as error:

@@ -13,6 +13,7 @@ from dynafs.access import check_key_id
 from dynafs.access.provider import PROVIDER_PREFIX, check_provider_name
 from dynafs.access.targets import check_target_name
 from dynafs.client.portable import IS_WINDOWS, is_file_name
+from dynafs.config.folder_sync import sync_folder_if_possible
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import read_secret
 from dynafs.errors import ConfigError
@@ -62,5 +63,6 @@ def replace_file(path: Path, text: str) -> None:
                 file.flush()
                 os.fsync(descriptor)
             Path(draft).replace(path)
+        sync_folder_if_possible(path.parent)
     except OSError as error:
         raise OSError(error.errno, error.strerror, str(path)) from None
