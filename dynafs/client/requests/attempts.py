@@ -15,7 +15,7 @@ from dynafs.errors import DynafsError, Overtaken
 
 #: After so many refusals a call states no more times, or a slow upload of a busy object would never succeed.
 REFUSALS_MAX = 2
-#: A Date is rounded down to a second, and takes a moment to arrive.
+#: A Date is rounded down to a second, and a proxy may cache it for a moment.
 DATE_AGE_S_MAX = 1.25
 
 _STATES_TIME: ContextVar[bool] = ContextVar("states_time", default=False)
@@ -48,11 +48,13 @@ class NodeClock:
     def __init__(self) -> None:
         self._date = ""
         self._received_s = 0.0
+        self._took_s = 0.0
 
-    def note(self, headers: Mapping[str, str]) -> None:
-        """Note the headers of a response that has just arrived."""
+    def note(self, headers: Mapping[str, str], took_s: float) -> None:
+        """Note the headers of a response that has just arrived. took_s: since its request began."""
         self._date = headers.get("Date", "")
         self._received_s = time.time()
+        self._took_s = took_s
 
     def fields(self, method: str) -> dict[str, str]:
         """Return the header fields for a request that is sent now."""
@@ -65,4 +67,4 @@ class NodeClock:
             ahead_s = self._received_s - parsedate_to_datetime(self._date).timestamp()
         except (ValueError, OverflowError):
             return 0.0
-        return 0.0 if 0 <= ahead_s <= DATE_AGE_S_MAX else ahead_s
+        return 0.0 if 0 <= ahead_s <= DATE_AGE_S_MAX + self._took_s else ahead_s

@@ -6,6 +6,7 @@ limited, and the body must have the fields of its struct in `api`.
 """
 
 import socket
+import time
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from types import TracebackType
@@ -196,6 +197,7 @@ class Connection:
         timeout = session.timeout
         if limits is not None:
             timeout = aiohttp.ClientTimeout(limits.total_s, sock_connect=limits.connect_s, sock_read=STANDSTILL_S_MAX)
+        began_s = time.monotonic()
         watch, response = self._liveness.begin(base, limits.idle_s if limits else None), None
         try:
             async with watch.deadline:
@@ -216,7 +218,7 @@ class Connection:
             raise ServerUnreachable(f"no response from {base}: {reason_of(error)}", url=base) from error
         finally:
             self._liveness.follow(watch, response)
-        self._node_clock.note(response.headers)
+        self._node_clock.note(response.headers, time.monotonic() - began_s)
         if SCHEME in response.headers:
             response.close()
             raise ServerUnreachable(f"{base} serves HTTPS; use https:// instead of http://", url=base)
