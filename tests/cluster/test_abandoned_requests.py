@@ -8,7 +8,6 @@ from base64 import b64encode
 from contextlib import AsyncExitStack
 from functools import partial
 from hashlib import md5
-from types import SimpleNamespace
 from urllib.parse import urlsplit
 
 import aiohttp
@@ -22,7 +21,7 @@ from botocore.credentials import Credentials
 from dynafs.api.keys import KeyGrant
 from dynafs.client import DynafsClient
 from dynafs.client.deletes import delete_all
-from dynafs.client.requests import attempts
+from dynafs.client.requests.attempts import NodeClock
 from dynafs.coordinator.late_writes import PROMPT_S
 from tests.support.processes import PatientCluster
 from tests.support.tls_switch import TLS
@@ -207,7 +206,7 @@ async def test_attempts_of_our_client_are_harmless_without_a_close(nodes, tmp_pa
     upload = partial(client.upload, "demo", "k", tmp_path / "old")
     delete = partial(delete_all, client, "demo", ["k"], lambda *_: None)
     for call, skew_s in ((upload, 0), (delete, 0), (upload, 3600), (upload, -3600)):
-        monkeypatch.setattr(attempts, "time", SimpleNamespace(time=lambda skew_s=skew_s: time.time() + skew_s))
+        monkeypatch.setattr(client, "_node_clock", NodeClock(lambda skew_s=skew_s: time.time() + skew_s))
         await client.bucket("demo")
         await call()
         await client.put("demo", "k", b"new")

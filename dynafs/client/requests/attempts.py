@@ -4,8 +4,7 @@ Each attempt of a call that is repeated states when it was sent. A node refuses 
 written since (`coordinator.late_writes`). If the client still waits, it simply makes its next attempt.
 """
 
-import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from email.utils import parsedate_to_datetime
@@ -45,7 +44,8 @@ class Attempts:
 class NodeClock:
     """The time at the nodes: this machine's, unless the Date of the latest response contradicts it."""
 
-    def __init__(self) -> None:
+    def __init__(self, wall_s: Callable[[], float]) -> None:
+        self._wall_s = wall_s
         self._date = ""
         self._received_s = 0.0
         self._took_s = 0.0
@@ -53,14 +53,14 @@ class NodeClock:
     def note(self, headers: Mapping[str, str], took_s: float) -> None:
         """Note the headers of a response that has just arrived. took_s: since its request began."""
         self._date = headers.get("Date", "")
-        self._received_s = time.time()
+        self._received_s = self._wall_s()
         self._took_s = took_s
 
     def fields(self, method: str) -> dict[str, str]:
         """Return the header fields for a request that is sent now."""
         if method in ("GET", "HEAD") or not _STATES_TIME.get():
             return {}
-        return {SENT: str(int(1000 * (time.time() - self._ahead_s())))}
+        return {SENT: str(int(1000 * (self._wall_s() - self._ahead_s())))}
 
     def _ahead_s(self) -> float:
         try:

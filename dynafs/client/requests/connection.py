@@ -5,6 +5,7 @@ is an error. Redirects are not followed, since they could carry the token to ano
 limited, and the body must have the fields of its struct in `api`.
 """
 
+import asyncio
 import socket
 import time
 from collections.abc import AsyncIterator, Callable, Mapping
@@ -101,7 +102,7 @@ class Connection:
             self._authorization["Authorization"] = f"Bearer {token}"
         self._session: aiohttp.ClientSession | None = None
         self._own_writes = OwnWrites()
-        self._node_clock = NodeClock()
+        self._node_clock = NodeClock(time.time)
         self._liveness = Liveness(self._trust, IDLE_TIMEOUT_S)
 
     async def __aenter__(self) -> Self:
@@ -197,7 +198,8 @@ class Connection:
         timeout = session.timeout
         if limits is not None:
             timeout = aiohttp.ClientTimeout(limits.total_s, sock_connect=limits.connect_s, sock_read=STANDSTILL_S_MAX)
-        began_s = time.monotonic()
+        loop = asyncio.get_running_loop()
+        began_s = loop.time()
         watch, response = self._liveness.begin(base, limits.idle_s if limits else None), None
         try:
             async with watch.deadline:
@@ -218,7 +220,7 @@ class Connection:
             raise ServerUnreachable(f"no response from {base}: {reason_of(error)}", url=base) from error
         finally:
             self._liveness.follow(watch, response)
-        self._node_clock.note(response.headers, time.monotonic() - began_s)
+        self._node_clock.note(response.headers, loop.time() - began_s)
         if SCHEME in response.headers:
             response.close()
             raise ServerUnreachable(f"{base} serves HTTPS; use https:// instead of http://", url=base)
