@@ -40,6 +40,7 @@ from dynafs.files.counters import upload_of_part
 from dynafs.files.history.ids import NULL_ID
 from dynafs.files.name import SYSTEM_BUCKETS, UPLOADS_BUCKET
 from dynafs.files.quota import COUNTS_UPLOADS, SETTING, UNLIMITED, Quota
+from dynafs.files.write_condition import WriteCondition
 from dynafs.jobs.tasks import SharedTasks
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Usage
@@ -97,11 +98,16 @@ class Quotas:
         """Return a bucket's quota, up to `QUOTA_LIFETIME_S` old."""
         return (await self._find(bucket)).quota
 
-    async def set(self, bucket: str, quota: Quota, *, counts_uploads: bool | None = None) -> None:
+    async def set(
+        self, bucket: str, quota: Quota, *, counts_uploads: bool | None = None, only_if: WriteCondition | None = None
+    ) -> None:
         """Replace a bucket's quota. Other nodes use it after at most `QUOTA_LIFETIME_S`. counts_uploads: None leaves
-        that as it is. Raises NotSafe, and what `BucketSettings.change` raises."""
+        that as it is. only_if: on `Quota.etag`. Raises NotSafe, and what `BucketSettings.change` raises."""
 
         def changes(settings: Mapping[str, str]) -> dict[str, str]:
+            current = Quota.of(settings)
+            if only_if is not None and current != quota and (failure := only_if.failure_of_etag(current.etag)):
+                raise failure
             is_on = COUNTS_UPLOADS in settings if counts_uploads is None else counts_uploads
             if is_on and COUNTS_UPLOADS not in settings:
                 self.check_can_count_uploads()

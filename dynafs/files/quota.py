@@ -24,6 +24,11 @@ class Quota(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
         """Whether there is no limit."""
         return self.files_max is None and self.size_bytes_max is None
 
+    @property
+    def etag(self) -> str:
+        """Names these limits in If-Match. A client can derive it from a bucket's description."""
+        return "/".join("null" if limit is None else str(limit) for limit in (self.files_max, self.size_bytes_max))
+
     def allows(self, files: int, size_bytes: int) -> bool:
         """Return whether a bucket may hold so much."""
         return (self.files_max is None or files <= self.files_max) and (

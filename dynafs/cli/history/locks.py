@@ -46,11 +46,11 @@ def retention(
     if mode is not None:
         with usage_errors():
             until = iso_time(future_ms(until, now_ms(), field=f"--{mode}"))
+    one = connection.talk(lambda client: _pinned(client, bucket, path, version_id))
     if compliance is not None and not yes:
         confirm(f"Nobody, not even an operator, can remove this version of {target!r} before {until}. Go on?")
 
     async def work(client: DynafsClient) -> FileMetadata:
-        one = await _pinned(client, bucket, path, version_id)
         if mode is not None:
             await client.set_retention(bucket, path, mode, until, version_id=one, bypass_governance=bypass_governance)
         elif clear:

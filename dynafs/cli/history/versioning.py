@@ -13,7 +13,7 @@ from dynafs.cli.connection import Connection, connected
 from dynafs.cli.history.lock_admins import warn_of_admins
 from dynafs.cli.operating.lifecycle import print_rules
 from dynafs.cli.options import YesOption
-from dynafs.cli.output import EXIT_USAGE, confirm, fail, usage_errors
+from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, usage_errors
 from dynafs.cli.rule_review import DryRunOption, NowOption, Review
 from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import out
@@ -107,6 +107,8 @@ def object_lock(
                 confirm(f"Nobody, not even an operator, can remove a new version in {bucket} for {compliance}. Go on?")
             elif not found.object_lock:
                 confirm(f"Object Lock and versioning stay on in {bucket} permanently. Go on?")
+            if connection.talk(lambda client: client.versioning(bucket)).default_retention != found.default_retention:
+                fail("the default retention has changed meanwhile; nothing was stored", EXIT_REFUSED)
         found = connection.talk(lambda client: client.set_object_lock(bucket, default))
         if not no_default:
             connection.talk(lambda client: warn_of_admins(client, bucket))

@@ -1,5 +1,6 @@
 """`dynafs lifecycle`: rules that delete old files of a bucket, and uploads that were never completed."""
 
+from contextlib import suppress
 from functools import partial
 from typing import Annotated
 
@@ -12,13 +13,15 @@ from dynafs.api.lifecycle import RuleProposal
 from dynafs.api.older_clients import CURRENT_FORMAT
 from dynafs.api.sizes import human_size, parse_size_bytes
 from dynafs.cli.connection import Connection, connected
+from dynafs.cli.files.unchanged import on_condition
 from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, usage_errors
 from dynafs.cli.rule_review import DryRunOption, NowOption, Review, note_wait
 from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
-from dynafs.errors import ServerRefused
+from dynafs.client.requests.connection import encoded
+from dynafs.errors import ServerRefused, TargetChanged
 from dynafs.errors.counts import counted
 from dynafs.files.lifecycle import KEPT_VERSIONS_MAX, FileFilter, Lifecycle, LifecycleRule
 from dynafs.files.rule_clauses import action_of
@@ -125,9 +128,11 @@ async def _read(client: DynafsClient, bucket: str) -> Bucket:
     """Raise ServerRefused if the rules are hidden from this key: a change would drop them."""
     found = await client.bucket(bucket)
     try:
-        # The description may be seconds old, and still have a rule that was just undone through another node.
+        # An older node, or one without a quorum, describes the bucket from its cache.
         rules = await client.json("GET", f"/v1/buckets/{found.bucket}/lifecycle", Lifecycle, headers=CURRENT_FORMAT)
     except ServerRefused as error:
+        if error.status >= 500:
+            err.warn(f"these rules may be out of date: {error.message}")
         # A public `read` shows the rules in the description, although this route refuses it.
         if error.status == 403 and not found.lifecycle.rules and "read" not in (found.public or ()):
             raise
@@ -145,10 +150,16 @@ async def _earlier_rules(client: DynafsClient, found: Bucket) -> Lifecycle:
 
 
 async def _store(found: Bucket, rules: Lifecycle, client: DynafsClient) -> Bucket:
-    # A person may have taken long to answer.
-    if (await _read(client, found.bucket)).lifecycle not in (found.lifecycle, rules):
-        fail("the rules have changed meanwhile; nothing was stored, run the command again", EXIT_REFUSED)
-    return await client.set_lifecycle(found.bucket, rules)
+    target = f"/v1/buckets/{found.bucket}/lifecycle"
+    # The ETag comes first, so that a change at any time fails either the comparison or the condition.
+    async with client.request("GET", target, statuses=(200, 403, 404, 405), headers=CURRENT_FORMAT) as response:
+        await response.read()
+    # Proxies that compress a response mark its ETag as weak.
+    headers = {**CURRENT_FORMAT, "If-Match": response.headers.get("ETag", "*").removeprefix("W/")}
+    if (await _read(client, found.bucket)).lifecycle in (found.lifecycle, rules):
+        with suppress(TargetChanged), on_condition():
+            return await client.json("PUT", target, Bucket, data=encoded(rules), headers=headers)
+    return fail("the rules have changed meanwhile; nothing was stored, run the command again", EXIT_REFUSED)
 
 
 def _is_named(files: FileFilter, changes: dict[str, int | None], clause: LifecycleRule) -> bool:

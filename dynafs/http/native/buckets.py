@@ -83,7 +83,9 @@ class BucketRoutes:
     async def show_all(self, call: Call[None, BucketsQuery, None]) -> web.StreamResponse:
         """Describe the buckets that the caller may read, a page at a time."""
         names, cursor = await self._names(call.access, call.query.cursor, call.query.limit)
-        return json_response(Buckets([await _visible(call.access, one) for one in await self._describe(names)], cursor))
+        return json_response(
+            Buckets([await _visible(call.access, one) for one in await self._describe(names, {})], cursor)
+        )
 
     async def limit(self, call: Call[str, QuotaQuery, Quota]) -> web.StreamResponse:
         """Replace a bucket's quota."""
@@ -95,7 +97,8 @@ class BucketRoutes:
             call.request[DETAILS] = quota
         if (counts_uploads := call.query.count_uploads) is not None:
             call.request[DETAILS] = {**msgspec.structs.asdict(quota), COUNTS_UPLOADS: counts_uploads}
-        await self._services.quotas.set(call.target, quota, counts_uploads=counts_uploads)
+        condition = write_condition_of(call.request.headers)
+        await self._services.quotas.set(call.target, quota, counts_uploads=counts_uploads, only_if=condition)
         return json_response(await self._describe_one(call.target))
 
     async def set_quorum(self, call: Call[str, NoQuery, QuorumChange]) -> web.StreamResponse:
@@ -135,16 +138,20 @@ class BucketRoutes:
         return json_response(decode(settings), headers={"ETag": f'"{setting_etag(settings, setting)}"'})
 
     async def _describe_one(self, name: str) -> Bucket:
-        for found in await self._describe([name]):
+        """Read past the caches while there is a quorum, because clients edit what they are shown."""
+        fresh = {}
+        with suppress(ReadQuorumLost, NotFound):
+            fresh[name] = await self._services.bucket_settings.read(name)
+        for found in await self._describe([name], fresh):
             return found
         raise NotFound("bucket", name)
 
-    async def _describe(self, names: Sequence[str]) -> list[Bucket]:
-        """Return the buckets of these names, without those that do not exist."""
+    async def _describe(self, names: Sequence[str], fresh: Mapping[str, Mapping[str, str]]) -> list[Bucket]:
+        """Return the buckets of these names, without those that do not exist. fresh: settings that were just read."""
         services = self._services
         policies = await asyncio.gather(*map(services.buckets.find, names), return_exceptions=True)
         quotas = await asyncio.gather(*map(services.quotas.find, names))
-        rules = await asyncio.gather(*map(services.lifecycle.find, names))
+        cached = await asyncio.gather(*map(services.bucket_settings.shown, names))
         usages: Sequence[Usage | None]
         try:
             usages = await services.usage.read(names)
@@ -161,16 +168,16 @@ class BucketRoutes:
             if isinstance(policy, StoredPolicy):
                 files, size_bytes = usages[number] or (None, None)
                 versioning = await self._versioning(name)
-                settings = await services.bucket_settings.shown(name)
+                settings = fresh[name] if name in fresh else cached[number]
                 access_rules = rules_of(name, settings)
                 found.append(
                     Bucket(
                         name,
                         services.buckets.in_effect(policy),
-                        quotas[number],
+                        Quota.of(settings) if name in fresh else quotas[number],
                         files,
                         size_bytes,
-                        rules[number],
+                        Lifecycle.of(settings),
                         rights[number],
                         versioning.status,
                         versioning.object_lock,
