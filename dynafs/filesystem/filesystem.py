@@ -5,8 +5,9 @@ import os
 import posixpath
 from asyncio import to_thread
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from contextvars import ContextVar
 from itertools import count
 from secrets import token_hex
 from typing import Any
@@ -17,7 +18,7 @@ from fsspec.callbacks import DEFAULT_CALLBACK, Callback
 from dynafs.api.deletes import DELETES_MAX
 from dynafs.api.keys import UrlToSign
 from dynafs.client import DynafsClient
-from dynafs.client.deletes import delete_all
+from dynafs.client.listed_deletes import ListedDeletes
 from dynafs.client.requests.retries import for_each
 from dynafs.config import HttpSettings
 from dynafs.config.path_checks import is_dir
@@ -25,6 +26,7 @@ from dynafs.config.user_files import user_path
 from dynafs.errors import DynafsError, ServerRefused
 from dynafs.filesystem.entries import folders_between, split
 from dynafs.filesystem.file import DynafsFile
+from dynafs.filesystem.local_folders import check_readable
 from dynafs.filesystem.os_errors import os_error, os_errors
 from dynafs.filesystem.part_writer import PartWriter
 from dynafs.filesystem.reading import ReadingFileSystem
@@ -34,6 +36,8 @@ from dynafs.filesystem.session import Session
 DEFAULT_URL = f"http://{HttpSettings().listen}"
 #: Files that `mv` moves at the same time.
 MOVES_AT_ONCE = 32
+#: {path: ETag} of what the running `rm` has listed. fsspec expands its arguments to names alone.
+_LISTED: ContextVar[dict[str, str]] = ContextVar("listed")
 
 
 class DynafsFileSystem(ReadingFileSystem):
@@ -55,17 +59,65 @@ class DynafsFileSystem(ReadingFileSystem):
         writer = PartWriter(self.session, self._strip_protocol(path), is_new=mode == "create")
         await writer.put_whole(bytes(value))
 
+    async def _put(
+        self,
+        lpath: Any,
+        rpath: Any,
+        recursive: bool = False,
+        callback: Callback = DEFAULT_CALLBACK,
+        batch_size: int | None = None,
+        maxdepth: int | None = None,
+        **options: Any,
+    ) -> Any:
+        """Fail where fsspec would leave out files without a word."""
+        if recursive and not (isinstance(lpath, list) and isinstance(rpath, list)):
+            await to_thread(check_readable, lpath, maxdepth)
+        return await super()._put(lpath, rpath, recursive, callback, batch_size, maxdepth, sources={}, **options)
+
     async def _put_file(
-        self, lpath: str, rpath: str, mode: str = "overwrite", callback: Callback = DEFAULT_CALLBACK, **_: Any
+        self,
+        lpath: str,
+        rpath: str,
+        mode: str = "overwrite",
+        callback: Callback = DEFAULT_CALLBACK,
+        sources: dict[str, str] | None = None,
+        **_: Any,
     ) -> None:
-        """mode: see `_pipe_file`."""
+        """mode: see `_pipe_file`. sources: {target: source} of the files of the same call."""
         local, path, is_new = user_path(lpath), self._strip_protocol(rpath), mode == "create"
         if await to_thread(is_dir, local):
             return
+        if sources is not None and sources.setdefault(path, lpath) != lpath:
+            raise OSError(errno.EINVAL, "several files would be uploaded to the same name", path)
         callback.set_size((await to_thread(local.stat)).st_size)
         client = await self.session.open(path)
         with os_errors(path):
             await client.upload(*split(path), local, is_new=is_new, on_progress=callback.relative_update)
+
+    async def _copy(
+        self,
+        path1: Any,
+        path2: Any,
+        recursive: bool = False,
+        on_error: str | None = None,
+        maxdepth: int | None = None,
+        batch_size: int | None = None,
+        **_: Any,
+    ) -> None:
+        """Refuse copies that would replace each other or an original: they run in no order."""
+        planned: list[tuple[str, str]] = []
+        await super()._copy(path1, path2, recursive=recursive, maxdepth=maxdepth, planned=planned)
+        sources = [old for old, _ in planned]
+        targets = [new for _, new in planned]
+        originals = set(sources)
+        counts = Counter(new for _, new in set(planned))
+        for old, new in planned:
+            if counts[new] > 1 and await self._isfile(old):
+                raise OSError(errno.EINVAL, "several files would be copied to the same name", new)
+            if new != old and new in originals and await self._isfile(old) and await self._isfile(new):
+                raise OSError(errno.EINVAL, "a copy would replace one of the originals", new)
+        if planned:
+            await super()._copy(sources, targets, recursive=recursive, on_error=on_error, batch_size=batch_size)
 
     async def _cp_file(self, path1: str, path2: str, planned: list[tuple[str, str]] | None = None, **_: Any) -> None:
         """The contents stay where they are: both files refer to them. planned: gets the names instead of a copy."""
@@ -103,7 +155,7 @@ class DynafsFileSystem(ReadingFileSystem):
         """Move files one by one. fsspec copies all, then deletes what is at `path1`: also copies that lie there, and
         what another client has stored meanwhile."""
         planned: list[tuple[str, str]] = []
-        await self._copy(path1, path2, recursive=recursive, maxdepth=maxdepth, on_error="raise", planned=planned)
+        await super()._copy(path1, path2, recursive=recursive, maxdepth=maxdepth, on_error="raise", planned=planned)
         if not planned:
             raise os_error(errno.EISDIR, path1)
         sources, counts = {source for source, _ in planned}, Counter(new for _, new in set(planned))
@@ -164,19 +216,34 @@ class DynafsFileSystem(ReadingFileSystem):
         at_once = batch_size or self.batch_size or -1
         if at_once < -1:
             raise ValueError(f"batch_size must be positive or -1, not {at_once}")
-        paths = await self._expand_path(path, recursive=recursive, maxdepth=maxdepth)
+        etags: dict[str, str] = {}
+        before = _LISTED.set(etags)
+        try:
+            paths = await self._expand_path(path, recursive=recursive, maxdepth=maxdepth)
+        finally:
+            _LISTED.reset(before)
         files = [one for one in paths if split(one)[1]]
         files_max = DELETES_MAX if at_once == -1 else at_once
-        missing = await self._delete_files(files, files_max)
+        missing = await self._delete_files(files, etags, files_max)
         # A folder may have a marker, and so may one that a file of the same name has hidden.
         folders = {*missing, *{posixpath.dirname(one) for one in files}.intersection(files if recursive else ())}
-        unmarked = await self._delete_files(sorted(folders), files_max, suffix="/")
+        unmarked = await self._delete_files(sorted(folders), {}, files_max, suffix="/")
         if unmarked and not recursive:
             raise os_error(errno.ENOENT, unmarked[0])
         for bucket in set(paths) - set(files):
             await self._rmdir(bucket)
 
-    async def _delete_files(self, paths: Sequence[str], files_max: int, suffix: str = "") -> list[str]:
+    async def _find(self, path: str, maxdepth: int | None = None, withdirs: bool = False, **options: Any) -> Any:
+        """Note the ETags for `rm`."""
+        if (etags := _LISTED.get(None)) is None:
+            return await super()._find(path, maxdepth, withdirs, **options)
+        found = await super()._find(path, maxdepth, withdirs, **options | {"detail": True})
+        etags.update({name: entry["etag"] for name, entry in found.items() if "etag" in entry})
+        return found if options.get("detail") else list(found)
+
+    async def _delete_files(
+        self, paths: Sequence[str], etags: Mapping[str, str], files_max: int, suffix: str = ""
+    ) -> list[str]:
         """Delete the files with these paths and a suffix; return the paths without one. The first request with another
         error is the last."""
         names_of: dict[str, dict[str, str]] = {}
@@ -185,11 +252,13 @@ class DynafsFileSystem(ReadingFileSystem):
             names_of.setdefault(bucket, {})[name + suffix] = path
         missing: list[str] = []
         for bucket, paths_of in names_of.items():
-            client, names = await self.session.open(bucket), list(paths_of)
+            deletes = ListedDeletes(await self.session.open(bucket))
+            names = list(paths_of)
             for start in range(0, len(names), files_max):
                 errors: dict[str, DynafsError | None] = {}
+                some = {name: etags.get(paths_of[name]) for name in names[start : start + files_max]}
                 with os_errors(bucket):
-                    await delete_all(client, bucket, names[start : start + files_max], errors.__setitem__)
+                    await deletes.delete(bucket, some, errors.__setitem__)
                 for name, error in errors.items():
                     if error is not None:
                         await self._check_is_missing(paths_of[name], error)

@@ -13,10 +13,11 @@ from dynafs.errors import (
     RequestInvalid,
     ServerRefused,
     ServerUnreachable,
+    TargetChanged,
 )
 
 _BY_CODE = {BucketExists.code: errno.EEXIST, BucketNotEmpty.code: errno.ENOTEMPTY, QuotaExceeded.code: errno.EDQUOT}
-#: 412: the only condition of this package is that there is no such file.
+#: 412: the only condition of an upload is that there is no such file.
 _BY_STATUS = {
     400: errno.EINVAL,
     401: errno.EACCES,
@@ -44,6 +45,8 @@ def os_error(number: int, path: str) -> OSError:
 def _number_of(error: DynafsError) -> int:
     if isinstance(error, ServerRefused):
         return _BY_CODE.get(error.remote_code) or _BY_STATUS.get(error.status, errno.EIO)
+    if isinstance(error, TargetChanged):
+        return errno.ESTALE
     if isinstance(error, ServerUnreachable):
         return errno.ECONNABORTED
     return errno.EINVAL if isinstance(error, RequestInvalid) else errno.EIO

@@ -113,6 +113,15 @@ class ReadingFileSystem(AsyncFileSystem):  # type: ignore[misc]
             found = {path: await self._info(path)}
         return dict(sorted(found.items())) if is_detailed else sorted(found)
 
+    def _walk(self, path: str, maxdepth: int | None = None, on_error: Any = None, **options: Any) -> Any:
+        """fsspec takes a failed listing for an empty one, so a copy by a pattern would succeed without those files."""
+
+        def check(error: OSError) -> None:
+            if error.errno in (errno.EIO, errno.ECONNABORTED):
+                raise error
+
+        return super()._walk(path, maxdepth, on_error=on_error or check, **options)
+
     async def _cat_file(
         self, path: str, start: int | None = None, end: int | None = None, version: str = "", **_: Any
     ) -> bytes:
@@ -151,7 +160,7 @@ class ReadingFileSystem(AsyncFileSystem):  # type: ignore[misc]
     async def _get(self, rpath: Any, lpath: Any, *arguments: Any, **options: Any) -> Any:
         """Tell `_get_file` which part of a local path the caller chose; the rest comes from the bucket."""
         root = make_path_posix(lpath).rstrip("/") if isinstance(lpath, str | os.PathLike) else None
-        return await super()._get(rpath, lpath, *arguments, root=root, taken={}, **options)
+        return await super()._get(rpath, lpath, *arguments, root=root, taken={}, sources={}, **options)
 
     async def _get_file(
         self,
@@ -161,16 +170,20 @@ class ReadingFileSystem(AsyncFileSystem):  # type: ignore[misc]
         outfile: Any = None,
         root: str | None = None,
         taken: dict[str, str] | None = None,
+        sources: dict[str, str] | None = None,
         **_: Any,
     ) -> None:
         """The local file appears when it is complete. outfile: an open file to write instead. root: see `_get`.
-        taken: {folded name: name} of the files of the same call."""
+        taken: {folded name: name} of the files of the same call. sources: their {local path: path}."""
         path = self._strip_protocol(rpath)
         if outfile is not None or isfilelike(lpath):
             await self._download(path, (lpath if outfile is None else outfile).write, callback)
             return
         if root is not None and taken is not None:
             await self._check_name(path, lpath.removeprefix(root), taken)
+        other = path if sources is None else sources.setdefault(lpath, path)
+        if other != path and await self._isfile(path):
+            raise ValueError(f"{path!r} would take the local name of {other!r}; download it on its own")
         local = user_path(lpath)
         await to_thread(local.parent.mkdir, parents=True, exist_ok=True)
         try:

@@ -11,7 +11,7 @@ import typer
 from dynafs.cli.output import complain, details_of, error_json, exit_code, message_of, of_thing
 from dynafs.cli.terminal import item_bar, out, print_json, transfer_bar
 from dynafs.client import DynafsClient
-from dynafs.client.deletes import delete_all
+from dynafs.client.listed_deletes import ListedDeletes
 from dynafs.client.requests.retries import asks_for_patience, for_each
 from dynafs.errors import DynafsError, PreconditionFailed, ServerRefused, ServerUnreachable, TargetChanged
 from dynafs.errors.counts import counted
@@ -73,10 +73,10 @@ class Total:
 async def run_deletes(
     client: DynafsClient, files: Mapping[str, FileName], etags: Mapping[str, str] | None = None
 ) -> Outcome:
-    """Delete files of buckets, as `run_steps` would one by one. files: {name for messages: file}. etags: see
-    `delete_all`."""
+    """Delete files of buckets, as `run_steps` would one by one. files: {name for messages: file}. etags: by the
+    same names, as they were listed."""
     with deletion_bar(len(files)) as advance:
-        return await delete_files(client, files, advance, etags)
+        return await delete_files(ListedDeletes(client, asks_for_patience), files, advance, etags or {})
 
 
 @contextmanager
@@ -90,10 +90,10 @@ def deletion_bar(count: int | None, what: str = "delete") -> Iterator[Callable[[
 
 
 async def delete_files(
-    client: DynafsClient,
+    deletes: ListedDeletes,
     files: Mapping[str, FileName],
     advance: Callable[[], None],
-    etags: Mapping[str, str] | None = None,
+    etags: Mapping[str, str],
 ) -> Outcome:
     """Like `run_deletes`, without a bar of its own. advance: called for each file."""
     errors: dict[str, DynafsError | OSError] = {}
@@ -109,7 +109,7 @@ async def delete_files(
         advance()
 
     for bucket, names in names_of.items():
-        await delete_all(client, bucket, list(names), partial(end, names), asks_for_patience, etags)
+        await deletes.delete(bucket, {path: etags.get(name) for path, name in names.items()}, partial(end, names))
     return Outcome([error_json(errors[name]) if name in errors else asdict(files[name]) for name in files], errors)
 
 

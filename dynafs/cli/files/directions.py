@@ -1,5 +1,6 @@
 """The two directions of `mirror`: from a local folder to a bucket, and back."""
 
+import errno
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
@@ -24,7 +25,7 @@ from dynafs.cli.files.mirror import Findings, Report, Wish, in_the_way, mirror, 
 from dynafs.cli.files.unchanged import LocalCheck, check_remote, on_condition
 from dynafs.cli.files.upload import replace_file, upload_file
 from dynafs.cli.history.options import Gaps
-from dynafs.cli.output import message_of
+from dynafs.cli.output import complain, exit_code, message_of
 from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
 from dynafs.client.destination import draft
@@ -35,6 +36,8 @@ from dynafs.files.policy import BucketPolicy
 
 #: Stands for the policy of a bucket that its first file creates. Its quorums do not matter here.
 _NEW_BUCKET = BucketPolicy(r=1, w=1)
+#: A marker's name cannot be that of a local folder, or a link or a file has it.
+_NO_PLACE = (errno.EINVAL, errno.EPERM, errno.EEXIST, errno.ENOTDIR)
 
 
 class Up:
@@ -110,9 +113,7 @@ class SparingUp(Up):
         if self._policy.is_available:
             return await run_steps("delete", [Step(name, 0, partial(self._delete, name)) for name in names])
         files = {name: FileName(self._folder.bucket, self._listed[name].path) for name in names}
-        return await run_deletes(
-            self._client, files, {file.path: self._listed[name].etag for name, file in files.items()}
-        )
+        return await run_deletes(self._client, files, {name: self._listed[name].etag for name in names})
 
     async def _delete(self, name: str, _: Progress) -> None:
         delete = partial(
@@ -217,8 +218,7 @@ async def download_tree(client: DynafsClient, folder: Folder, root: Path, wish: 
         found.failed.update({path.removeprefix(folder.prefix): gaps.REASON for path in gaps.unavailable})
         check = LocalCheck(root, local) if wish.spares_changes else lambda _: None
         report, code = await mirror(Down(client, folder, root, checksums, listed, check), found, wish)
-        report.skipped.update(_make_folders(root, markers, wish))
-        return report, code
+        return report, max(code, _make_folders(root, markers, wish, report))
     finally:
         checksums.save()
 
@@ -245,15 +245,22 @@ def _plan_download(
     )
 
 
-def _make_folders(root: Path, markers: Mapping[str, ListedFile], wish: Wish) -> dict[str, str]:
-    """Create the folders of markers, so that syncing back keeps them. Return {name: reason} of what is skipped."""
-    skipped = {}
+def _make_folders(root: Path, markers: Mapping[str, ListedFile], wish: Wish, report: Report) -> int:
+    """Create the folders of markers, so that syncing back keeps them. Add to the report; return the exit code."""
+    code = 0
     for name, marker in markers.items():
         if marker.size_bytes:
-            skipped[name or "./"] = "a name that ends in / is a folder here; download its contents with `dynafs get`"
+            report.skipped[name or "./"] = (
+                "a name that ends in / is a folder here; download its contents with `dynafs get`"
+            )
         if not wish.is_dry_run:
             try:
                 (place_in(root, name[:-1]) if name else root).mkdir(parents=True, exist_ok=True)
             except OSError as error:
-                skipped[name or "./"] = message_of(error)
-    return skipped
+                if error.errno in _NO_PLACE:
+                    report.skipped[name or "./"] = message_of(error)
+                else:
+                    report.failed[name or "./"] = message_of(error)
+                    complain(message_of(error))
+                    code = max(code, exit_code(error))
+    return code

@@ -23,6 +23,8 @@ from dynafs.config.path_checks import exists, is_dir, is_symlink
 NAME_SIZE_BYTES_MAX = 255
 #: IO_REPARSE_TAG_MOUNT_POINT of Windows.
 _JUNCTION = 0xA0000003
+#: Errors of a broken link, or of a file that has vanished. Any other may hide contents.
+_NO_FILE = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP)
 #: Unfinished downloads, see `destination`.
 _DRAFT = re.compile(r"\.[0-9a-f]{16}\.part")
 
@@ -94,7 +96,8 @@ def _add(tree: LocalTree, top: str, name: str, entry: os.DirEntry[str]) -> None:
     except UnicodeEncodeError:
         tree.failed[name] = "the name is not valid UTF-8"
     except OSError as error:
-        tree.skipped[name] = (error.strerror or str(error)).lower()
+        left_out = tree.skipped if error.errno in _NO_FILE else tree.failed
+        left_out[name] = (error.strerror or str(error)).lower()
     else:
         if entry.is_symlink() and not _is_inside(os.path.realpath(entry.path), top):
             tree.skipped[name] = "a symbolic link that leads out of the folder"

@@ -11,21 +11,23 @@ import typer
 from dynafs.api.files import ListedFile
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.files.advice import advice_if_missing
-from dynafs.cli.files.bulk import Total, delete_files, deletion_bar
+from dynafs.cli.files.bulk import Outcome, Total, delete_files, deletion_bar, reported
 from dynafs.cli.files.folders import RecursiveOption, listed_at
 from dynafs.cli.files.selection import Selection
 from dynafs.cli.history.options import BypassOption, VersionIdOption
 from dynafs.cli.history.purge import Purge, amount_of, print_purges
 from dynafs.cli.history.undo import end_of_question, say_undo, undo_times
 from dynafs.cli.options import IfMatchOption, YesOption
-from dynafs.cli.output import EXIT_USAGE, confirm, counted, fail, human_size, split_target
+from dynafs.cli.output import EXIT_USAGE, confirm, counted, error_json, fail, human_size, split_target
 from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import err, out, print_json
 from dynafs.client import DynafsClient
 from dynafs.client.cutoff import Cutoff
 from dynafs.client.emptying import in_batches
+from dynafs.client.listed_deletes import ListedDeletes
+from dynafs.client.requests.retries import asks_for_patience
 from dynafs.client.terms import write_terms
-from dynafs.errors import PreconditionFailed
+from dynafs.errors import PreconditionFailed, TargetChanged
 from dynafs.files import FileName
 from dynafs.files.conditions import names_etag, unmarked
 
@@ -98,7 +100,7 @@ def _delete_folders(
     async def delete(client: DynafsClient) -> Total:
         times = await undo_times(client, targets, max(one.modified_unix_ms for one in found.first.values()))
         try:
-            return await _delete_all(client, found, times, Total(connection.as_json))
+            return await _delete_all(client, found, times, Total(connection.as_json), is_asked=is_asked)
         finally:  # after an interruption, too
             say_undo(context, times)
 
@@ -122,17 +124,28 @@ async def _listing(client: DynafsClient, target: str) -> AsyncIterator[tuple[Fil
 
 
 async def _delete_all(
-    client: DynafsClient, found: Selection[ListedFile], times: Mapping[str, int], total: Total
+    client: DynafsClient, found: Selection[ListedFile], times: Mapping[str, int], total: Total, *, is_asked: bool
 ) -> Total:
-    """Delete the files. times: see `undo_times`."""
+    """Delete the files, except those that were written again. times: see `undo_times`."""
     undo_ms = {} if found.is_whole else {target.partition("/")[0]: unix_ms for target, unix_ms in times.items()}
+    deletes = ListedDeletes(client, asks_for_patience)
+    # An answer can take long. ETags miss a write of the same contents, and all writes in an available bucket.
+    files = found.files_again(client) if is_asked else found.files(client)
     with deletion_bar(found.count) as advance:
-        async for batch in in_batches(found.files(client)):
+        async for batch in in_batches(files):
+            names: dict[str, FileName] = {}
             for name, one in batch:
+                counted_as = found.first.get(name, one)
+                if one.version != counted_as.version or one.siblings > counted_as.siblings:
+                    error = reported(str(name), TargetChanged())
+                    total.add(Outcome([error_json(error)], {str(name): error}))
+                    advance()
+                    continue
+                names[str(name)] = name
                 if name.bucket in undo_ms and one.modified_unix_ms > undo_ms[name.bucket]:
                     err.warn(f"the undo misses objects that were written after this command began, such as {name}")
                     del undo_ms[name.bucket]
-            total.add(await delete_files(client, {str(name): name for name, _ in batch}, advance))
+            total.add(await delete_files(deletes, names, advance, {str(name): one.etag for name, one in batch}))
     return total
 
 

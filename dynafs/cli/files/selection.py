@@ -74,6 +74,12 @@ class Selection(Generic[T]):
         if example is not None:
             err.warn(f"kept {counted(self.cutoff.kept, 'object')} dated after this command began, such as {example}")
 
+    async def files_again(self, client: DynafsClient) -> AsyncIterator[tuple[FileName, T]]:
+        """Like `files`, but yield each as it is now."""
+        async for name, one in self._listed(client) if self.is_whole else self.files(client):
+            if name in self.first or not self.is_whole:
+                yield name, one
+
     async def _listed(self, client: DynafsClient) -> AsyncIterator[tuple[FileName, T]]:
         earlier: dict[str, list[str]] = {}
         for target in dict.fromkeys(self.targets):

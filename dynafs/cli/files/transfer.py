@@ -21,9 +21,9 @@ from dynafs.cli.files.recursive import get_folder, put_folders
 from dynafs.cli.files.upload import upload_file
 from dynafs.cli.history.options import AtOption, VersionIdOption, understood
 from dynafs.cli.options import IfMatchOption
-from dynafs.cli.output import EXIT_USAGE, fail, human_size, message_of, split_target
+from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, human_size, message_of, split_target
 from dynafs.cli.targets import as_destination, path_argument, without_scheme
-from dynafs.cli.terminal import out, print_json, transfer_bar
+from dynafs.cli.terminal import err, out, print_json, transfer_bar
 from dynafs.client import DynafsClient, LocalSource, RemoteFile, open_source, open_standard_input
 from dynafs.client.destination import local_path, open_destination
 from dynafs.client.part_upload import PART_SIZE_BYTES
@@ -114,14 +114,25 @@ def put(
 
 
 def _put_each(connection: Connection, sources: list[str], target: str, terms: Terms) -> None:
+    latest: dict[str, tuple[str, StoredFile]] = {}
+    lost: list[str] = []
+
     async def work(client: DynafsClient, source: str) -> StoredFile:
         stored = await _put_one(client, source, target, terms)
         if not connection.as_json:
             _print_stored(stored)
+        other, replaced = latest.get(stored.path, (source, stored))
+        if replaced.etag != stored.etag and other != source:
+            err.warn(f"'{other}' and '{source}' have both become '{stored.bucket}/{stored.path}'")
+            if replaced.version_id == stored.version_id:
+                lost.append(other)
+        latest[stored.path] = (source, stored)
         return stored
 
     if len(sources) > 1:
         connection.talk_of_each(sources, work)
+        if lost:
+            fail(f"later files have taken the names of {', '.join(lost)}; upload these under others", EXIT_REFUSED)
         return
     stored = connection.talk(lambda client: work(client, sources[0]))
     if connection.as_json:
