@@ -202,7 +202,8 @@ async def test_large_folder_is_deleted_from_its_first_page_on(open_page: OpenPag
     await page.keyboard.press("Delete")
     async with page.expect_response(lambda response: "large/b" in (response.request.post_data or "")):
         await page.clock.run_for(10_000)
-    assert steps[:4] == ["list", "delete", "list", "delete"]
+    # The first page is listed again when the time to undo has ended.
+    assert steps[:5] == ["list", "list", "delete", "list", "delete"]
     assert (await (await page.request.get("/v1/files/paged")).json())["files"] == []
 
 

@@ -153,6 +153,28 @@ async def test_move_replaces_only_what_was_asked_about(open_page: OpenPage, expe
     assert await (await page.request.get("/v1/files/overtaken/b.txt")).text() == "mine"
 
 
+@pytest.mark.parametrize("is_taken", [False, True])
+async def test_upload_replaces_only_what_was_asked_about(open_page, expect, store, tmp_path, is_taken):
+    page = await open_page("/healthz", expected=("status of 412",))
+    bucket = "outrun-taken" if is_taken else "outrun-free"
+    await store(page, f"{bucket}/{'a' if is_taken else 'b'}.txt", "old")
+    (tmp_path / "a.txt").write_text("mine")
+
+    async def store_first(route):
+        await store(page, f"{bucket}/a.txt", "theirs")
+        await route.continue_()
+
+    await page.route(f"**/v1/files/{bucket}/a.txt", store_first, times=1)
+    await page.goto(f"/ui/files/{bucket}/")
+    async with page.expect_response(lambda response: response.request.method == "PUT"):
+        await _upload(page, tmp_path / "a.txt")
+        if is_taken:
+            await page.get_by_label("Replace them").check()
+            await page.get_by_role("dialog").get_by_role("button", name="Upload").click()
+    assert await (await page.request.get(f"/v1/files/{bucket}/a.txt")).text() == "theirs"
+    await expect(page.get_by_role("dialog", name="Replace 1 object?")).to_be_visible()
+
+
 async def test_file_moves_in_a_bucket_without_conditions(open_page: OpenPage, expect: Any, store: Store) -> None:
     page = await open_page("/", expected=("status of 501",))
     policy = {"consistency": "available"}

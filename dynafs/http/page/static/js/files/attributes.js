@@ -1,9 +1,11 @@
 /** The type and metadata of a file, and changing them. No contents move. */
 
-import { call } from "../api.js";
+import { ApiError } from "../api.js";
 import { h } from "../element.js";
 import { ask, note } from "../notes.js";
 import { pairEditor } from "./pairs.js";
+import { copyToPlace } from "./places.js";
+import { writtenSince } from "./unchanged.js";
 
 /** @type {import("./pairs.js").PairKind} */
 const METADATA = { name: "Name", example: ["author", "Ada"], add: "Add an entry", remove: "Remove this entry", pattern: "[0-9A-Za-z!#$%&'*+.^_`\\|~\\-]+" };
@@ -14,8 +16,10 @@ export async function editAttributes(bucket, entry, onchanged) {
   const metadata = pairEditor(METADATA, entry.metadata);
   const read = async () => {
     const target = { from_bucket: bucket, from_path: entry.path, to_bucket: bucket, to_path: entry.path };
-    await call("POST", "/v1/copies", { json: { ...target, content_type: type.value, metadata: metadata.read() } });
-    return true;
+    const json = { ...target, content_type: type.value, metadata: metadata.read() };
+    if (!(await writtenSince(bucket, [entry])).length && (await copyToPlace(json, entry.etag))) return true;
+    onchanged();
+    throw new ApiError("Not saved: someone else has changed this object. Open it again to see how.", 412, "precondition_failed");
   };
   const content = [
     h("label", { class: "field" }, h("span", {}, "Type"), type),

@@ -8,6 +8,7 @@ import { folderAddress, go } from "../router.js";
 import { newerThanNow } from "./cutoff.js";
 import { FILES_MAX, deleteFiles } from "./deletes.js";
 import { fate } from "./history/wording.js";
+import { hasConditions, onlyOver, writtenSince } from "./unchanged.js";
 
 /** Files are deleted this long after the click, unless it is taken back. */
 const UNDO_MS = 10_000;
@@ -16,11 +17,12 @@ const AT_ONCE_MAX = 8;
 const LAST_REQUESTS_MAX = 200;
 
 /** @typedef {import("./listing.js").Entry} Entry */
+/** @typedef {import("./unchanged.js").Listed} Listed */
 
 /** Addresses of entries that are deleted unless that is taken back. @type {Set<string>} */
 const leaving = new Set();
 
-/** What carries out each deletion that can still be taken back, and its first paths, null until they are known. @type {Map<() => Promise<void>, string[] | null>} */
+/** What carries out each deletion that can still be taken back, and its first files, null until they are known. @type {Map<() => Promise<void>, Listed[] | null>} */
 const waiting = new Map();
 
 addEventListener("beforeunload", (event) => {
@@ -73,19 +75,27 @@ export function removeEntries(bucket, entries, onchanged, versioning) {
     removeEventListener("pagehide", actNow);
     for (const address of addresses) leaving.delete(address);
   };
-  // The first paths are listed now, for a page that is left; the others as they are deleted.
-  const later = batchesOf(bucket, entries);
-  const paths = later.next().then(({ value }) => value ?? []);
+  /** @type {Set<string>} */
+  const kept = new Set();
+  let isConditional = true;
+  const described = hasConditions(bucket).then((found) => (isConditional = found));
+  // The first files are listed now, for a page that is left; the others as they are deleted.
+  const later = batchesOf(bucket, entries, kept);
+  /** @type {Promise<Listed[]>} */
+  const first = later.next().then(({ value }) => value ?? []);
   const batches = async function* () {
-    yield await paths;
+    const files = await first;
+    for (const { path } of await writtenSince(bucket, files)) kept.add(path);
+    yield files.filter(({ path }) => !kept.has(path));
     yield* later;
   };
   const act = async () => {
     try {
-      await deleteFiles(bucket, batches());
+      await deleteFiles(bucket, batches(), await described, (path) => kept.add(path));
     } catch (error) {
       noteFailure(error);
     }
+    if (kept.size) note(`Kept ${counted(kept.size, "object")} written meanwhile, such as ${[...kept][0]}`);
     end();
     onchanged();
   };
@@ -99,38 +109,37 @@ export function removeEntries(bucket, entries, onchanged, versioning) {
   const actNow = () => {
     const known = waiting.get(actOnce) ?? [];
     end();
-    for (const path of known) void fetch(fileUrl(bucket, path), { method: "DELETE", keepalive: true, headers: consoleHeader() });
+    for (const { path, etag } of known) void fetch(fileUrl(bucket, path), { method: "DELETE", keepalive: true, headers: { ...consoleHeader(), ...(isConditional && onlyOver(etag)) } });
   };
   const timer = setTimeout(actOnce, UNDO_MS);
   waiting.set(actOnce, null);
-  paths.then((found) => waiting.has(actOnce) && waiting.set(actOnce, found), () => {});
+  first.then((found) => waiting.has(actOnce) && waiting.set(actOnce, found), () => {});
   addEventListener("pagehide", actNow);
   for (const address of addresses) leaving.add(address);
   const onaction = () => {
     end();
     onchanged();
   };
-  const kept = versioning.status === "off" ? "" : `. What you delete ${fate(versioning)}.`;
-  const removeNote = note(`${what} deleted${kept}`, { action: "Undo", onaction, lasts_ms: UNDO_MS });
+  const outlook = versioning.status === "off" ? "" : `. What you delete ${fate(versioning)}.`;
+  const removeNote = note(`${what} deleted${outlook}`, { action: "Undo", onaction, lasts_ms: UNDO_MS });
 }
 
-/** Yield the paths of files, and of all files in folders, whenever they fill a request. @param {string} bucket @param {Entry[]} entries @returns {AsyncGenerator<string[]>} */
-async function* batchesOf(bucket, entries) {
-  const paths = entries.filter((entry) => !entry.isFolder).map((entry) => entry.path);
+/** Yield the files, and all files in folders, whenever they fill a request. @param {string} bucket @param {Entry[]} entries @param {Set<string>} kept gets the paths of newer ones @returns {AsyncGenerator<Listed[]>} */
+async function* batchesOf(bucket, entries, kept) {
+  /** @type {Listed[]} */
+  const files = entries.filter((entry) => !entry.isFolder);
   let isNewer;
-  let kept = 0;
   for (const folder of entries.filter((entry) => entry.isFolder)) {
     isNewer ??= await newerThanNow();
     for await (const page of pagesBelow(bucket, folder.path, undefined, withRetries)) {
       for (const file of page) {
-        if (isNewer(file)) kept += 1;
-        else paths.push(file.path);
+        if (isNewer(file)) kept.add(file.path);
+        else files.push(file);
       }
-      if (paths.length >= FILES_MAX) yield paths.splice(0);
+      if (files.length >= FILES_MAX) yield files.splice(0);
     }
   }
-  yield paths;
-  if (kept) note(`Kept ${counted(kept, "object")} dated after the deletion began`);
+  yield files;
 }
 
 /** Do something for all paths, some at once; throws the first failure when nothing is under way any more. @param {string[]} paths @param {(path: string) => Promise<any>} action */
@@ -145,18 +154,18 @@ export async function atOnce(paths, action) {
 
 /**
  * @param {string} bucket @param {string} prefix @param {string} [delimiter] "/" leaves out what is in folders of this one
- * @returns {Promise<string[]>} the paths of all files below a folder
+ * @returns {Promise<Listed[]>} all files below a folder
  */
-export async function pathsBelow(bucket, prefix, delimiter) {
-  /** @type {string[]} */
-  const paths = [];
-  for await (const page of pagesBelow(bucket, prefix, delimiter)) paths.push(...page.map((file) => file.path));
-  return paths;
+export async function filesBelow(bucket, prefix, delimiter) {
+  /** @type {Listed[]} */
+  const files = [];
+  for await (const page of pagesBelow(bucket, prefix, delimiter)) files.push(...page);
+  return files;
 }
 
 /**
  * @param {string} bucket @param {string} prefix @param {string} [delimiter] @param {(request: () => Promise<any>) => Promise<any>} [attempt]
- * @returns {AsyncGenerator<{path: string, modified_unix_ms: number}[]>}
+ * @returns {AsyncGenerator<Listed[]>}
  */
 export async function* pagesBelow(bucket, prefix, delimiter, attempt = (request) => request()) {
   /** @type {string | null} */

@@ -7,7 +7,7 @@ import { counted } from "../format.js";
 import { ask } from "../notes.js";
 import { forAll } from "./bulk.js";
 import { finishDeletions, pagesBelow } from "./changes.js";
-import { copyToPlace, freePath, isTaken, placesFor } from "./places.js";
+import { copyToPlace, freePath, fileAt, placesFor } from "./places.js";
 
 /** @typedef {import("./listing.js").Entry} Entry */
 
@@ -28,7 +28,7 @@ export async function copyEntries(bucket, prefix, entries) {
   const copy = async (_, target, signal) => {
     const to_path = /** @type {string} */ (answer.places.get(target));
     const json = { from_bucket: bucket, from_path: /** @type {string} */ (sources.get(target)), to_bucket: toBucket, to_path };
-    return (await copyToPlace(json, answer.replaced.has(target), signal)) ? "" : `${to_path} was stored meanwhile.`;
+    return (await copyToPlace(json, answer.replaced.get(target), signal)) ? "" : `${to_path} was stored meanwhile.`;
   };
   await forAll(toBucket, [...answer.places.keys()], copy, "Copying", "copied");
 }
@@ -65,7 +65,7 @@ function askWhere(bucket, prefix, entries) {
 async function checkDestination(bucket, folder) {
   if (/^\.*$/.test(bucket)) throw refusal("Name a bucket.");
   try {
-    await isTaken(bucket, folder);
+    await fileAt(bucket, folder);
   } catch (error) {
     if (hasStatus(error, 404)) throw refusal(`There is no bucket “${bucket}”.`);
     if (hasStatus(error, 403)) throw refusal(`Your key may not list ${bucket}/${folder}, so it cannot tell what a copy would replace.`);

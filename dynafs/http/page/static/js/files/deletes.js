@@ -10,12 +10,21 @@ const SIZE_BYTES_MAX = 1_000_000;
 /** @typedef {{path: string, status: number, error: {code: string, message: string, retryable: boolean} | null, evidence: Record<string, any>}} Result */
 /** @typedef {{path: string, version_id?: string, if_match?: string}} Deletion */
 
-/** Delete files; missing ones count as deleted. Throws the first failure after the others were tried. @param {string} bucket @param {AsyncIterable<string[]>} pages of their paths */
-export async function deleteFiles(bucket, pages) {
+/**
+ * Delete listed files; missing ones count as deleted. Throws the first failure after the others were tried.
+ *
+ * @param {string} bucket @param {AsyncIterable<import("./unchanged.js").Listed[]>} pages @param {boolean} isConditional see `hasConditions`
+ * @param {(path: string) => void} onkept called for a file that has other contents by now
+ */
+export async function deleteFiles(bucket, pages, isConditional, onkept) {
   let failure;
-  for await (const paths of pages) {
-    const [first] = (await deleteAll(bucket, paths.map((path) => ({ path })))).values();
-    failure ??= first;
+  for await (const files of pages) {
+    const failures = [...(await deleteAll(bucket, files.map(({ path, etag }) => (isConditional ? { path, if_match: etag } : { path }))))];
+    const unsupported = failures.filter(([, error]) => error.status === 501).map(([path]) => ({ path }));
+    for (const [path, error] of [...failures.filter(([, one]) => one.status !== 501), ...(await deleteAll(bucket, unsupported))]) {
+      if (error.status !== 412) failure ??= error;
+      else if (error.evidence.etag) onkept(path);
+    }
   }
   if (failure) throw failure;
 }

@@ -26,6 +26,7 @@ import { FolderListing, WHOLE_MAX, sorted } from "./listing.js";
 import { dragToFolders, renameEntry } from "./moving.js";
 import { FilePanel } from "./panel.js";
 import { placesFor } from "./places.js";
+import { hasConditions } from "./unchanged.js";
 import { FolderSearch } from "./search.js";
 
 /** @typedef {import("./listing.js").Entry} Entry */
@@ -319,10 +320,10 @@ class Folder {
       return;
     }
     try {
-      const { places } = (await placesFor(this.bucket, folder, files.map(({ path }) => folder + path), "Upload")) ?? {};
+      const { places, replaced } = (await placesFor(this.bucket, folder, files.map(({ path }) => folder + path), "Upload")) ?? {};
       if (!places) return;
-      const placed = files.map(({ file, path }) => ({ file, path: places.get(folder + path) ?? "" }));
-      this.context.transfers.add(this.bucket, "", placed.filter(({ path }) => path));
+      const placed = files.map(({ file, path }) => ({ file, path: places.get(folder + path) ?? "", etag: replaced?.get(folder + path) }));
+      this.context.transfers.add(this.bucket, "", placed.filter(({ path }) => path), await hasConditions(this.bucket));
     } catch (error) {
       noteFailure(error);
     }

@@ -3,7 +3,7 @@
 import { ApiError } from "../api.js";
 import { counted } from "../format.js";
 import { askText, note, noteFailure } from "../notes.js";
-import { atOnce, pathsBelow } from "./changes.js";
+import { atOnce, filesBelow } from "./changes.js";
 import { copyToPlace, placesFor } from "./places.js";
 
 /** @typedef {import("./listing.js").Entry} Entry */
@@ -33,8 +33,8 @@ export async function renameEntry(bucket, entry, onchanged, isVersioned) {
   });
   if (!path || path === old) return;
   try {
-    const sources = entry.isFolder ? await pathsBelow(bucket, entry.path) : [entry.path];
-    const targets = new Map(sources.map((from) => [path + from.slice(old.length), from]));
+    const sources = entry.isFolder ? await filesBelow(bucket, entry.path) : [entry];
+    const targets = new Map(sources.map(({ path: from }) => [path + from.slice(old.length), from]));
     await moveFiles(bucket, path.slice(0, path.lastIndexOf("/") + 1), targets);
   } catch (error) {
     noteFailure(error);
@@ -51,21 +51,24 @@ async function moveFiles(bucket, prefix, targets) {
   const answer = await placesFor(bucket, prefix, [...targets.keys()], "Move");
   if (!answer) return 0;
   const { places, replaced } = answer;
+  const sources = new Set(targets.values());
+  const overwritten = [...places.values()].find((place) => sources.has(place));
+  if (overwritten) throw new ApiError(`Nothing was moved: ${overwritten} is one of the objects, and another one would replace it.`, 0, "request_invalid");
   // Without the page, the rest would stay where it was.
   const stay = (/** @type {Event} */ event) => event.preventDefault();
   addEventListener("beforeunload", stay);
   try {
-    await atOnce([...places.keys()], (target) => moveFile(bucket, /** @type {string} */ (targets.get(target)), /** @type {string} */ (places.get(target)), replaced.has(target)));
+    await atOnce([...places.keys()], (target) => moveFile(bucket, /** @type {string} */ (targets.get(target)), /** @type {string} */ (places.get(target)), replaced.get(target)));
   } finally {
     removeEventListener("beforeunload", stay);
   }
   return places.size;
 }
 
-/** @param {string} bucket @param {string} from @param {string} to @param {boolean} mayReplace @returns {Promise<void>} */
-async function moveFile(bucket, from, to, mayReplace) {
+/** @param {string} bucket @param {string} from @param {string} to @param {string | undefined} etag of the object that it may replace @returns {Promise<void>} */
+async function moveFile(bucket, from, to, etag) {
   const json = { from_bucket: bucket, from_path: from, to_bucket: bucket, to_path: to, is_move: true };
-  if (!(await copyToPlace(json, mayReplace))) throw new ApiError(`${to} was stored meanwhile, so ${from} stays where it is.`, 412, "precondition_failed");
+  if (!(await copyToPlace(json, etag))) throw new ApiError(`${to} was stored meanwhile, so ${from} stays where it is.`, 412, "precondition_failed");
 }
 
 /**
@@ -111,7 +114,7 @@ async function moveEntries(bucket, entries, folder) {
   const targets = new Map();
   for (const entry of movable) {
     const above = entry.path.length - entry.name.length - (entry.isFolder ? 1 : 0);
-    for (const path of entry.isFolder ? await pathsBelow(bucket, entry.path) : [entry.path]) targets.set(folder + path.slice(above), path);
+    for (const { path } of entry.isFolder ? await filesBelow(bucket, entry.path) : [entry]) targets.set(folder + path.slice(above), path);
   }
   if (!targets.size) return;
   const count = await moveFiles(bucket, folder, targets);

@@ -6,9 +6,10 @@ import { h } from "../element.js";
 import { choice } from "../fields.js";
 import { ask } from "../notes.js";
 import { newRequestKey, withRetries } from "../retries.js";
-import { finishDeletions, pathsBelow } from "./changes.js";
+import { finishDeletions, filesBelow } from "./changes.js";
 import { UNVERSIONED, readVersioning } from "./history/requests.js";
 import { fate } from "./history/wording.js";
+import { onlyOver } from "./unchanged.js";
 
 /** Up to this many files of a folder are looked for one by one; for more, the folder is listed. */
 const SINGLE_MAX = 8;
@@ -19,22 +20,22 @@ const SAFE_CHOICES = [
 ];
 
 /**
- * Return `places`, {path: where the file goes} without those that are skipped, and `replaced`, the paths whose files
+ * Return `places`, {path: where the file goes} without those that are skipped, and `replaced`, {path: ETag} of the files that
  * may be replaced; null when the question is not answered.
  *
  * @param {string} bucket @param {string} prefix of all paths @param {string[]} paths @param {string} submit text of the button
- * @returns {Promise<{places: Map<string, string>, replaced: Set<string>} | null>}
+ * @returns {Promise<{places: Map<string, string>, replaced: Map<string, string | undefined>} | null>}
  */
 export async function placesFor(bucket, prefix, paths, submit) {
   await finishDeletions();
   const places = new Map(paths.map((path) => [path, path]));
   const taken = await takenPaths(bucket, prefix, paths);
   const inTheWay = paths.filter((path) => taken.has(path));
-  if (!inTheWay.length) return { places, replaced: new Set() };
+  if (!inTheWay.length) return { places, replaced: new Map() };
   const answer = await askWhat(inTheWay, paths.length, submit, fate(await readVersioning(bucket).catch(() => UNVERSIONED)));
   if (!answer) return null;
   // A new name must not be that of another one of these files, either.
-  const used = new Set([...taken, ...paths]);
+  const used = new Set([...taken.keys(), ...paths]);
   for (const path of inTheWay) {
     // The marker of a folder has no name to put a number after.
     if (answer === "skip" || (answer === "both" && path.endsWith("/"))) places.delete(path);
@@ -44,48 +45,55 @@ export async function placesFor(bucket, prefix, paths, submit) {
       places.set(path, free);
     }
   }
-  return { places, replaced: new Set(answer === "replace" ? inTheWay : []) };
+  return { places, replaced: new Map(answer === "replace" ? inTheWay.map((path) => [path, taken.get(path)]) : []) };
 }
 
 /**
  * Copy or move an object on the nodes.
  *
- * @param {{from_bucket: string, from_path: string, to_bucket: string, to_path: string, is_move?: boolean}} json
- * @param {boolean} mayReplace @param {AbortSignal} [signal] ends the retries @returns {Promise<boolean>} false if the place is taken
+ * @param {{from_bucket: string, from_path: string, to_bucket: string, to_path: string, is_move?: boolean, content_type?: string, metadata?: Record<string, string>}} json
+ * @param {string | undefined} etag of the object that it may replace @param {AbortSignal} [signal] ends the retries
+ * @returns {Promise<boolean>} false if another object has taken the place
  */
-export async function copyToPlace(json, mayReplace, signal) {
-  const headers = { "Idempotency-Key": newRequestKey(), ...(mayReplace ? {} : { "If-None-Match": "*" }) };
+export async function copyToPlace(json, etag, signal) {
+  const copy = (/** @type {Record<string, string>} */ condition) => {
+    const headers = { "Idempotency-Key": newRequestKey(), ...condition };
+    return withRetries(() => call("POST", "/v1/copies", { json, headers }), signal);
+  };
   try {
-    await withRetries(() => call("POST", "/v1/copies", { json, headers }), signal);
+    await copy(onlyOver(etag));
     return true;
   } catch (error) {
-    if (mayReplace || !hasStatus(error, 412, 501)) throw error;
     if (hasStatus(error, 412)) return false;
+    if (!hasStatus(error, 501)) throw error;
   }
   // An available bucket has no conditional writes; a last look is the closest to one.
-  return !(await withRetries(() => isTaken(json.to_bucket, json.to_path), signal)) && copyToPlace(json, true, signal);
+  const present = await withRetries(() => fileAt(json.to_bucket, json.to_path), signal);
+  if (present && present.etag !== etag) return false;
+  await copy({});
+  return true;
 }
 
-/** The first name that begins with a path is the path itself, if it exists. @param {string} bucket @param {string} path */
-export async function isTaken(bucket, path) {
+/** The first name that begins with a path is the path itself, if it exists. @param {string} bucket @param {string} path @returns {Promise<import("./unchanged.js").Listed | null>} */
+export async function fileAt(bucket, path) {
   const { files } = await call("GET", `/v1/files/${encodeURIComponent(bucket)}`, { query: { prefix: path, limit: 1 } });
-  return files[0]?.path === path;
+  return files[0]?.path === path ? files[0] : null;
 }
 
-/** @param {string} bucket @param {string} prefix @param {string[]} paths @returns {Promise<Set<string>>} those that exist, and the names that `freePath` may not give them */
+/** @param {string} bucket @param {string} prefix @param {string[]} paths @returns {Promise<Map<string, string>>} the ETags of those that exist, and of the names that `freePath` may not give them */
 async function takenPaths(bucket, prefix, paths) {
   const isNested = (/** @type {string} */ path) => path.indexOf("/", prefix.length) >= 0;
   const direct = paths.filter((path) => !isNested(path));
   const folders = new Set(paths.filter(isNested).map((path) => path.slice(0, path.indexOf("/", prefix.length) + 1)));
-  const looks = [...folders].map((folder) => pathsBelow(bucket, folder));
-  if (direct.length > SINGLE_MAX) looks.push(pathsBelow(bucket, prefix, "/"));
+  const looks = [...folders].map((folder) => filesBelow(bucket, folder));
+  if (direct.length > SINGLE_MAX) looks.push(filesBelow(bucket, prefix, "/"));
   // Earlier ones may have numbers.
-  else looks.push(...direct.map(async (path) => ((await isTaken(bucket, path)) ? [path] : [])), ...direct.map((path) => pathsBelow(bucket, `${path.slice(0, stemEnd(path))} (`, "/")));
+  else looks.push(...direct.map((path) => fileAt(bucket, path).then((file) => (file ? [file] : []))), ...direct.map((path) => filesBelow(bucket, `${path.slice(0, stemEnd(path))} (`, "/")));
   try {
-    return new Set((await Promise.all(looks)).flat());
+    return new Map((await Promise.all(looks)).flat().map(({ path, etag }) => [path, etag]));
   } catch (error) {
     // A bucket that is made with its first file has none.
-    if (error instanceof ApiError && error.status === 404) return new Set();
+    if (error instanceof ApiError && error.status === 404) return new Map();
     throw error;
   }
 }

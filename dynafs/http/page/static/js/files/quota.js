@@ -1,6 +1,6 @@
 /** The form for a bucket's quota. The node reads the size, so that it has the same spellings as in the command. */
 
-import { ApiError, call } from "../api.js";
+import { ApiError, call, hasStatus } from "../api.js";
 import { h } from "../element.js";
 import { choice, field, textInput } from "../fields.js";
 import { count, size } from "../format.js";
@@ -18,10 +18,16 @@ export async function editQuota(bucket) {
   const bytes = textInput({ value: rounded, placeholder: "No limit", autofocus: true });
   const files = textInput({ value: filesMax === null ? "" : count(filesMax), placeholder: "No limit", inputmode: "numeric" });
   const uploads = h("input", { type: "checkbox", checked: Boolean(found.quota_counts_uploads) });
+  // A limit beyond 2^53 has lost digits here, and would never match.
+  const isExact = [filesMax, bytesMax].every((limit) => Number.isSafeInteger(limit ?? 0));
+  const headers = { "If-Match": isExact ? `"${filesMax}/${bytesMax}"` : "*" };
   const read = async () => {
     // The field has the size rounded, which must not change a limit that nobody has edited.
     const typed = bytes.value === rounded ? bytesMax : bytes.value.trim() || null;
-    const { quota } = await call("PUT", `${address}/quota`, { query: { size: typed, count_uploads: String(uploads.checked) }, json: { files_max: countIn(files.value) } });
+    const query = { size: typed, count_uploads: uploads.checked === Boolean(found.quota_counts_uploads) ? null : uploads.checked };
+    const { quota } = await call("PUT", `${address}/quota`, { query, headers, json: { files_max: countIn(files.value) } }).catch((error) => {
+      throw hasStatus(error, 412) ? new ApiError("Not saved: someone else has changed the quota. Open it again to see how.", 412, error.code) : error;
+    });
     return quota.size_bytes_max === null && quota.files_max === null ? "Quota removed" : "Quota saved";
   };
   const clear = () => {

@@ -14,12 +14,13 @@ const FILE_COST_BYTES = 256 * 1024;
 
 /** One file on its way. */
 export class Transfer {
-  /** @param {string} bucket @param {string} path @param {File} file @param {boolean} isNew whether it must not replace another one */
-  constructor(bucket, path, file, isNew) {
+  /** @param {string} bucket @param {string} path @param {File} file @param {boolean} isNew whether it must not replace another one @param {string} [etag] of one that it may replace all the same */
+  constructor(bucket, path, file, isNew, etag) {
     this.bucket = bucket;
     this.path = path;
     this.file = file;
     this.isNew = isNew;
+    this.etag = etag;
     /** whether it was refused because it may replace another one */
     this.isTaken = false;
     /** @type {State} */
@@ -65,9 +66,9 @@ export class Transfers {
     signal.addEventListener("abort", () => this.storedWatchers.delete(watcher));
   }
 
-  /** @param {string} bucket @param {string} prefix @param {import("./picking.js").PickedFile[]} files @param {boolean} [areNew] whether they must not replace others */
+  /** @param {string} bucket @param {string} prefix @param {(import("./picking.js").PickedFile & {etag?: string})[]} files @param {boolean} [areNew] whether they must not replace others */
   add(bucket, prefix, files, areNew = false) {
-    this.all.push(...files.map(({ file, path }) => new Transfer(bucket, prefix + path, file, areNew)));
+    this.all.push(...files.map(({ file, path, etag }) => new Transfer(bucket, prefix + path, file, areNew, etag)));
     this.next();
   }
 
@@ -109,7 +110,7 @@ export class Transfers {
       this.changed();
     };
     try {
-      await sendFile({ bucket: one.bucket, path: one.path, file: one.file, isNew: one.isNew, signal: controller.signal, onprogress });
+      await sendFile({ bucket: one.bucket, path: one.path, file: one.file, isNew: one.isNew, etag: one.etag, signal: controller.signal, onprogress });
       one.state = "stored";
       one.sent_bytes = one.file.size;
       for (const watcher of this.storedWatchers) watcher(one);

@@ -4,6 +4,7 @@
  */
 
 import { ApiError, call, consoleHeader, fileUrl, hasStatus } from "../api.js";
+import { onlyOver } from "../files/unchanged.js";
 import { newRequestKey, withRetries } from "../retries.js";
 import { forget, recall, remember } from "./unfinished.js";
 
@@ -11,7 +12,7 @@ import { forget, recall, remember } from "./unfinished.js";
 const PART_SIZE_BYTES = 16 * 1024 * 1024;
 const PARTS_MAX = 10_000;
 
-/** @typedef {{bucket: string, path: string, file: File, isNew: boolean, signal: AbortSignal, onprogress: (bytes: number) => void}} Sending isNew: whether it must not replace another one */
+/** @typedef {{bucket: string, path: string, file: File, isNew: boolean, etag?: string, signal: AbortSignal, onprogress: (bytes: number) => void}} Sending isNew: whether it must not replace another one, except that with the `etag` */
 
 /** @param {File} file @returns {boolean} whether its upload goes on after the page was closed */
 export const isResumable = (file) => file.size > PART_SIZE_BYTES;
@@ -28,7 +29,7 @@ export async function sendFile(sending) {
 }
 
 /** @param {Sending} sending @returns {Record<string, string>} with the key, a second attempt does not find the file of the first */
-const conditions = ({ isNew }) => (isNew ? { "If-None-Match": "*", "Idempotency-Key": newRequestKey() } : {});
+const conditions = ({ isNew, etag }) => (isNew ? { ...onlyOver(etag), "Idempotency-Key": newRequestKey() } : {});
 
 /** @param {Sending} sending */
 async function sendInParts(sending) {

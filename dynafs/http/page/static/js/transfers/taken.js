@@ -1,4 +1,4 @@
-/** Uploads that were refused because they may replace files that the key cannot see: one question for all of them. */
+/** Uploads that were refused because they may replace files that nobody was asked about: one question for all of them. */
 
 import { h } from "../element.js";
 import { counted } from "../format.js";
@@ -15,7 +15,7 @@ export function askForTaken(transfers) {
     const names = taken.slice(0, NAMES_SHOWN).map((one) => one.file.name);
     const rest = taken.length - names.length;
     const list = `${names.join(", ")}${rest ? ` and ${counted(rest, "other")}` : ""}`;
-    const text = `${list}: there may be objects with these names that your key cannot see. What you replace is gone, unless the bucket keeps versions.`;
+    const text = `${list}: there may be objects with these names that were stored meanwhile, or that your key cannot see. What you replace is gone, unless the bucket keeps versions.`;
     const title = `Replace ${counted(taken.length, "object")}?`;
     const isWanted = await ask({ title, content: [h("p", {}, text)], submit: "Replace", isDanger: true, read: () => true });
     for (const one of taken) {

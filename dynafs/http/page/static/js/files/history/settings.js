@@ -130,6 +130,8 @@ async function save(bucket, saved, wanted) {
   }
   if (wanted.object_lock === saved.object_lock && retentionInWords(wanted) === retentionInWords(saved)) return true;
   try {
+    const present = retentionInWords(await readVersioning(bucket));
+    if (![saved, wanted].map(retentionInWords).includes(present)) throw new ApiError("Someone else has changed the default retention. Open it again to see how.", 412, "precondition_failed");
     await call("PUT", `${path}/object-lock`, { json: { default_retention } });
   } catch (error) {
     if (json && error instanceof ApiError) error.message = `Versioning is saved, but setting Object Lock failed. ${error.message}`;

@@ -1,0 +1,47 @@
+/** Whether objects are still those that the page has shown, so that they may be deleted or replaced. */
+
+import { call, hasStatus } from "../api.js";
+import { withRetries } from "../retries.js";
+
+/** @typedef {{path: string, etag: string, modified_unix_ms: number}} Listed */
+
+/** An available bucket refuses them. If the key may not ask, they are tried. @param {string} bucket @returns {Promise<boolean>} */
+export function hasConditions(bucket) {
+  return call("GET", `/v1/buckets/${encodeURIComponent(bucket)}`).then(({ policy }) => policy.consistency !== "available", () => true);
+}
+
+/** @param {string | undefined} etag of the only object that a write may replace @returns {Record<string, string>} */
+export const onlyOver = (etag) => (etag === undefined ? { "If-None-Match": "*" } : { "If-Match": `"${etag}"` });
+
+/**
+ * List files again. Unlike a condition, this works in available buckets, and notices a write of the same contents.
+ *
+ * @param {string} bucket @param {Listed[]} files @returns {Promise<Listed[]>} those that were written since
+ */
+export async function writtenSince(bucket, files) {
+  if (!files.length) return [];
+  const query = { prefix: commonPrefix(files), limit: files.length === 1 ? 1 : null };
+  const page = await withRetries(() => call("GET", `/v1/files/${encodeURIComponent(bucket)}`, { query })).catch((error) => {
+    // A policy may allow only the prefixes of folders, which leaves the conditions.
+    if (hasStatus(error, 403)) return { files: [] };
+    throw error;
+  });
+  /** @type {Map<string, Listed>} */
+  const present = new Map(page.files.map((/** @type {Listed} */ one) => [one.path, one]));
+  const written = files.filter((file) => {
+    const now = present.get(file.path);
+    return now && (now.etag !== file.etag || now.modified_unix_ms !== file.modified_unix_ms);
+  });
+  if (!page.cursor || files.length === 1) return written;
+  // Narrower prefixes skip the millions of objects that may lie between these.
+  const rest = files.filter((file) => !present.has(file.path)).sort((a, b) => (a.path < b.path ? -1 : 1));
+  const half = rest.splice(rest.length >> 1);
+  return written.concat(await writtenSince(bucket, rest), await writtenSince(bucket, half));
+}
+
+/** @param {Listed[]} files */
+function commonPrefix(files) {
+  const letters = [...files[0].path];
+  for (const { path } of files) while (!path.startsWith(letters.join(""))) letters.pop();
+  return letters.join("");
+}
