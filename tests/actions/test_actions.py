@@ -1,0 +1,230 @@
+"""Each action of the table meets overlapping names, a write that arrives meanwhile, a stale node and failing calls."""
+
+import asyncio
+import errno
+import itertools
+import os
+from contextlib import AsyncExitStack
+from functools import partial
+from types import SimpleNamespace
+
+import pytest
+import pytest_asyncio
+from aiohttp import ClientSession
+from aiohttp.test_utils import RawTestServer
+
+from dynafs.api.buckets import NewBucket
+from dynafs.client import DynafsClient
+from tests.actions.drivers import request
+from tests.actions.scene import OBJECTS, Relay, Scene, is_change
+from tests.actions.table import CONSOLE, ROWS, VERSIONED, delete, write
+from tests.cli.test_folders import _own_home
+from tests.support.local_cluster import LocalCluster, shares_cluster
+from tests.support.missing import skip_unless_ci
+
+__all__ = ["_own_home"]
+pytestmark = shares_cluster
+NAMED = {row.name: row for row in ROWS}
+NUMBERS = itertools.count(1000)
+
+
+def each(rows):
+    return pytest.mark.parametrize("row", list(rows), ids=lambda row: row.name)
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def stage(tmp_path_factory):
+    asyncio.get_running_loop().set_debug(False)  # it records a stack for each callback of thousands of requests
+    cluster = LocalCluster(tmp_path_factory.mktemp("actions"))
+    await cluster.start()
+    async with AsyncExitStack() as stack:
+        stack.push_async_callback(cluster.stop)
+        relay = Relay(await stack.enter_async_context(ClientSession(auto_decompress=False)), cluster.url("n1"))
+        server = await stack.enter_async_context(RawTestServer(relay.forward))
+        near = await stack.enter_async_context(DynafsClient(cluster.url("n1"), is_ring_aware=False))
+        other = await stack.enter_async_context(DynafsClient(cluster.url("n2"), is_ring_aware=False))
+        url = f"http://127.0.0.1:{server.port}"
+        yield SimpleNamespace(cluster=cluster, relay=relay, near=near, other=other, url=url, stack=stack, page=None)
+
+
+async def open_console(stage):
+    browsers = pytest.importorskip("tests.support.browser")
+    program = browsers.find_chromium() or skip_unless_ci("no Chromium on this machine")
+    browser = await stage.stack.enter_async_context(browsers.open_chromium(program))
+    page = await browser.new_page()
+    page.set_default_timeout(browsers.WAIT_MS_MAX)
+    await page.goto(f"{stage.url}/ui/transfers")
+    return page
+
+
+@pytest.fixture
+def prepare(stage, tmp_path, monkeypatch):
+    """Return a function that makes a new scene for a row."""
+    monkeypatch.setattr("dynafs.client.requests.retries.PAUSES_S", (0.0,))
+
+    async def make(row, **policy):
+        stage.relay.reset()
+        bucket = f"scene-{next(NUMBERS)}"
+        scene = Scene(stage.cluster, stage.other, stage.url, bucket, tmp_path / bucket)
+        await scene.fill(OBJECTS if row.has_objects else {}, NewBucket(**policy))
+        for step in row.before:
+            await step(scene)
+        if row in CONSOLE:
+            scene.page = stage.page = stage.page or await open_console(stage)
+        return scene
+
+    return make
+
+
+@each(row for row in ROWS if row.overlaps)
+async def test_overlapping_names_are_reported_and_cost_no_original(prepare, row):
+    scene = await prepare(row)
+    for run in row.overlaps:
+        assert await run(scene)
+        assert not await scene.unmet(OBJECTS)
+
+
+@each(row for row in ROWS if row.rival)
+async def test_write_that_arrives_meanwhile_survives(stage, prepare, row):
+    scene = await prepare(row)
+    stage.relay.before_change = partial(row.rival.run, scene)
+    failure = await row.run(scene)
+    assert stage.relay.before_change is None, failure
+    assert not await scene.unmet(row.rival.facts)
+    assert failure or not await scene.unmet(row.done)
+
+
+@each(ROWS)
+async def test_job_is_done_through_a_stale_node(stage, prepare, row):
+    """Nodes cache the settings of buckets, so one of those changes behind the node's back."""
+    scene = await prepare(row)
+    await stage.near.bucket(scene.bucket)
+    rival = row.rival if row.rival and "settings" in row.rival.facts else NAMED["quota"].rival
+    await rival.run(scene)
+    assert not await row.run(scene)
+    assert not await scene.unmet(row.done)
+    if row.done != {"settings": None}:
+        assert not await scene.unmet(rival.facts)
+    if row.has_objects:
+        assert not await scene.unmet({"d2/a": "neighbour"})
+
+
+@each(ROWS)
+async def test_failing_call_is_reported_unless_all_was_done(stage, prepare, row):
+    """Each distinct call fails in turn, with its retries. The console needs its reads to show a dialog."""
+    seen = set()
+    tried = set()
+    chosen = []
+
+    def fails(sent):
+        call = (sent.method, sent.path.replace(scene.bucket, ""), sent.query.get("prefix"))
+        if sent.path.startswith("/v1/uploads/"):
+            call = sent.method
+        if row in CONSOLE and not is_change(sent):
+            return False
+        seen.add(call)
+        if not chosen and call not in tried:
+            chosen.append(call)
+        return call in chosen
+
+    while True:
+        scene = await prepare(row)
+        stage.relay.fails = fails
+        failure = await row.run(scene)
+        assert failure or not await scene.unmet(row.done), chosen
+        if not chosen:
+            break
+        tried.add(chosen.pop())
+        if seen == tried and not failure:
+            break
+    assert tried
+
+
+@each(NAMED[name] for name in ("rm: folders", "fs.rm", "files/changes.js", "files/moving.js", "files/attributes.js"))
+async def test_job_is_done_in_a_bucket_without_conditions(prepare, row):
+    scene = await prepare(row, consistency="available", w=3)
+    assert not await row.run(scene)
+    assert not await scene.unmet(row.done)
+
+
+def while_asking(monkeypatch, scene, change):
+    """Let another client make a change before the answer "yes"."""
+    loop = asyncio.get_running_loop()
+    monkeypatch.setattr(
+        "typer.confirm", lambda *_, **__: asyncio.run_coroutine_threadsafe(change(scene), loop).result()
+    )
+    monkeypatch.setattr("dynafs.cli.files.removal.sys", SimpleNamespace(stdin=SimpleNamespace(isatty=lambda: True)))
+
+
+@pytest.mark.parametrize("consistency", ["strong", "available"])
+async def test_rm_keeps_the_same_contents_written_during_its_question(prepare, monkeypatch, consistency):
+    scene = await prepare(NAMED["rm"], consistency=consistency, w=3)
+    while_asking(monkeypatch, scene, request("/files/$B/d/a", "outer"))
+    assert "d/a: it changed" in await scene.command("rm -r $B/d")
+    assert not await scene.unmet({"d/a": "outer", "d/d/a": None})
+
+
+@pytest.mark.parametrize("consistency", ["strong", "available"])
+async def test_console_keeps_the_same_contents_written_in_the_time_to_undo(prepare, consistency):
+    scene = await prepare(NAMED["files/changes.js"], consistency=consistency, w=3)
+    again = "await (await load('api.js')).send('PUT', `/v1/files/${bucket}/d/a`, {body: 'outer'})"
+    assert "Kept 1 object" in await delete("d/a", again)(scene)
+    assert not await scene.unmet(OBJECTS)
+
+
+async def test_retention_locks_the_version_that_it_has_asked_about(prepare, monkeypatch):
+    scene = await prepare(NAMED["retention"])
+    while_asking(monkeypatch, scene, write("d/a").run)
+    assert not await scene.command("retention $B/d/a --compliance 1d")
+    assert [bool(one.retention) async for one in scene.other.versions(scene.bucket, "d/a")] == [False, True]
+
+
+async def test_object_lock_keeps_a_default_that_was_set_during_its_question(prepare, monkeypatch):
+    scene = await prepare(NAMED["object-lock"])
+    default = {"default_retention": {"mode": "governance", "days": 1}}
+    while_asking(monkeypatch, scene, request("/buckets/$B/object-lock", default))
+    assert "changed meanwhile" in await scene.command("object-lock $B on")
+    assert not await scene.unmet({"settings": "governance"})
+
+
+async def test_put_may_make_versions_of_one_name(prepare):
+    scene = await prepare(NAMED["put"])
+    await VERSIONED(scene)
+    assert not await scene.command("put $L/up/a $L/up/sub/a $B/")
+    assert len([one async for one in scene.other.versions(scene.bucket, "a")]) == 2
+
+
+async def test_stale_node_answers_with_the_rules_that_are_stored(stage, prepare):
+    scene = await prepare(NAMED["lifecycle"])
+    await stage.near.bucket(scene.bucket)
+    await NAMED["lifecycle"].rival.run(scene)
+    rules = (await scene.other.bucket(scene.bucket)).lifecycle
+    assert (await stage.near.set_lifecycle(scene.bucket, rules)).lifecycle == rules
+
+
+@each(NAMED[name] for name in ("put: folder", "sync: up", "fs.put"))
+async def test_local_file_whose_stat_fails_is_a_failure(prepare, monkeypatch, row):
+    scene = await prepare(row)
+    # Permissions do not stop root, but a path beyond PATH_MAX does. Its folder can still be listed.
+    folder = scene.folder / "up"
+    while len(str(folder)) < 3850:
+        folder /= "f" * 200
+    folder.mkdir(parents=True)
+    with monkeypatch.context() as patch:
+        patch.chdir(folder)
+        os.close(os.open("n" * 250, os.O_CREAT))
+    assert "name too long" in await row.run(scene)
+
+
+async def test_folder_that_a_download_cannot_make_is_a_failure(prepare, monkeypatch):
+    scene = await prepare(NAMED["sync: down"])
+    await scene.other.put(scene.bucket, "d/empty/", b"")
+    mkdir = os.mkdir
+
+    def on_full_disk(path, *arguments):
+        if str(path).endswith("/empty"):
+            raise OSError(errno.ENOSPC, "no space left", str(path))
+        mkdir(path, *arguments)
+
+    monkeypatch.setattr(os, "mkdir", on_full_disk)
+    assert "no space left" in await NAMED["sync: down"].run(scene)
