@@ -110,7 +110,7 @@ async def test_what_a_crash_has_left_of_an_upload_is_not_blamed_on_objects(node,
     if is_versioned:
         await client.set_versioning("data", "enabled")
     await fill(lambda path: client.put("data", "file" if is_versioned else path, os.urandom(MIB)))
-    await until_status(node, r"Next: no object accounts for 3\d.\d MiB .* crash .* within about 3\d h")
+    await until_status(node, r"Next: no object accounts for 3\d.\d MiB .* crash, .* within about 3\d h")
     assert "no object accounts for 3" in await said(node, "space")
 
 
