@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from dynafs.http.access.session import CookieSession, session_cookie, session_of, signing_key
+from dynafs.http.access.session import CookieSession, mark_of, session_cookie, session_of, signing_key
 
 pytestmark = pytest.mark.everyday
 
@@ -35,3 +35,15 @@ def test_no_cookie_takes_long_to_read(piece: str) -> None:
     began_s = time.thread_time()
     assert session_of(f'dynafs-session="{piece * (16_000 // len(piece))}"', KEY) is None
     assert time.thread_time() - began_s < 0.2
+
+
+def test_session_lasts_twelve_hours() -> None:
+    found = session_of(COOKIE, KEY)
+    end_ms = NOW_MS + 12 * 3_600_000
+    assert found.is_valid(SECRET, end_ms - 1)
+    assert not found.is_valid(SECRET, end_ms)
+
+
+def test_cookie_of_another_key_than_the_console_logged_in_with_is_no_session() -> None:
+    assert session_of(COOKIE, KEY, mark_of("backup")).key_id == "backup"
+    assert session_of(COOKIE, KEY, mark_of("admin")) is None

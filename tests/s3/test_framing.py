@@ -55,6 +55,15 @@ def test_damaged_chunks_are_refused(body: bytes, error: type[Exception], rng: ra
         decoded(body, rng)
 
 
+@pytest.mark.parametrize("number", range(len(CHUNKS)))
+def test_each_chunk_needs_its_own_signature(number: int, rng: random.Random) -> None:
+    signature = CHUNKS[number][1].encode()
+    with pytest.raises(SignatureRefused):
+        decoded(BODY.replace(signature, signature[::-1]), rng)
+    with pytest.raises(BodyIncomplete):
+        decoded(BODY.replace(b";chunk-signature=" + signature, b""), rng)
+
+
 def test_trailers_come_with_and_without_a_last_empty_line() -> None:
     for end in (b"\r\n", b""):
         decoder = ChunkedDecoder(None)

@@ -16,7 +16,7 @@ from dynafs.storage.index.log_padding import BLOCK_BYTES, PADDING_BYTES
 from dynafs.storage.index.read_only_index import ReadOnlyIndex
 from dynafs.storage.index.rocks_index import RocksIndex
 from dynafs.storage.position_file import PositionFile
-from dynafs.storage.progress import _run_key
+from dynafs.storage.progress import run_key
 from tests.support.store_rows import exported_index, rocks_family
 
 MIB = 1 << 20
@@ -33,7 +33,7 @@ def index(tmp_path, monkeypatch):
 def put(index, number, size_bytes, *, is_synced=True):
     batch = index.batch()
     batch.put("records", b"%04d" % number, b"x" * size_bytes)
-    batch.put("node", _run_key(RUN), b"%04d" % (number + 1))
+    batch.put("node", run_key(RUN), b"%04d" % (number + 1))
     index.apply(batch)
     if is_synced:
         index.sync()
