@@ -14,6 +14,7 @@ from dynafs.access import BucketRight
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.policy_support import PolicySupport
 from dynafs.catalog.public_access import PublicAccess
+from dynafs.coordinator.sender import without_sender
 from dynafs.errors import PublicAccessBlocked
 from dynafs.files.acl_controls import LEGACY_POLICY, SWITCHES, AclSwitch, PolicySwitch, switches_of
 
@@ -55,7 +56,8 @@ class BucketAcls:
         await self._public.replace(bucket, rights)
         # Another client may have blocked it since, and found nothing public.
         if rights and (on := switches_of(await self._settings.read(bucket)).intersection(blocking)):
-            await self._public.withdraw(bucket)
+            with without_sender():
+                await self._public.withdraw(bucket)
             raise PublicAccessBlocked(bucket, min(on))
 
     async def withdraw_unmarked(self, bucket: str, *, must_be_private: bool) -> None:
@@ -75,8 +77,9 @@ class BucketAcls:
         if not on.isdisjoint(blocking):
             if acl:
                 await self._settings.update(bucket, lambda now: self._ignoring(acl_rights(now, ACL)))
-            await self._public.replace(bucket, ())
-            await self._public.withdraw(bucket)
+            with without_sender():  # the block is stored, so the grant must not stay
+                await self._public.replace(bucket, ())
+                await self._public.withdraw(bucket)
 
     async def _marked(self, bucket: str, settings: Mapping[str, str]) -> bool:
         """Return whether the public grant is an ACL. Operators and older nodes change it without removing the mark."""

@@ -29,6 +29,7 @@ from dynafs.catalog.buckets import Buckets, BucketState
 from dynafs.catalog.listing import ListingReader
 from dynafs.catalog.public_access import PublicAccess
 from dynafs.coordinator.commit import UNSTAMPED, Committer
+from dynafs.coordinator.sender import without_sender
 from dynafs.errors import (
     BucketClosing,
     BucketNotEmpty,
@@ -107,8 +108,10 @@ class BucketDeleter:
             if self._cluster.view.version != ring_version:
                 raise NotSafe(f"deleting bucket {bucket}", ["the ring has just changed"])
             await self._end_uploads(bucket)
-            await self._public.withdraw(bucket)
-            await self._replace(bucket, closed, Version(UNSTAMPED, VersionKind.TOMBSTONE), self._committer.commit_if)
+            tombstone = Version(UNSTAMPED, VersionKind.TOMBSTONE)
+            with without_sender():
+                await self._public.withdraw(bucket)
+                await self._replace(bucket, closed, tombstone, self._committer.commit_if)
         except DynafsError:
             await self._reopen(bucket, closed)
             raise
@@ -163,7 +166,8 @@ class BucketDeleter:
     async def _reopen(self, bucket: str, closed: BucketState) -> None:
         """Open the bucket again, if it was closed."""
         try:
-            await self._buckets.reopen(bucket, closed)
+            with without_sender():
+                await self._buckets.reopen(bucket, closed)
         except BucketClosing:
             return  # another state has replaced this one
         except DynafsError as error:

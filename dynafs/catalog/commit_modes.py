@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.buckets import Buckets
 from dynafs.coordinator.commit_gate import CommitGate
+from dynafs.coordinator.sender import without_sender
 from dynafs.errors import BucketInUse, NotFound, PreconditionFailed, QuorumError, WriteQuorumLost
 from dynafs.files.versioning import UNVERSIONED, VERSIONING, Versioning
 from dynafs.jobs.tasks import SharedTasks
@@ -83,7 +84,8 @@ class CommitModes:
     async def _read_for_commit(self, bucket: str) -> tuple[int, Versioning]:
         drops = self._buckets.drops
         try:
-            return drops, await self.settled(bucket)
+            with without_sender():  # other requests share this task
+                return drops, await self.settled(bucket)
         except NotFound:
             if self._cluster.view.state.has_history:
                 raise  # it could be created with Object Lock while the commit is in flight
@@ -111,6 +113,6 @@ class CommitModes:
 
     async def roll_back(self, bucket: str, switching: Versioning) -> None:
         """End a switch without its change, unless it has ended. Raises NotFound, BucketClosing, QuorumError."""
-        with suppress(PreconditionFailed):
+        with suppress(PreconditionFailed), without_sender():
             await self._settings.swap(bucket, VERSIONING, switching.setting, replace(switching, switch_id="").setting)
             log.info("bucket.switch_rolled_back", bucket=bucket)

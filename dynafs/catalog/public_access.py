@@ -17,6 +17,7 @@ from dynafs.access.rights import given_by, names_of
 from dynafs.catalog.access_keys import AccessKeys
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.buckets import Buckets
+from dynafs.coordinator.sender import without_sender
 from dynafs.errors import BucketClosing, DynafsError, NotFound, RequestInvalid
 from dynafs.ports import Clock
 
@@ -99,7 +100,8 @@ class PublicAccess:
                 return
         except NotFound as error:
             reason = error
-        await self.withdraw(bucket)
+        with without_sender():
+            await self.withdraw(bucket)
         raise reason
 
 

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 
 from dynafs.client.deletes import DeleteCalls, delete_all
 from dynafs.client.requests.retries import may_pass
-from dynafs.errors import DynafsError, NotSupported, PreconditionFailed, ServerRefused, TargetChanged
+from dynafs.errors import DynafsError, NotSupported, OutcomeUnknown, PreconditionFailed, ServerRefused, TargetChanged
 
 
 class ListedDeletes:
@@ -31,5 +31,10 @@ class ListedDeletes:
             else:
                 on_end(path, TargetChanged() if code == PreconditionFailed.code else error)
 
-        await delete_all(self._client, bucket, list(conditions), end, self._is_temporary, conditions)
+        await delete_all(self._client, bucket, list(conditions), end, self._may_repeat, conditions)
         await delete_all(self._client, bucket, plain, on_end, self._is_temporary)
+
+    def _may_repeat(self, error: DynafsError) -> bool:
+        """A delete by ETag is safe to repeat, and the next attempt tells whether the file is gone or replaced."""
+        is_unknown = isinstance(error, ServerRefused) and error.remote_code == OutcomeUnknown.code
+        return is_unknown or self._is_temporary(error)

@@ -112,7 +112,6 @@ class CommitService:
 
         Raises RingOutdated (the sender's ring is older) or RingBehind if this node may not coordinate the object.
         """
-        SENDER.set(self._late_writes.forwarding_sender(request.sent_ms))
         is_available = isinstance(request, CommitVersion) and request.is_available
         n = request.n or self._cluster.view.n
         policy = QuorumPolicy(n, request.r, request.w, is_available, request.asked_r, request.asked_w)
@@ -123,14 +122,20 @@ class CommitService:
             current = self._cluster.view.version
             refusal = RingOutdated if request.ring_version < current else RingBehind
             raise refusal(f"this node does not own the object by ring version {current}", version=current)
-        if isinstance(request, CommitChange):
-            return await self._serve_change(request, decode_change(body), policy)
-        key = request.key
-        draft = decode_version(body)
-        if isinstance(request, CommitIf):
-            receipt = await self._committer.commit_if(key, draft, request.condition, policy, is_forwarded=True)
-        else:
-            receipt = await self._committer.commit(key, draft, policy, seen=request.seen, is_forwarded=True)
+        sender = self._late_writes.forwarding_sender(request.sent_ms, has_queue=not isinstance(request, CommitVersion))
+        SENDER.set(sender)
+        try:
+            if isinstance(request, CommitChange):
+                return await self._serve_change(request, decode_change(body), policy)
+            key = request.key
+            draft = decode_version(body)
+            if isinstance(request, CommitIf):
+                receipt = await self._committer.commit_if(key, draft, request.condition, policy, is_forwarded=True)
+            else:
+                receipt = await self._committer.commit(key, draft, policy, seen=request.seen, is_forwarded=True)
+        finally:
+            if sender is not None:
+                sender.is_answered = True
         return answer_of(receipt)
 
     async def _serve_change(

@@ -9,7 +9,8 @@ since later writes get greater stamps. The commit is refused if all of these hol
 1. It is late: it may have been sent more than `PROMPT_S` ago.
 2. Its sender has gone. A sender that repeats refused requests (our client, or a node that forwards) states when it
    sent this one, and always counts as gone, so that nothing depends on the arrival of its close.
-3. A read quorum has a version that someone else may have written since.
+3. A read quorum has a version that someone else may have written since. Without a stated time, the first `PROMPT_S`
+   do not count: such a version may be the previous write of a client that sends and leaves.
 
 Alternatives: refusing all requests on closed connections would break clients that half-close, or send and leave. The
 date of a signature comes from the client's clock. Stamping a request when it arrives misses delays in the network.
@@ -93,7 +94,7 @@ class LateWrites:
         if known is None:
             known = await self._read(key, policy)
             is_current = True
-        if self._is_overtaken(sender, self._sent_after_ms(sender), known, stamp):
+        if self._is_overtaken(sender, self._given_up_after_ms(sender), known, stamp):
             await _settle(sender)
         sent_ms = self._abandoned_ms(sender)
         if sent_ms < math.inf:
@@ -105,6 +106,15 @@ class LateWrites:
                 raise Overtaken
         if stamp is not None:
             sender.own_times.add(stamp.time)
+
+    async def check_order(self) -> None:
+        """Raise Overtaken if the current request is late and abandoned. For orders that have no record to compare."""
+        sender = SENDER.get()
+        if sender is None or self.passes():
+            return
+        await _settle(sender)
+        if self._abandoned_ms(sender) < math.inf:
+            raise Overtaken
 
     def note_written(self, stamp: Stamp) -> None:
         """Note a version that another node has written for the current request."""
@@ -123,27 +133,32 @@ class LateWrites:
         sender = SENDER.get()
         return 0 if sender is None or sender.is_answered else self._clock.wall_ms()
 
-    def forwarding_sender(self, stated_ms: int) -> Sender | None:
-        """Return the sender of a forwarded commit that has just arrived."""
+    def forwarding_sender(self, stated_ms: int, *, has_queue: bool) -> Sender | None:
+        """Return the sender of a forwarded commit that has just arrived.
+
+        has_queue: commits of its kind run in the order of their arrival.
+        """
         if not stated_ms:
             return None
         if self._waking.is_catching_up():
             # If the other node's clock is ahead, it would hide the pause.
             return Sender(stated_ms=_LONG_AGO_MS)
-        return Sender(stated_ms=min(stated_ms, self._clock.wall_ms()), is_queued_here=not self._is_late(stated_ms))
+        is_queued_here = has_queue and not self._is_late(stated_ms)
+        return Sender(stated_ms=min(stated_ms, self._clock.wall_ms()), is_queued_here=is_queued_here)
 
     def _is_late(self, sent_ms: float) -> bool:
         return self._clock.wall_ms() - sent_ms > 1000 * PROMPT_S
 
-    def _sent_after_ms(self, sender: Sender) -> float:
-        return self._clock.wall_ms() - 1000 * (self._clock.monotonic_s() - sender.sent_after_s)
+    def _given_up_after_ms(self, sender: Sender) -> float:
+        return self._clock.wall_ms() - 1000 * (self._clock.monotonic_s() - sender.sent_after_s - PROMPT_S)
 
     def _abandoned_ms(self, sender: Sender) -> float:
-        """Return the earliest time at which a late and abandoned request was sent; infinity for any other."""
-        times_ms: list[float] = [sender.stated_ms] if sender.stated_ms else []
-        if sender.line is not None and sender.line.presence() == "gone":
-            times_ms.append(self._sent_after_ms(sender))
-        return min(filter(self._is_late, times_ms), default=math.inf)
+        """Return the time from which other writes overtake a late and abandoned request; infinity for any other."""
+        times_ms: list[float] = [sender.stated_ms] if sender.stated_ms and self._is_late(sender.stated_ms) else []
+        is_late = self._clock.monotonic_s() - sender.sent_after_s > PROMPT_S
+        if is_late and sender.line is not None and sender.line.presence() == "gone":
+            times_ms.append(self._given_up_after_ms(sender))
+        return min(times_ms, default=math.inf)
 
     def _is_overtaken(self, sender: Sender, sent_ms: float, context: Context, stamp: Stamp | None) -> bool:
         """Return whether a context has someone else's write that may have come after a time on this node's clock."""

@@ -1,7 +1,8 @@
 """What a coordinator knows of whoever sent the current request. `late_writes` has the rule that uses it."""
 
 import math
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Literal, Protocol
 
@@ -27,7 +28,7 @@ class Sender(msgspec.Struct):
     """The sender of one request that changes something.
 
     line: None if the request comes from another node.
-    sent_after_s: the monotonic time before which the request cannot have been sent on that connection.
+    sent_after_s: the monotonic time before which the request cannot have been sent in full on that connection.
     stated_ms: the wall-clock time of sending, from a sender that repeats a refused request; otherwise 0.
     own_times: the hybrid times of the versions that this request has written.
     earlier_times: the same for the preceding request of its connection.
@@ -48,3 +49,13 @@ class Sender(msgspec.Struct):
 
 #: None for reads and for background work.
 SENDER: ContextVar[Sender | None] = ContextVar("sender", default=None)
+
+
+@contextmanager
+def without_sender() -> Iterator[None]:
+    """Run steps that undo or finish what a request has begun, and so must not be refused if its client has gone."""
+    token = SENDER.set(None)
+    try:
+        yield
+    finally:
+        SENDER.reset(token)

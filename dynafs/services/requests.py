@@ -95,15 +95,15 @@ class RequestServices(GroundServices):
         store, clock = self._store, self.clock
         hedge_min_s = settings.timeouts.hedge_min_ms / 1000
         self._promises = PromiseBook(store, self.disk)
-        late_writes = LateWrites(self.cluster, clock, self.waking)
-        decider = self._decider = Decider(self.cluster, self.stamps, clock, self._promises, late_writes)
+        self.late_writes = LateWrites(self.cluster, clock, self.waking)
+        decider = self._decider = Decider(self.cluster, self.stamps, clock, self._promises, self.late_writes)
         self.records = ReplicatedRecords(self.cluster, HedgeDelay(hedge_min_s), self.throttle, decider)
         stragglers = Stragglers(self.cluster, limits.upload_send_bytes)
         self.chunks = ReplicatedChunks(self.cluster, store, stragglers, HedgeDelay(hedge_min_s))
         self.listing_slots = ListingSlots(self.settings.http.connections_max)
         self.lister = ListingReader(self.cluster, self.records, limits.listing_rows_max)
         self.committer = self._make_committer()
-        self.commit_service = CommitService(self.cluster, self.committer, self.stamps, late_writes)
+        self.commit_service = CommitService(self.cluster, self.committer, self.stamps, self.late_writes)
         self._sealer = SecretSealer(cluster.secret, [cluster.secret_previous] if cluster.secret_previous else [])
         self.context_tokens = ContextTokens(token_key(cluster.secret, cluster.id))
         self.disk.note_start(clock.wall_ms())

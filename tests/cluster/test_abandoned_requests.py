@@ -6,6 +6,7 @@ import socket
 import time
 from base64 import b64encode
 from contextlib import AsyncExitStack
+from email.utils import formatdate
 from functools import partial
 from hashlib import md5
 from urllib.parse import urlsplit
@@ -18,10 +19,12 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
+from dynafs.api.headers import SENT
 from dynafs.api.keys import KeyGrant
 from dynafs.client import DynafsClient
 from dynafs.client.deletes import delete_all
-from dynafs.client.requests.attempts import NodeClock
+from dynafs.client.listed_deletes import ListedDeletes
+from dynafs.client.requests.attempts import Attempts, NodeClock
 from dynafs.coordinator.late_writes import PROMPT_S
 from tests.support.processes import PatientCluster
 from tests.support.tls_switch import TLS
@@ -179,6 +182,45 @@ async def test_healthy_node_tells_a_delayed_request_from_a_client_that_only_leav
         assert await nodes.call("GET", target) == b"after it"
 
 
+async def test_slow_upload_of_a_client_that_half_closes_is_stored(nodes):
+    for target, piece_bytes in (("/demo/small", 100), ("/v1/files/demo/large", 10_000)):
+        body = b"x" * 100 * piece_bytes
+        head = nodes.encode("PUT", target, body).removesuffix(body)
+        reader, writer = await nodes.connect(target)
+        writer.write(head)
+        for number in range(100):
+            if number == 40:
+                other = asyncio.create_task(nodes.call("PUT", target, b"meanwhile"))
+            await asyncio.sleep(0.02)
+            writer.write(body[: piece_bytes - 1])
+        await other
+        await leave_at_once(writer, body[:100])
+        assert b" 20" in await reader.readline()
+        assert await nodes.call("GET", target) == body
+
+
+async def test_abandoned_resume_is_refused_but_a_begun_deletion_is_finished(nodes):
+    await nodes.client.make_bucket("doomed")
+    await nodes.client.allow_key("anonymous", KeyGrant(("read",), "doomed"))
+    requests = {
+        ("POST", "/v1/jobs/census/resume?node=n2"): b" 503 ",
+        ("POST", "/v1/nodes/n2/resume"): b" 503 ",
+        ("DELETE", "/doomed"): b" 204 ",
+    }
+    await asyncio.sleep(LATE_S)
+    connections = [await nodes.connect(target) for _, target in requests]
+    await asyncio.sleep(LATE_S)
+    await nodes.call("POST", "/v1/jobs/census/pause")
+    # The deletion has to change this key too.
+    await nodes.client.allow_key("anonymous", KeyGrant(("read",), "demo"))
+    statuses = {}
+    for request, (reader, writer) in zip(requests, connections, strict=True):
+        await leave_at_once(writer, nodes.encode(*request))
+        statuses[request] = (await reader.readline())[8:13]
+    assert statuses == requests
+    assert list((await nodes.client.key("anonymous")).grants) == ["demo"]
+
+
 async def leave_at_once(writer, data):
     """Send a request and the close in one packet."""
     writer.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
@@ -212,3 +254,30 @@ async def test_attempts_of_our_client_are_harmless_without_a_close(nodes, tmp_pa
         await client.put("demo", "k", b"new")
         await pass_on(*kept.pop())
         assert await nodes.client.get("demo", "k") == b"new"
+
+
+def test_client_learns_each_clock_more_exactly_than_one_date_tells():
+    now_s = 1_800_000_000.0
+    clock = NodeClock(lambda: now_s)
+    for offsets_s in ({"a": -30, "b": 0}, {"a": -90, "b": 7}):
+        for _ in range(23):
+            now_s += 0.73
+            for node, offset_s in offsets_s.items():
+                clock.note(node, {"Date": formatdate(now_s + offset_s, usegmt=True)}, 0.01)
+        with Attempts().next():
+            for node, offset_s in offsets_s.items():
+                assert 0 <= now_s + offset_s - int(clock.fields(node, "PUT")[SENT]) / 1000 < 0.15
+
+
+async def test_listed_delete_with_an_unknown_outcome_is_repeated():
+    unknown = {"status": 409, "error": {"code": "outcome_unknown", "message": "hidden", "retryable": False}}
+    outcomes = [unknown, {"status": 204}]
+
+    async def respond(request):
+        assert (await request.json())["files"][0]["if_match"] == '"listed"'
+        return web.json_response({"bucket": "demo", "files": [{"path": "k", **outcomes.pop(0)}]})
+
+    ended = {}
+    async with RawTestServer(respond) as node, DynafsClient(str(node.make_url("")), is_ring_aware=False) as client:
+        await ListedDeletes(client).delete("demo", {"k": '"listed"'}, ended.__setitem__)
+    assert ended == {"k": None}

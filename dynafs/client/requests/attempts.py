@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from email.utils import parsedate_to_datetime
+from typing import NamedTuple
 
 from dynafs.api.headers import SENT
 from dynafs.errors import DynafsError, Overtaken
@@ -16,6 +17,8 @@ from dynafs.errors import DynafsError, Overtaken
 REFUSALS_MAX = 2
 #: A Date is rounded down to a second, and a proxy may cache it for a moment.
 DATE_AGE_S_MAX = 1.25
+#: How fast two clocks may drift apart, in seconds per second.
+DRIFT_MAX = 0.0005
 
 _STATES_TIME: ContextVar[bool] = ContextVar("states_time", default=False)
 
@@ -41,30 +44,49 @@ class Attempts:
             self._refusals += 1
 
 
+class _Offset(NamedTuple):
+    """Bounds of how far this machine's clock is ahead of a node's, and the response that last changed them."""
+
+    least_s: float
+    most_s: float
+    date: str
+    received_s: float
+
+
 class NodeClock:
-    """The time at the nodes: this machine's, unless the Date of the latest response contradicts it."""
+    """The time at each node: this machine's, unless the Dates of the node's responses contradict it."""
 
     def __init__(self, wall_s: Callable[[], float]) -> None:
         self._wall_s = wall_s
-        self._date = ""
-        self._received_s = 0.0
-        self._took_s = 0.0
+        self._offsets: dict[str, _Offset] = {}
+        #: the best guess for a node that has not responded yet
+        self._latest = _Offset(0.0, 0.0, "", 0.0)
 
-    def note(self, headers: Mapping[str, str], took_s: float) -> None:
-        """Note the headers of a response that has just arrived. took_s: since its request began."""
-        self._date = headers.get("Date", "")
-        self._received_s = self._wall_s()
-        self._took_s = took_s
+    def note(self, node: str, headers: Mapping[str, str], took_s: float) -> None:
+        """Note the headers of a response that has just arrived. node: its URL. took_s: since the request began."""
+        date = headers.get("Date", "")
+        known = self._offsets.get(node)
+        if known is not None and known.date == date:
+            return
+        now_s = self._wall_s()
+        try:
+            most_s = now_s - parsedate_to_datetime(date).timestamp()
+        except (ValueError, OverflowError):
+            return
+        least_s = most_s - DATE_AGE_S_MAX - took_s
+        # Bounds that do not overlap show that a clock was set.
+        if known is not None and least_s <= known.most_s and known.least_s <= most_s:
+            drift_s = DRIFT_MAX * abs(now_s - known.received_s)
+            least_s = max(least_s, known.least_s - drift_s)
+            most_s = min(most_s, known.most_s + drift_s)
+        self._latest = _Offset(least_s, most_s, date, now_s)
+        self._offsets[node] = self._latest
 
-    def fields(self, method: str) -> dict[str, str]:
+    def fields(self, node: str, method: str) -> dict[str, str]:
         """Return the header fields for a request that is sent now."""
         if method in ("GET", "HEAD") or not _STATES_TIME.get():
             return {}
-        return {SENT: str(int(1000 * (self._wall_s() - self._ahead_s())))}
-
-    def _ahead_s(self) -> float:
-        try:
-            ahead_s = self._received_s - parsedate_to_datetime(self._date).timestamp()
-        except (ValueError, OverflowError):
-            return 0.0
-        return 0.0 if 0 <= ahead_s <= DATE_AGE_S_MAX + self._took_s else ahead_s
+        offset = self._offsets.get(node, self._latest)
+        # The upper bound, because a time that is too early only costs a retry.
+        ahead_s = 0.0 if offset.least_s <= 0 <= offset.most_s else offset.most_s
+        return {SENT: str(int(1000 * (self._wall_s() - ahead_s)))}

@@ -208,7 +208,7 @@ class Connection:
                     request.method,
                     URL(base + request.target, encoded=True),
                     data=body,
-                    headers={**(request.headers or {}), **self._node_clock.fields(request.method)},
+                    headers={**(request.headers or {}), **self._node_clock.fields(base, request.method)},
                     allow_redirects=False,
                     timeout=timeout,
                 )
@@ -220,7 +220,7 @@ class Connection:
             raise ServerUnreachable(f"no response from {base}: {reason_of(error)}", url=base) from error
         finally:
             self._liveness.follow(watch, response)
-        self._node_clock.note(response.headers, loop.time() - began_s)
+        self._node_clock.note(base, response.headers, loop.time() - began_s)
         if SCHEME in response.headers:
             response.close()
             raise ServerUnreachable(f"{base} serves HTTPS; use https:// instead of http://", url=base)

@@ -19,6 +19,7 @@ from dynafs.admission.tickets import Ticket
 from dynafs.aiohttp_internals import HandlerInternals, Parsed, without_body
 from dynafs.api.headers import SCHEME, SENT
 from dynafs.config import HttpSettings
+from dynafs.coordinator.late_writes import PROMPT_S
 from dynafs.coordinator.sender import SENDER, Presence, Sender
 from dynafs.errors import DynafsError, HeadersTooLarge, Overloaded, RequestInvalid
 from dynafs.http.connections.connection_events import ConnectionEvents
@@ -43,6 +44,8 @@ FINISH_CHECK_S = 0.01
 #: Least time for a handler to clean up after its request was cut off.
 CLEANUP_S = 0.25
 TIME_DIGITS_MAX = 15
+#: A read of this size suggests that the bytes have waited for the node, so it says nothing about the client.
+BACKLOG_SIZE_BYTES_MIN = 64 << 10
 
 
 class ClientConnection(HandlerInternals, web.RequestHandler):
@@ -224,10 +227,24 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
             self._begin_requests(len(data))
         elif not in_body:
             self._add_to_headers(len(data))
-        elif payload.total_bytes == body_size_bytes and not payload.is_eof():
+        elif payload.is_eof():
+            self._head_size_bytes = 0
+        elif payload.total_bytes == body_size_bytes:
             self._add_to_trailers(len(data))
         else:
             self._head_size_bytes = 0
+            self._note_sending(len(data))
+
+    def _note_sending(self, size_bytes: int) -> None:
+        """Note a piece of a body that is not its last. A request does not age while its body arrives steadily.
+
+        After one gap it ages for good: the rest may come from the kernel of a client that has given up meanwhile.
+        """
+        now_s = time.monotonic()
+        if 0 < size_bytes < BACKLOG_SIZE_BYTES_MIN and now_s - self._sent_after_s <= PROMPT_S:
+            self._sent_after_s = now_s
+            if self._sender is not None:
+                self._sender.sent_after_s = now_s
 
     def _begin_requests(self, size_bytes: int) -> None:
         """Note that requests were parsed; the body of the last one in the queue may follow."""
@@ -261,7 +278,7 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
 
     def _become_idle(self, *, has_more: bool = False) -> None:
         """No request is being handled. has_more: one has arrived already, and is about to be parsed."""
-        if not has_more:
+        if not has_more and self._sent_after_s < self._busy_since_s:
             # Not the present: this process may have stood still since it sent the response.
             self._sent_after_s = self._busy_since_s
         self._is_busy = False

@@ -93,7 +93,9 @@ class DirectConnection(ClientConnection):
         """Buffer the data if a fast-path request is running; otherwise start one, or pass the data to aiohttp."""
         if self._direct is not None:
             self._unparsed += data
-            if len(self._unparsed) >= self._wanted_bytes and self._arrival is not None and not self._arrival.done():
+            if len(self._unparsed) < self._wanted_bytes:
+                self._note_sending(len(data))
+            elif self._arrival is not None and not self._arrival.done():
                 self._arrival.set_result(None)
             if len(self._unparsed) > self._wanted_bytes and self.transport is not None:
                 self._is_reading_paused = True

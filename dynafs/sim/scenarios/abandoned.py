@@ -118,6 +118,19 @@ async def abandoned_request_arrives_late(stage: Stage) -> None:
         owners = stage.world.owners(file_hash(target.file.key))
         slow = owners[0] if is_owner else next(name for name in stage.world.names if name not in owners)
         await _overtake(stage, target, (slow, owners[1]), size_bytes, state)
+    await _follow_closely(stage, Target("demo", "twice"))
+
+
+async def _follow_closely(stage: Stage, target: Target) -> None:
+    """A client sends and leaves twice, and its first write is stored just after the second, slow one has begun."""
+    attempt = _Attempt(stage)
+    second = asyncio.create_task(attempt.put("n1", target, "second", SMALL))
+    await asyncio.sleep(0.05)
+    expect(await stage.client.put("n1", target, "first", SMALL), "the first write failed")
+    await asyncio.sleep(TIMEOUT_S)
+    attempt.state = "gone"
+    attempt.is_delivered.set()
+    expect(await second, "a write was refused because of the one before it")
 
 
 @scenario(WorldOptions(clock_offsets_ms={"n2": -20_000}))
@@ -137,12 +150,14 @@ async def abandoned_request_waits_for_its_stamp(stage: Stage) -> None:
         await _overtake(stage, Target("demo", path), (slow, owners[1]), size_bytes, hold=hold)
 
 
-def _hold_stamps(stamps: Any) -> Callable[[], None]:
+def _hold_stamps(stamps: Any, *, only_first: bool = False) -> Callable[[], None]:
     is_released = asyncio.Event()
     make = stamps.next
 
     async def make_late(above: int) -> Any:
         if above:  # otherwise the node only tests its disk
+            if only_first:
+                stamps.next = make
             await is_released.wait()
         return await make(above)
 
@@ -162,3 +177,7 @@ async def abandoned_request_is_forwarded(stage: Stage) -> None:
         path = f"f{number}"
         nodes = (stage.non_owner(path), stage.owners(path)[0])
         await _overtake(stage, Target("demo", path), nodes, size_bytes, state, hold)
+    # The commit reaches the owner in time, and later writes pass it there.
+    owner = stage.owners("passed")[0]
+    stall = partial(_hold_stamps, stage.world.nodes[owner].services.stamps, only_first=True)
+    await _overtake(stage, Target("demo", "passed"), (stage.non_owner("passed"), owner), SMALL, hold=stall)

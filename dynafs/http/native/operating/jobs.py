@@ -40,6 +40,7 @@ class JobRoutes:
 
     async def resume(self, call: Call[str, JobQuery, None]) -> web.StreamResponse:
         """Let a paused job run again."""
+        await self._services.late_writes.check_order()
         return await self._control(call.query.node, ControlJob(call.target, "resume"))
 
     async def limit(self, call: Call[str, JobRateQuery, None]) -> web.StreamResponse:

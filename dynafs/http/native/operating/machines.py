@@ -16,6 +16,7 @@ class MachineRoutes:
 
     def __init__(self, services: Services) -> None:
         self._maintenance = services.maintenance
+        self._late_writes = services.late_writes
 
     async def drain(self, call: Call[str, DrainQuery, None]) -> web.StreamResponse:
         """Take a machine out of service."""
@@ -24,6 +25,7 @@ class MachineRoutes:
 
     async def resume(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Put a machine back into service."""
+        await self._late_writes.check_order()
         nodes = await self._maintenance.order_machine(call.target, SetDraining(is_on=False))
         return json_response(MachineAction(call.target, "resume", nodes), 202)
 

@@ -80,6 +80,7 @@ class NodeRoutes:
 
     async def resume(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Put a node back into service."""
+        await self._services.late_writes.check_order()
         await self._services.maintenance.resume(call.target)
         return json_response(NodeAction(call.target, "resume"), 202)
 
