@@ -7,6 +7,7 @@ have proved the new one, it takes over here, and the former one can be removed f
 import asyncio
 from collections.abc import Awaitable, Callable
 
+from dynafs.errors import QuorumError
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import cancel_and_wait, supervised
 
@@ -29,11 +30,18 @@ class SecretChange:
         self._task = supervised("change of the secret", self._work)
 
     async def _work(self) -> None:
-        while self.lacking():  # noqa: ASYNC110  many connections may bring it about
+        while self.lacking() or not await self._try_take_over():  # noqa: ASYNC110  many connections may bring it about
             await asyncio.sleep(CHECK_S)
-        await self._take_over()
         self.is_done = True
         log.info("secret.replaced")
+
+    async def _try_take_over(self) -> bool:
+        """Return False if there is no quorum yet, as when all nodes have just started."""
+        try:
+            await self._take_over()
+        except QuorumError:
+            return False
+        return True
 
     def problems(self) -> list[str]:
         """Return what an operator has to do for the change."""

@@ -21,6 +21,7 @@ SAMPLE = (
     "three:data/index/N.log:missing:all",
     "three:data/index:swapped:all",
     "three:data:unreadable:all",
+    "three:cluster.secret_previous:wrong:all",
     "index:ssd:empty:all",
     "index:data:empty:all",
     "two:data:empty:one",
@@ -32,6 +33,7 @@ NOT_PREPARED = {
     directory.MOVING_FILE: "it exists only while an index moves",
     directory.SNAPSHOT_FOLDER: "it exists only while a checkpoint is taken",
     directory.INIT_FILE: "it exists only until a disk is set up",
+    directory.LOSS_FILE: "it exists only after a slip",
     directory.SETTINGS_FILE: "it is read like the file of --config",
     managed.JOIN_FILE: "it only names a token that was used",
     managed.HOST_FILE: "it only has a network address",
@@ -53,6 +55,7 @@ def accidents(tmp_path):
     return run
 
 
+@pytest.mark.timeout(900)
 def test_undone_slips_lose_nothing(accidents):
     assert f"{len(SAMPLE)} of {len(SAMPLE)} cases passed" in accidents(*SAMPLE)
 
