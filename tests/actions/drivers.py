@@ -10,6 +10,7 @@ from dynafs.filesystem import DynafsFileSystem
 
 #: Starts a function of the console, with the bucket and the rows of a folder as a view would pass them.
 _START = """async ([module, bucket]) => {
+    window.leaving?.abort();
     for (const dialog of document.querySelectorAll("dialog")) dialog.close(), dialog.remove();
     for (const note of document.querySelectorAll(".note")) note.remove();
     const load = (name) => import(new URL(name, document.querySelector("script[src$='main.js']").src));
@@ -20,6 +21,17 @@ _START = """async ([module, bucket]) => {
     };
     const [it, notes, nothing] = [await load(module), await load("notes.js"), () => {}];
     const state = (window.action = { hasEnded: false });
+    const leaving = (window.leaving = new AbortController());
+    const { signal } = leaving;
+    // A view returns no promise of its actions. One has ended when the dialog that it opened is closed.
+    const showUntilSaved = async (fill) => {
+        const view = document.body.appendChild(document.createElement("dialog"));
+        const saved = untilClosed();
+        view.show();
+        await fill(view);
+        await saved;
+    };
+    const untilClosed = () => new Promise((end) => document.addEventListener("close", end, { capture: true, signal }));
     (async () => { CALL })().catch(notes.noteFailure).then(() => (state.hasEnded = true));
 }"""
 _OUTCOME = """async () => {
@@ -64,7 +76,7 @@ def console(module, call, *steps):
                 case [label]:
                     await dialog.get_by_label(label).first.dispatch_event("click")
                 case _:
-                    await dialog.get_by_role("button", name=step, exact=True).dispatch_event("click")
+                    await dialog.get_by_role("button", name=scene.expand(step), exact=True).dispatch_event("click")
         return await asyncio.wait_for(scene.page.evaluate(_OUTCOME), 45)
 
     return run

@@ -1,12 +1,14 @@
 """What an action works on, and a relay in front of its node that lets things happen between its calls."""
 
 import asyncio
+import re
 import shlex
 from contextlib import suppress
 
 from aiohttp import ClientError, web
 from yarl import URL
 
+from dynafs.access.provider import PROVIDER_PREFIX
 from dynafs.errors import NotFound
 from tests.cli.in_process import dynafs
 
@@ -21,9 +23,12 @@ def is_change(request):
 
 
 class Relay:
-    """before_change: awaited once, before the first change passes. fails: whether a request gets a 500."""
+    """before_change: awaited once, before the first change passes. fails: whether a request gets a 500.
+    token: added to requests that have no credentials."""
 
-    def __init__(self, session, node_url):
+    def __init__(self, session, node_url, s3_url, token):
+        self._s3_url = s3_url
+        self._token = token
         self._session = session
         self._node_url = node_url
         self._turn = asyncio.Lock()
@@ -41,8 +46,11 @@ class Relay:
             if self.before_change and is_change(request):
                 await self.before_change()
                 self.before_change = None
-        url = URL(self._node_url + request.raw_path, encoded=True)
+        is_s3 = request.headers.get("Authorization", "").startswith("AWS4")
+        url = URL((self._s3_url if is_s3 else self._node_url) + request.raw_path, encoded=True)
         headers = {name: text for name, text in request.headers.items() if name not in ("Expect", "Transfer-Encoding")}
+        if self._token:
+            headers.setdefault("Authorization", f"Bearer {self._token}")
         async with self._session.request(request.method, url, data=body or None, headers=headers) as answer:
             response = web.StreamResponse(status=answer.status, headers=answer.headers)
             with suppress(ConnectionError, ClientError):
@@ -62,6 +70,14 @@ class Scene:
         self.bucket = bucket
         self.folder = folder
         self.page = None
+        self.aws_profiles = None
+        self.words = {"$B": bucket, "$L": str(folder), "$N": cluster.url("n3")}
+
+    def keys(self, node):
+        return self.cluster.nodes[node].services.access_keys
+
+    def key_id(self, place):
+        return PROVIDER_PREFIX + self.bucket if place == "provider" else self.bucket
 
     async def fill(self, objects, policy):
         await self.other.make_bucket(self.bucket, policy)
@@ -72,22 +88,27 @@ class Scene:
             (self.folder / path).write_text(text)
 
     def expand(self, text):
-        """Put in the bucket for $B, and the local folder for $L."""
+        """Put in `words`: the bucket for $B, the local folder for $L, and so on."""
         if isinstance(text, list):
             return [self.expand(one) for one in text]
-        return text.replace("$B", self.bucket).replace("$L", str(self.folder)) if isinstance(text, str) else text
+        return re.sub(r"\$[A-Z]", lambda word: self.words[word[0]], text) if isinstance(text, str) else text
 
     async def command(self, line, data=""):
         code, _, err = await dynafs(*self.expand(shlex.split(line)), url=self.url, data=self.expand(data).encode())
         return f"exit code {code}: {err}" if code else ""
 
     async def read(self, place):
-        """Return the text at an object's path, ./FILE, /ROUTE or "settings"; None if there is none."""
+        """Return the text at an object's path, ./FILE, /ROUTE, "settings", "key" or "provider", or None."""
         if place.startswith("./"):
             return (self.folder / place).read_text() if (self.folder / place).exists() else None
         if place == "settings":
             with suppress(NotFound):
                 return str(await self.cluster.nodes["n3"].services.bucket_settings.read(self.bucket))
+            return None
+        if place in ("key", "provider"):
+            with suppress(NotFound):
+                key = await self.keys("n3").show(self.key_id(place))
+                return f"{key} {self.keys('n3').secret_of(key)}"
             return None
         route = self.expand(f"/v1{place}" if place.startswith("/") else f"/v1/files/$B/{place}")
         async with self.other.request("GET", route, statuses=(200, 404)) as response:

@@ -110,6 +110,8 @@ COMMANDS = [
         LOCKED),
     Row("legal-hold", command("legal-hold $B/d/a on"), {"/versions/$B/d/a": '"legal_hold":true'}, write("d/a"), LOCKED),
     Row("export", command("export -o $L/spec.toml"), {"./spec.toml": "$B"}, None, has_objects=False),
+    Row("lock", command("lock $B/d/b -- cp $L/up/a $L/ran"), {"./ran": "mine"}, BESIDE,
+        overlaps=(command("lock $B/d/a -- true"),)),
     edit("rb", command("rb $B"), None, BESIDE),
     edit("uploads", command("uploads $B --abort --force --yes"), "!ours", BESIDE, UPLOAD, at="/buckets/$B/uploads"),
     edit("quota", command("quota $B --files 123456789"), "123456789", QUOTA),
@@ -176,6 +178,21 @@ CONSOLE = [
         console("files/history/locks.js", "await it.toggleLegalHold({bucket}, {path: 'd/a', version_id: 'null'})",
                 "Place hold"),
         {"/versions/$B/d/a": '"legal_hold":true'}, write("d/a"), LOCKED),
+    Row("transfers/sending.js",
+        console("transfers/sending.js", """await it.sendFile({bucket, path: 'd/a', file: new File(['mine'], 'a'),
+                isNew: true, etag: (await row('d/a')).etag, signal, onprogress: nothing})"""),
+        {"d/a": "mine"}, write("d/a")),
+    edit("files/incomplete_uploads.js",
+         console("files/incomplete_uploads.js", "it.showUploads(bucket); await untilClosed()",
+                 "Abort these…", ["Also abort"], "Abort"),
+         "!ours", Rival(request("/uploads", {"bucket": "$B", "path": "theirs"}, "POST"),
+                        {"/buckets/$B/uploads": "theirs"}),
+         UPLOAD, at="/buckets/$B/uploads"),
+    Row("files/tags.js: object",
+        console("files/tags.js", """const scope = {bucket, may: () => true, signal};
+                await showUntilSaved(async (view) => view.append(it.tagsSection(scope, await row('d/a'))))""",
+                "Edit tags", "Add a tag", ("Key", "ours"), "Save"),
+        {"/tags/$B/d/a": "ours"}, write("d/a")),
 ]
 # fmt: on
 ROWS = [*COMMANDS, *FSSPEC, *CONSOLE]

@@ -15,15 +15,21 @@ from aiohttp.test_utils import RawTestServer
 
 from dynafs.api.buckets import NewBucket
 from dynafs.client import DynafsClient
+from tests.actions import operator_table, table
 from tests.actions.drivers import request
 from tests.actions.scene import OBJECTS, Relay, Scene, is_change
-from tests.actions.table import CONSOLE, ROWS, VERSIONED, delete, write
+from tests.actions.table import VERSIONED, delete, write
 from tests.cli.test_folders import _own_home
+from tests.support.encryption import ENCRYPTION
 from tests.support.local_cluster import LocalCluster, shares_cluster
 from tests.support.missing import skip_unless_ci
+from tests.support.ports import free_port
 
 __all__ = ["_own_home"]
 pytestmark = shares_cluster
+TOKEN = "a-token-of-good-length"
+ROWS = [*table.ROWS, *operator_table.ROWS]
+CONSOLE = [*table.CONSOLE, *operator_table.CONSOLE]
 NAMED = {row.name: row for row in ROWS}
 NUMBERS = itertools.count(1000)
 
@@ -32,19 +38,38 @@ def each(rows):
     return pytest.mark.parametrize("row", list(rows), ids=lambda row: row.name)
 
 
+async def open_stage(stack, path, token):
+    """With a token, the cluster also has a master key and S3."""
+    cluster = LocalCluster(path, **({"http": {"token": token}, **ENCRYPTION} if token else {}))
+    s3_address = f"127.0.0.1:{free_port()}"
+    stack.push_async_callback(cluster.stop)
+    await cluster.launch("n1", **({"s3": {"listen": s3_address}} if token else {}))
+    await cluster.launch("n2", "n3")
+    await cluster.wait_connected(token)
+    session = await stack.enter_async_context(ClientSession(auto_decompress=False))
+    relay = Relay(session, cluster.url("n1"), f"http://{s3_address}", token)
+    server = await stack.enter_async_context(RawTestServer(relay.forward))
+    near = await stack.enter_async_context(DynafsClient(cluster.url("n1"), token, is_ring_aware=False))
+    other = await stack.enter_async_context(DynafsClient(cluster.url("n2"), token, is_ring_aware=False))
+    url = f"http://127.0.0.1:{server.port}"
+    return SimpleNamespace(cluster=cluster, relay=relay, near=near, other=other, url=url, stack=stack, page=None)
+
+
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def stage(tmp_path_factory):
+async def stages(tmp_path_factory):
     asyncio.get_running_loop().set_debug(False)  # it records a stack for each callback of thousands of requests
-    cluster = LocalCluster(tmp_path_factory.mktemp("actions"))
-    await cluster.start()
     async with AsyncExitStack() as stack:
-        stack.push_async_callback(cluster.stop)
-        relay = Relay(await stack.enter_async_context(ClientSession(auto_decompress=False)), cluster.url("n1"))
-        server = await stack.enter_async_context(RawTestServer(relay.forward))
-        near = await stack.enter_async_context(DynafsClient(cluster.url("n1"), is_ring_aware=False))
-        other = await stack.enter_async_context(DynafsClient(cluster.url("n2"), is_ring_aware=False))
-        url = f"http://127.0.0.1:{server.port}"
-        yield SimpleNamespace(cluster=cluster, relay=relay, near=near, other=other, url=url, stack=stack, page=None)
+        yield {token: await open_stage(stack, tmp_path_factory.mktemp("actions"), token) for token in ("", TOKEN)}
+
+
+@pytest.fixture
+def row():
+    """The row of tests that `each` does not parametrize."""
+
+
+@pytest.fixture
+def stage(stages, row):
+    return stages[TOKEN if row in operator_table.ROWS else ""]
 
 
 async def open_console(stage):
@@ -58,7 +83,7 @@ async def open_console(stage):
 
 
 @pytest.fixture
-def prepare(stage, tmp_path, monkeypatch):
+def prepare(stage, tmp_path, monkeypatch, aws_profiles):
     """Return a function that makes a new scene for a row."""
     monkeypatch.setattr("dynafs.client.requests.retries.PAUSES_S", (0.0,))
 
@@ -66,6 +91,9 @@ def prepare(stage, tmp_path, monkeypatch):
         stage.relay.reset()
         bucket = f"scene-{next(NUMBERS)}"
         scene = Scene(stage.cluster, stage.other, stage.url, bucket, tmp_path / bucket)
+        scene.aws_profiles = aws_profiles
+        if row in operator_table.ROWS:
+            await operator_table.clear(stage.other)
         await scene.fill(OBJECTS if row.has_objects else {}, NewBucket(**policy))
         for step in row.before:
             await step(scene)
@@ -81,7 +109,7 @@ async def test_overlapping_names_are_reported_and_cost_no_original(prepare, row)
     scene = await prepare(row)
     for run in row.overlaps:
         assert await run(scene)
-        assert not await scene.unmet(OBJECTS)
+        assert not await scene.unmet(OBJECTS if row.has_objects else {})
 
 
 @each(row for row in ROWS if row.rival)
@@ -96,10 +124,15 @@ async def test_write_that_arrives_meanwhile_survives(stage, prepare, row):
 
 @each(ROWS)
 async def test_job_is_done_through_a_stale_node(stage, prepare, row):
-    """Nodes cache the settings of buckets, so one of those changes behind the node's back."""
+    """Nodes cache keys, targets and the settings of buckets, so one of those changes behind the node's back."""
     scene = await prepare(row)
     await stage.near.bucket(scene.bucket)
     rival = row.rival if row.rival and "settings" in row.rival.facts else NAMED["quota"].rival
+    if row in operator_table.ROWS and not row.has_objects:
+        rival = row.rival
+        await stage.near.targets()
+        for key_id in (scene.key_id("key"), scene.key_id("provider"), "anonymous"):
+            await scene.keys("n1").find(key_id)
     await rival.run(scene)
     assert not await row.run(scene)
     assert not await scene.unmet(row.done)

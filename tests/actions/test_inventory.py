@@ -10,7 +10,7 @@ from fsspec.asyn import AsyncFileSystem
 from dynafs.cli.main import app
 from dynafs.filesystem import DynafsFileSystem
 from dynafs.http import page
-from tests.actions.table import ROWS
+from tests.actions import operator_table, table
 
 pytestmark = pytest.mark.everyday
 
@@ -24,22 +24,20 @@ WITHOUT_ROW = {
         fs.makedirs, api.js, sign_on.js, access/check.js, files/share.js""",
     "It is a step of another row.": """
         fs.put_file, fs.get_file, fs.cp_file, fs.mv_file, files/deletes.js, files/places.js, files/bucket_rules.js""",
-    "It changes nodes, disks or the whole cluster, which the rows share.": """
-        serve, dev, minio server, attach, jobs, scrub, hints, space reclaim, space orphans, node drain, node resume,
-        machine drain, machine resume, machine restart, machine init-disk, cluster restart, cluster confirm-date,
-        storage rebuild-index, storage restore-index, storage move-index, encryption on, encryption rotate,
-        encryption give-up, ring stage join, ring stage leave, ring stage replace, ring stage weight,
-        ring stage weights, ring stage zone, ring stage copies, ring stage code, ring clear, ring commit, ring throttle,
-        ring cancel, ring expel, ring trust, ring healing, ring out, ring recover, ring choose, cluster/change.js,
-        cluster/jobs.js, cluster/node.js, cluster/overview.js, cluster/reclaim.js""",
-    "It needs a cluster with a token, a provider, a master key or S3.": """
-        key allow, key deny, key expire, key set-secret, key reissue, key end-sessions, key revoke, key import-minio,
-        key policy set, key policy remove, public close, oidc set, oidc remove, oidc role, oidc revoke, mirror,
-        encryption bucket, access/grants.js, keys/expiry.js, keys/overview.js, providers/overview.js,
-        providers/saving.js, files/bucket_encryption.js""",
-    "It needs a whole view, a second process or a webhook; see tests/page and tests/cli.": """
-        lock, target set, activity/targets.js, files/history/restore.js, files/incomplete_uploads.js,
-        files/rule_waits.js, files/versions.js, transfers/sending.js, transfers/tray.js""",
+    "It runs a node, or works on a machine's own disks.": """
+        serve, dev, minio server, machine init-disk, storage rebuild-index, storage restore-index,
+        storage move-index""",
+    "It stages a change through the same route as `ring stage weight`.": """
+        ring stage join, ring stage leave, ring stage replace, ring stage weights, ring stage copies, ring stage code""",
+    "It needs or leaves nodes that are down, drained, restarted or moving data, and the rows share theirs.": """
+        attach, node drain, node resume, machine drain, machine resume, machine restart, cluster restart,
+        cluster confirm-date, encryption rotate, encryption give-up, ring commit, ring throttle, ring cancel,
+        ring expel, ring trust, ring out, ring recover, ring choose, cluster/change.js, cluster/node.js,
+        cluster/overview.js""",
+    "The nodes choose what it works on and do the work, out of the relay's reach.": """
+        scrub, hints, space reclaim, space orphans, cluster/jobs.js, cluster/reclaim.js""",
+    "Hazards apply, but no scene has a point in time, a waiting rule, siblings or an interrupted transfer.": """
+        files/history/restore.js, files/rule_waits.js, files/versions.js, transfers/tray.js""",
 }
 
 
@@ -70,5 +68,5 @@ def console_modules():
 def test_every_action_has_a_row_or_a_reason():
     found = {*commands(typer.main.get_command(app)), *fsspec_methods(), *console_modules()}
     excused = {name.strip() for names in WITHOUT_ROW.values() for name in names.split(",")}
-    assert found - excused == {row.name.partition(":")[0] for row in ROWS}
+    assert found - excused == {row.name.partition(":")[0] for row in (*table.ROWS, *operator_table.ROWS)}
     assert excused <= found

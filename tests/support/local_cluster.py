@@ -97,10 +97,10 @@ class LocalCluster:
             await node.start()
             self._have_run.add(name)
 
-    async def wait_connected(self) -> None:
+    async def wait_connected(self, token: str = "") -> None:
         """Wait until all running nodes are connected, and the new ones have exchanged generations with a majority."""
         is_majority = 2 * len(self.nodes) > len(self.names)
-        async with ClientSession() as session:
+        async with ClientSession(headers={"Authorization": f"Bearer {token}"} if token else None) as session:
             for name in self.nodes:
                 while True:
                     async with session.get(f"{self.url(name)}/v1/cluster") as response:
