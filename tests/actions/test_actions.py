@@ -86,6 +86,8 @@ async def open_console(stage):
 def prepare(stage, tmp_path, monkeypatch, aws_profiles):
     """Return a function that makes a new scene for a row."""
     monkeypatch.setattr("dynafs.client.requests.retries.PAUSES_S", (0.0,))
+    for module in ("file", "s3.endpoint"):
+        monkeypatch.setattr(f"dynafs.mirror.{module}.RETRY_DELAYS_S", (0,))
 
     async def make(row, **policy):
         stage.relay.reset()

@@ -28,7 +28,8 @@ WITHOUT_ROW = {
         serve, dev, minio server, machine init-disk, storage rebuild-index, storage restore-index,
         storage move-index""",
     "It stages a change through the same route as `ring stage weight`.": """
-        ring stage join, ring stage leave, ring stage replace, ring stage weights, ring stage copies, ring stage code""",
+        ring stage join, ring stage leave, ring stage replace, ring stage weights, ring stage copies,
+        ring stage code""",
     "It needs or leaves nodes that are down, drained, restarted or moving data, and the rows share theirs.": """
         attach, node drain, node resume, machine drain, machine resume, machine restart, cluster restart,
         cluster confirm-date, encryption rotate, encryption give-up, ring commit, ring throttle, ring cancel,
