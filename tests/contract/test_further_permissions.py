@@ -7,7 +7,7 @@ import pytest_asyncio
 
 from dynafs.access import Action
 from tests.contract.deployment import deploy
-from tests.contract.policies import bucket_policy, refused, statement
+from tests.contract.policies import bucket_policy, document, refused, statement
 from tests.contract.write_requests import native, s3
 
 pytestmark = [pytest.mark.everyday, pytest.mark.asyncio(loop_scope="module")]
@@ -139,3 +139,22 @@ async def test_cookie_of_the_console_expires(site, user, session, monkeypatch):
     async with session.post(f"{site.url}/v1/session", json={"id": user.key_id, "secret": user.secret}) as response:
         headers = {"Cookie": response.headers["Set-Cookie"].partition(";")[0]}
     await refused(native(session.get(site.url + URL, headers=headers)), 401)
+
+
+async def test_deny_in_the_policy_of_a_key_beats_its_grant(site):
+    bucket = await site.bucket()
+    policy = document(statement("Deny", "s3:PutObject", f"{bucket}/closed"))
+    writer = await site.user({bucket: ["write"]}, policy=policy)
+    await writer.s3.put_object(Bucket=bucket, Key="open")
+    await refused(s3(writer.s3.put_object(Bucket=bucket, Key="closed")))
+
+
+async def test_public_access_block_refuses_a_public_policy_and_acl(site):
+    bucket = await site.bucket()
+    client = site.admin.s3
+    block = {"BlockPublicPolicy": True, "BlockPublicAcls": True}
+    await client.put_public_access_block(Bucket=bucket, PublicAccessBlockConfiguration=block)
+    policy = document({"Principal": "*", **statement("Allow", "s3:GetObject", f"{bucket}/dir/*")})
+    await refused(s3(client.put_bucket_policy(Bucket=bucket, Policy=policy)))
+    await refused(s3(client.put_bucket_acl(Bucket=bucket, ACL="public-read")))
+    await refused(s3(client.put_object(Bucket=bucket, Key="file", ACL="public-read")))

@@ -13,6 +13,7 @@ import pytest
 from dynafs.admin.export.run import export_files
 from dynafs.cli.operating.encryption import new_key
 from dynafs.cli.spec.secret_files import replace_file
+from dynafs.client import DynafsClient
 from dynafs.errors import StoreCorrupt, StoreRefused
 from dynafs.ports.progress import Position
 from dynafs.storage import held_index
@@ -35,6 +36,7 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.everyday
 
 POSITION = Position("ab" * 8, 7)
+TOKEN = "a-token-that-only-tests-use"
 
 
 @pytest.fixture
@@ -148,11 +150,16 @@ def test_copy_of_a_closed_index(tmp_path, disk, index_files):
         assert disk.unsynced(tmp_path) == []
 
 
-def test_copy_of_an_open_index_without_hard_links(tmp_path, disk, monkeypatch):
+@pytest.fixture
+def no_hard_links(monkeypatch):
     def refuse(*_):
         raise PermissionError
 
     monkeypatch.setattr(os, "link", refuse)
+
+
+@pytest.mark.usefixtures("no_hard_links")
+def test_copy_of_an_open_index_without_hard_links(tmp_path, disk):
     copy = tmp_path / "copy"
     with index_with_a_row(tmp_path / "index") as index:
         index.checkpoint(copy)
@@ -207,6 +214,24 @@ async def test_data_is_set_aside(disk, posix_box, is_former):
     assert [one for one in disk.unsynced(aside) if not one.endswith(".sst")] == []
 
 
+@pytest.mark.usefixtures("no_hard_links")
+async def test_data_is_set_aside_without_hard_links(disk, posix_box):
+    store = posix_box.open()
+    await put(store, b"body")
+    assert disk.unsynced(Path(await store.progress.set_aside())) == []
+
+
+async def test_revocation_of_a_key(make_cluster, disk):
+    cluster = make_cluster(count=1, n=1, r=1, w=1, http={"token": TOKEN})
+    await cluster.launch("n1")
+    async with DynafsClient(cluster.url(), TOKEN) as client:
+        made = await client.make_key("former", grants={"demo": ["read"]})
+        await client.revoke_key(made.key.id)
+    path = cluster.path / "n1/revoked-keys"
+    assert disk.kept(path) == path.read_bytes() != b""
+    assert disk.keeps_name(path)
+
+
 @pytest.fixture
 async def stopped(make_cluster, session):
     """Return a cluster whose only node has stored demo/file."""
@@ -235,11 +260,13 @@ def test_export(tmp_path, stopped, disk):
     target = tmp_path / "export"
     list(export_files([stopped.path / "n1"], target))
     assert disk.kept(target / "demo/file") == b"contents"
-    assert [one for one in disk.unsynced(target) if (target / one).is_file()] == []
+    assert disk.unsynced(target) == []
+    assert disk.keeps_name(target)
 
 
 def test_files_with_secrets(tmp_path, disk):
     new_key(tmp_path / "master.key")
-    assert disk.is_synced(tmp_path / "master.key")
+    assert disk.unsynced(tmp_path) == []
     replace_file(tmp_path / "secret", "text")
     assert disk.at_rename[tmp_path / "secret"] == []
+    assert disk.keeps_name(tmp_path / "secret")
