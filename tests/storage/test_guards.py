@@ -68,7 +68,7 @@ def test_logs_that_were_exchanged_between_two_starts_are_both_kept(tmp_path):
     log.parent.mkdir()
     for text in ("first", "second"):
         log.write_text(text)
-        hold_index(tmp_path)
+        hold_index(tmp_path, POSITION)
         log.unlink()
     release_index(tmp_path, POSITION)
     assert {one.read_text() for one in tmp_path.rglob("*.log")} == {"first", "second"}

@@ -133,7 +133,7 @@ def test_index_is_set_aside_and_brought_back(tmp_path, disk, index_files):
 
 
 def test_held_index_and_a_log_that_returns_to_it(tmp_path, disk, index_files):
-    held_index.hold_index(tmp_path)
+    held_index.hold_index(tmp_path, POSITION)
     held_index.release_index(tmp_path, POSITION)
     (held,) = tmp_path.glob("*/index")
     assert disk.keeps_name(held.parent)
