@@ -34,7 +34,8 @@ class PastLosses:
             "garbage collection is stopped"
         )
         action = (
-            "if this lasts, get those objects back as operating/missing-disks.md in the manual describes; "
+            "if this lasts, export those objects (see `dynafs storage export --help`) or go back to that index, "
+            "as operating/missing-disks.md in the manual describes; "
             f"delete that folder on {self._me} only if nothing is missing"
         )
         return Problem("degraded", text, action)
