@@ -30,13 +30,14 @@ async def outage(site: Site, *, is_coded: bool, is_replaced: bool = False) -> No
             await site.lose(dead)
             await site.show("just lost")
             await site.until_said("it is out")
+        if can_rebuild:
+            await site.until_said("will be rebuilt")
         await work.copy_and_free()
         await work.change_settings()
         await site.show("out")
         await _until_told(site, hook, "degraded", dead)
         if can_rebuild:
             async with files.load("during the rebuild"):
-                await site.until_said("will be rebuilt")
                 await site.until_said("has been rebuilt")
                 await _until_told(site, hook, "warning", "has been rebuilt")
             await site.until_whole()
