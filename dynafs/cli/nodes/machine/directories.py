@@ -35,6 +35,7 @@ from dynafs.ring.survival import domains_of
 from dynafs.ring.transition import Step
 from dynafs.storage.access import check_access
 from dynafs.storage.directory import INIT_FILE, NODE_FOLDER_PREFIX, RING_FILE, SETTINGS_FILE, is_in_use
+from dynafs.storage.index.index_files import data_files
 
 
 def is_machine(paths: Sequence[Path], nodes_per_disk: int) -> bool:
@@ -170,7 +171,18 @@ class Directories:
         machine = self._given.node.name or (node.removesuffix("-1") if self._is_replacement else node)
         roster = Roster(secrets.token_hex(8), machine or self._launch.default_name, node)
         roster.put(Volume(str(path), "1", (1,)))
+        if not (node or self._launch.join or self._given.cluster.seeds):
+            self._check_no_index_of(roster.name_of(1))
         return Seat(1, roster)
+
+    def _check_no_index_of(self, node: str) -> None:
+        """Keep a machine whose data disks are all missing from founding a new cluster on its old indexes."""
+        index_dir = self._given.storage.index_dir
+        if index_dir and data_files(Path(index_dir, node, "index")):
+            raise StoreRefused(
+                f"all data directories are empty, but {index_dir} has the index of {node}; mount their disks. If "
+                f"they are lost, see `dynafs join-token --replace`, or empty {index_dir} to begin a new cluster"
+            )
 
     def _check(self, found: dict[Path, Finding]) -> None:
         problems, node = list(conflicts(self.roster, found).values()), self._given.node
