@@ -24,6 +24,7 @@ SAMPLE = (
     "three:cluster.secret_previous:wrong:all",
     "index:ssd:empty:all",
     "index:data:empty:all",
+    "machine-index:data:empty:all",
     "two:data:empty:one",
     "one:DYNAFS_HTTP_TOKEN:empty",
     "data-three:data:empty:majority",
@@ -35,6 +36,7 @@ NOT_PREPARED = {
     directory.INIT_FILE: "it exists only until a disk is set up",
     directory.LOSS_FILE: "it exists only after a slip",
     directory.SETTINGS_FILE: "it is read like the file of --config",
+    managed.ACCESS_KEY_FILE: "it stands in for the variables of the first key, which get slips",
     managed.JOIN_FILE: "it only names a token that was used",
     managed.HOST_FILE: "it only has a network address",
 }
@@ -79,4 +81,4 @@ def test_every_file_of_a_node_gets_slips(accidents):
 def test_every_setting_that_takes_text_is_classified():
     texts = {name for name, kind in setting_slips.SETTINGS.items() if kind is str or get_origin(kind) is tuple}
     slipped = {*setting_slips.PATH_SETTINGS, *setting_slips.IDENTITY_SETTINGS, *setting_slips.KEY_SETTINGS}
-    assert texts == slipped | set(setting_slips.ADDRESS_SETTINGS)
+    assert texts == slipped | set(setting_slips.OTHER_SETTINGS)

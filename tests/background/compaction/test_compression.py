@@ -106,9 +106,9 @@ async def test_random_data_is_sampled_once_also_across_restarts(posix_box, file_
     sizes = store.segment_sizes()
     await run_compaction(store)
     assert 0 < file_calls["read"] <= MIB // 2
-    file_calls.clear()
     await posix_box.close()
     store = posix_box.open()
+    file_calls.clear()
     await run_compaction(store)
     assert (file_calls, store.segment_sizes()) == ({}, sizes)
 

@@ -52,7 +52,7 @@ class Aging:
     def run_jobs(self, nodes: Sequence[Node]) -> list[str]:
         """Run every job that may remove data. Return those that have not come to an end on a node that is ready."""
         special = (*HARMLESS_JOBS, *FREEING_JOBS, "collection")
-        others = [name for name in _jobs_of(nodes[0]) if name not in special]
+        others = [name for name in jobs_of(nodes[0]) if name not in special]
         unfinished = []
         for number in range(COLLECTIONS):
             self._skipped_s[0] += self._step_s
@@ -66,7 +66,7 @@ class Aging:
 
 def count_collected(nodes: Sequence[Node]) -> int:
     """Return how many references garbage collection has dropped since the boot."""
-    return sum(_jobs_of(node).get("collection", {}).get("mended", 0) for node in nodes)
+    return sum(jobs_of(node).get("collection", {}).get("mended", 0) for node in nodes)
 
 
 def _run(nodes: Sequence[Node], names: Sequence[str]) -> list[str]:
@@ -86,7 +86,7 @@ def _await_runs(node: Node, begun: dict[str, int]) -> set[str]:
     ended = set[str]()
 
     def have_ended() -> bool:
-        jobs = _jobs_of(node)
+        jobs = jobs_of(node)
         ended.update(name for name in begun.keys() & jobs if jobs[name]["runs"] + jobs[name]["failures"] > begun[name])
         return not jobs or len(ended) == len(begun)
 
@@ -94,6 +94,7 @@ def _await_runs(node: Node, begun: dict[str, int]) -> set[str]:
     return ended
 
 
-def _jobs_of(node: Node) -> dict[str, Any]:
+def jobs_of(node: Node) -> dict[str, Any]:
+    """Return {name: job}, empty if the node does not answer."""
     response = node.ask("GET", "/v1/jobs")
     return {job["name"]: job for job in response.json()["jobs"]} if response.is_ok else {}

@@ -26,6 +26,8 @@ def file_slips(store: Store) -> Iterator[Slip]:
         if tops:
             yield from (MountSlip(store, role, kind) for kind in KINDS)
         names = {_name_of(path, top) for top in tops for path in top.rglob("*") if not path.is_socket()}
+        # A checkpoint is never changed in place, so it slips as a whole.
+        names = {name for name in names if not name.startswith("checkpoints/")}
         targets = [f"{role}/{name}" for name in sorted(names) if not name.endswith(DIAGNOSTICS)]
         yield from (FileSlip(store, target, kind) for target in targets for kind in KINDS)
 

@@ -7,6 +7,7 @@ from dynafs.background.compaction import job as compaction
 from dynafs.config.master_key import key_fingerprint, parse_master_key
 from dynafs.config.sections import DAY_S
 from tools.faults.accidents import disks, objects, processes
+from tools.faults.accidents.aging import jobs_of
 from tools.faults.accidents.api import Node
 from tools.faults.accidents.fleet import HANG_S, Fleet
 from tools.faults.accidents.layouts import DATA, ETC, FIRST_KEY, SECRET_FILES, SSD, Layout
@@ -42,6 +43,8 @@ def prepare(work: Path, layout: Layout, *, stops_cleanly: bool) -> Store:
     fleet = _boot(layout, folder / "first")
     _configure(fleet.nodes[0], layout)
     _fill(store, fleet, "early")
+    if layout.replicas == 1:
+        _take_checkpoints(fleet)
     fleet.stop()
     disks.save(names, store.old_image)
 
@@ -97,6 +100,17 @@ def _configure(node: Node, layout: Layout) -> None:
     if not wait_until(lambda: node.ask("GET", "/v1/jobs", token=FIRST_KEY).is_ok, HANG_S):
         raise Broken("the first key does not work")
     objects.make_buckets(node)
+
+
+def _take_checkpoints(fleet: Fleet) -> None:
+    for node in fleet.nodes:
+        node.require("POST", "/v1/jobs/checkpoint/start")
+
+    def are_taken() -> bool:
+        return all(jobs_of(node)["checkpoint"]["runs"] for node in fleet.nodes)
+
+    if not wait_until(are_taken, HANG_S):
+        raise Broken("it takes no checkpoint")
 
 
 def _fill(store: Store, fleet: Fleet, folder: str) -> None:

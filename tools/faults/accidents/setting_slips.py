@@ -15,12 +15,12 @@ SETTINGS = {f"{part.name}.{one.name}": one.type for part in fields_of(Settings) 
 PATH_SETTINGS = tuple(f"{section}.{name}" for section, name in PATHS)
 KEY_SETTINGS = tuple(name for name in SETTINGS if name.partition(".")[2] in SECRET_FIELDS)
 IDENTITY_SETTINGS = ("node.name", "node.zone", "node.machine", "node.disk", "cluster.id", "cluster.members")
-#: The other settings that take text. They are network addresses, on which nothing stored depends.
-ADDRESS_SETTINGS = (
+#: The other settings that take text, mostly network addresses. Nothing stored depends on them.
+OTHER_SETTINGS = (
     "node.listen", "node.advertise", "cluster.seeds", "http.listen", "http.shared_listen", "http.advertise",
     "http.tls_names", "http.allowed_hosts", "http.trusted_proxies", "s3.listen", "s3.shared_listen", "s3.domains",
     "s3.allowed_origins", "s3.public_url", "outbound.proxy", "outbound.no_proxy", "website.listen", "website.domains",
-    "website.public_url",
+    "website.public_url", "audit.read_buckets",
 )  # fmt: skip
 #: {setting or option: the role of the disks that it names}
 DISK_ROLES = {"node.data_dir": DATA, "--data": DATA, "storage.index_dir": SSD}
