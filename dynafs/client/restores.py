@@ -9,11 +9,12 @@ from msgspec.structs import replace
 
 from dynafs.api.versions import RestoreAction, RestoreChange, RestoreProgress, RestoreReport, RestoreRequest
 from dynafs.client.requests import retries
+from dynafs.client.requests.attempts import Attempts
 from dynafs.client.requests.connection import encoded
 from dynafs.client.requests.routed import RoutedConnection
 from dynafs.client.requests.urls import quoted
 from dynafs.client.versions import Time, version_query
-from dynafs.errors import AnswerUnexpected, OutcomeUnknown
+from dynafs.errors import AnswerUnexpected, OutcomeUnknown, Overloaded
 from dynafs.files import FileName
 
 
@@ -72,11 +73,14 @@ class RestoreCalls(RoutedConnection):
 
     async def _settled_page(self, bucket: str, request: RestoreRequest) -> RestoreProgress:
         """Restore a page, again while some of its files fail temporarily."""
-        send = partial(retries.with_retries, partial(self._restore_page, bucket, request))
+        attempts = Attempts()
+        send = partial(retries.with_retries, partial(self._restore_page, bucket, request), attempts=attempts)
         page = await send()
         for pause_s in retries.PAUSES_S:
             if not any(_is_temporary(change) for change in page.changes):
                 break
+            if any(change.error and change.error.code == Overloaded.code for change in page.changes):
+                attempts.note_refusal()
             await asyncio.sleep(pause_s)
             page = _merged(page, await send())
         return page

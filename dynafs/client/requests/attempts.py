@@ -41,7 +41,11 @@ class Attempts:
     def note(self, errors: Iterable[DynafsError | None]) -> None:
         """Note the errors of an attempt."""
         if any(error is not None and Overtaken.is_shown_by(error.evidence) for error in errors):
-            self._refusals += 1
+            self.note_refusal()
+
+    def note_refusal(self) -> None:
+        """Note an attempt of which a node may have refused some part as late."""
+        self._refusals += 1
 
 
 class _Offset(NamedTuple):

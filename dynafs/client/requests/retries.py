@@ -32,10 +32,14 @@ async def with_retries(
     action: Callable[[], Awaitable[T]],
     is_temporary: Callable[[DynafsError], bool] = may_pass,
     pauses_s: Sequence[float] | None = None,
+    attempts: Attempts | None = None,
 ) -> T:
     """Run an action, again after each pause while its error is temporary. Only for requests that may be sent twice.
-    pauses_s: `PAUSES_S` by default. Raises the error of the last attempt."""
-    attempts = Attempts()
+    pauses_s: `PAUSES_S` by default. Raises the error of the last attempt.
+
+    attempts: those of a larger call that repeats this one.
+    """
+    attempts = attempts or Attempts()
     for pause_s in PAUSES_S if pauses_s is None else pauses_s:
         try:
             with attempts.next():
