@@ -8,22 +8,34 @@ _check = LateWrites.check
 
 
 async def _trust_earlier_read(self, *arguments, **options):
+    """Judge by a read from before the stamp."""
     await _check(self, *arguments, **options | {"is_current": True})
 
 
 def _assume_queue(self, stated_ms, real=LateWrites.forwarding_sender, **_):
+    """Take every forwarded commit for one that runs in the order of arrival."""
     return real(self, stated_ms, has_queue=True)
 
 
 async def _skip(_):
-    pass
+    """Decide without waiting for the evidence."""
+
+
+def _always_pass(*_):
+    """Let every request write, however late it is."""
+    return True
+
+
+def _state_no_time(_):
+    """Forward a commit without its time of sending."""
+    return 0
 
 
 LATE_PLANTS = {
-    "abandoned-request-runs": [(LateWrites, "passes", lambda *_: True)],
+    "abandoned-request-runs": [(LateWrites, "passes", _always_pass)],
     "abandoned-request-trusts-old-read": [(LateWrites, "check", _trust_earlier_read)],
     "abandoned-request-trusts-clocks": [(ClockLag, "measure", _skip)],
     "abandoned-request-outruns-close": [(late_writes, "_settle", _skip)],
     "abandoned-request-trusts-queue": [(LateWrites, "forwarding_sender", _assume_queue)],
-    "abandoned-request-runs-at-owner": [(LateWrites, "time_to_state_ms", lambda _: 0)],
+    "abandoned-request-runs-at-owner": [(LateWrites, "time_to_state_ms", _state_no_time)],
 }
