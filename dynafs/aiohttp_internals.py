@@ -154,7 +154,8 @@ class HandlerInternals(RequestHandler):
 
     def hold_reading(self, intake: Parser) -> Parser:
         """Pause the transport, and let an intake stand in for the parser, which is returned."""
-        parser, self._parser = self._parser, cast("HttpRequestParser", intake)
+        parser = self._parser
+        self._parser = cast("HttpRequestParser", intake)
         self._pause_reading_for_buffer()
         return cast("Parser", parser)
 

@@ -35,8 +35,12 @@ class MemberFinder:
         secrets: list[bytes],
         wire_version: int,
     ) -> None:
-        self._settings, self._store, self._pool, self._status = settings, store, pool, status
-        node, cluster = settings.node, settings.cluster
+        self._settings = settings
+        self._store = store
+        self._pool = pool
+        self._status = status
+        node = settings.node
+        cluster = settings.cluster
         host, port = split_address(node.advertise or settings.peer_listen)
         info = NodeInfo(
             host=host if node.advertise else "",

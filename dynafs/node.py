@@ -81,9 +81,11 @@ class Node:
 
         Nothing is opened before `start`.
         """
-        self.settings, self._wire_version = settings, wire_version
+        self.settings = settings
+        self._wire_version = wire_version
         self.limits = TimeLimits(settings)
-        self.clock, self.webhooks = SystemClock(), HttpWebhooks(settings.outbound)
+        self.clock = SystemClock()
+        self.webhooks = HttpWebhooks(settings.outbound)
         self.failed_assertions = FailedAssertions(self.clock.monotonic_s)
         self.failures = Failures(self.clock, self.limits.request_s)
         location = Location(settings.node.machine, settings.node.disk)
@@ -186,7 +188,8 @@ class Node:
 
     async def _start_peers(self, credentials: Credentials) -> None:
         """Listen for peers, start the services, and connect."""
-        settings, name = self.settings, self.settings.node.name
+        settings = self.settings
+        name = self.settings.node.name
         await self._finder.start_gossip(self.services)
         self.listener = PeerListener(
             credentials,
@@ -208,7 +211,9 @@ class Node:
 
     def _protect_index(self, directory: DataDirectory) -> None:
         """Keep outside the index what is needed after its loss: the ring, and checkpoints."""
-        register, storage, path = self.services.register, self.settings.storage, directory.pin()
+        register = self.services.register
+        storage = self.settings.storage
+        path = directory.pin()
         write_ring_file(path, register.state)
         self.ring_file = RingFile(path)
         register.keep_copy = self.ring_file.write
@@ -281,7 +286,8 @@ class Node:
 
     async def _introduce(self, peer: str) -> Answer[Any]:
         """Return the parameters of this node's cluster."""
-        cluster, services = self.settings.cluster, self.services
+        cluster = self.settings.cluster
+        services = self.services
         services.local_nodes.check_caller(peer)
         # The caller is about to learn this node's address in gossip.
         if host := self.listener.host_of(peer):

@@ -64,7 +64,8 @@ async def serve(
     node = Node(settings, restart=restarted.set, check_restart=check_restart)
     node.attach()
     asyncio.get_running_loop().set_exception_handler(partial(_on_loop_failure, node))
-    node.status.is_starting, node.status.is_provisioning = on_started is not None, is_provisioning
+    node.status.is_starting = on_started is not None
+    node.status.is_provisioning = is_provisioning
     node.status.first_copies = first_copies or FirstCopies()
     node.status.setting_origins = origins or {}
     waits: list[asyncio.Future[Any]] = [asyncio.create_task(event.wait()) for event in (stopped, restarted)]

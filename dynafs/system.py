@@ -95,8 +95,10 @@ class CycleBackstop:
 
     def __init__(self, monotonic_s: Callable[[], float], processor_s: Callable[[], float]) -> None:
         """processor_s: times a collection, so that a suspended process does not put off the next one."""
-        self._monotonic_s, self._processor_s = monotonic_s, processor_s
-        self._failed_bytes, self._next_s = 0, 0.0
+        self._monotonic_s = monotonic_s
+        self._processor_s = processor_s
+        self._failed_bytes = 0
+        self._next_s = 0.0
 
     def add_failure(self, size_bytes: int) -> None:
         """Count what a failed request may have held, and collect if that is due."""

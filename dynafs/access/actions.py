@@ -116,5 +116,7 @@ class Action(Enum):
     OPEN = "dynafs:Open", Right.OPEN
 
     def __init__(self, permission: str, right: Right, needs_key: bool = False, target: Target | None = None) -> None:  # noqa: FBT001, FBT002
-        self.permission, self.right, self.needs_key = permission, right, needs_key
+        self.permission = permission
+        self.right = right
+        self.needs_key = needs_key
         self.target = target or _target_of(permission, right)

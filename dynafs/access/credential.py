@@ -18,7 +18,8 @@ class Credential(NamedTuple):
 def readings_of(token: str) -> Iterator[Credential]:
     """Yield what ID.SECRET can stand for, shortest id first: both parts may contain dots."""
     longest = ID_PATTERN.match(token)
-    end, dot = longest.end() + 1 if longest else 0, 0
+    end = longest.end() + 1 if longest else 0
+    dot = 0
     while (dot := token.find(".", dot + 1, end)) > 0:
         yield Credential(token[:dot], token[dot + 1 :])
 

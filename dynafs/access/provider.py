@@ -56,7 +56,8 @@ class Trust(msgspec.Struct, frozen=True):
         return all(self._accepts(name, claim_values(claims, name)) for name in self.claims)
 
     def _accepts(self, claim: str, values: tuple[str, ...]) -> bool:
-        wanted, patterns = self.match.get(claim, ()), [Pattern(text) for text in self.like.get(claim, ())]
+        wanted = self.match.get(claim, ())
+        patterns = [Pattern(text) for text in self.like.get(claim, ())]
         return any(ANY_VALUE in wanted or one in wanted or any(p.matches(one) for p in patterns) for one in values)
 
 

@@ -27,7 +27,8 @@ class SecretSealer:
 
     def open(self, key_id: str, sealed: bytes) -> str | None:
         """Return the secret; None when it was sealed under another cluster secret, or for another key."""
-        nonce, data = sealed[:NONCE_SIZE_BYTES], sealed[NONCE_SIZE_BYTES:]
+        nonce = sealed[:NONCE_SIZE_BYTES]
+        data = sealed[NONCE_SIZE_BYTES:]
         for cipher in self._ciphers:
             try:
                 return cipher.decrypt(nonce, data, key_id.encode()).decode()
@@ -37,7 +38,8 @@ class SecretSealer:
 
     def is_current(self, key_id: str, sealed: bytes) -> bool:
         """Return whether the present cluster secret opens it, so that it need not be sealed again."""
-        nonce, data = sealed[:NONCE_SIZE_BYTES], sealed[NONCE_SIZE_BYTES:]
+        nonce = sealed[:NONCE_SIZE_BYTES]
+        data = sealed[NONCE_SIZE_BYTES:]
         try:
             self._ciphers[0].decrypt(nonce, data, key_id.encode())
         except (InvalidTag, ValueError):

@@ -22,7 +22,9 @@ from dynafs.access.rights import BucketRight, Right
 
 #: No stored key has a tilde in its id, and URLs need not escape it.
 ID_PREFIX = "TMP~"
-DURATION_S_MIN, DURATION_S_DEFAULT, DURATION_S_MAX = 900, 3600, 12 * 3600
+DURATION_S_MIN = 900
+DURATION_S_DEFAULT = 3600
+DURATION_S_MAX = 12 * 3600
 
 
 class Terms(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -103,7 +105,8 @@ def binding_of(parents: Sequence[AccessKey]) -> bytes:
 def session_key(session: Session, token: str, parents: Sequence[AccessKey]) -> SessionKey:
     """Return the key of a session. Raises PolicyInvalid."""
     granting = [one for one in parents if one.id in session.granting]
-    terms, first = session.terms, granting[0]
+    terms = session.terms
+    first = granting[0]
     assert terms.subject or len(parents) == 1
     grants: dict[str, tuple[BucketRight, ...]] = first.grants
     for parent in granting[1:]:

@@ -30,7 +30,8 @@ def encode_key(key: AccessKey) -> bytes:
 def decode_key(data: bytes) -> AccessKey:
     """Return the key in a record."""
     fields = asdict(_decoder.decode(data))
-    purge, key = fields.pop("purge"), AccessKey(**fields)
+    purge = fields.pop("purge")
+    key = AccessKey(**fields)
     for scope in purge:
         key = key.with_grant(scope, ("purge",))
     return key

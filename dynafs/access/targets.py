@@ -6,7 +6,9 @@ from urllib.parse import urlsplit
 
 from dynafs.errors import RequestInvalid
 
-TARGETS_MAX, URL_SIZE_MAX, SECRET_SIZE_MAX = 20, 1024, 2048
+TARGETS_MAX = 20
+URL_SIZE_MAX = 1024
+SECRET_SIZE_MAX = 2048
 #: Shown instead of the query of a URL, where some services expect a token.
 HIDDEN_QUERY = "?(hidden)"
 #: Shown instead of its path, where chat services have theirs. It ends like a hidden query, so that a node of wire

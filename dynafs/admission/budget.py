@@ -42,7 +42,9 @@ class ByteBudget:
     """A limited number of bytes that requests reserve. Invariant: 0 <= held_bytes <= size_bytes."""
 
     def __init__(self, name: str, size_bytes: int, timeout_s: float) -> None:
-        self._name, self._size_bytes, self._timeout_s = name, size_bytes, timeout_s
+        self._name = name
+        self._size_bytes = size_bytes
+        self._timeout_s = timeout_s
         self.held_bytes = 0
         metrics.bytes_in_flight.labels(name).set_function(lambda: self.held_bytes)
         self._reservations: dict[Reservation, None] = {}
@@ -129,7 +131,8 @@ class ByteBudget:
         loop = asyncio.get_running_loop()
         began_s = moved_s = loop.time()
         while not waiter.granted.done():
-            left_s, release_count = moved_s + timeout_s - loop.time(), self._release_count
+            left_s = moved_s + timeout_s - loop.time()
+            release_count = self._release_count
             if left_s <= 0:
                 raise Overloaded(f"the node's {self._name} budget of {self._size_bytes} bytes is in use")
             queue = self._queues[waiter.reservation.address]
@@ -280,6 +283,8 @@ class _Waiter:
     __slots__ = ("granted", "is_growing", "is_overdue", "reservation", "size_bytes")
 
     def __init__(self, reservation: Reservation, size_bytes: int) -> None:
-        self.reservation, self.size_bytes, self.is_growing = reservation, size_bytes, reservation.held_bytes > 0
+        self.reservation = reservation
+        self.size_bytes = size_bytes
+        self.is_growing = reservation.held_bytes > 0
         self.is_overdue = False
         self.granted: asyncio.Future[None] = asyncio.get_running_loop().create_future()

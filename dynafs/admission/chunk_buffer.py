@@ -37,5 +37,8 @@ class ChunkBuffer:
 
     def take_pieces(self) -> list[Piece]:
         """Return all bytes in a few pieces, and clear the buffer."""
-        pieces, self._pieces, self._small, self.size_bytes = self._pieces, [], None, 0
+        pieces = self._pieces
+        self._pieces = []
+        self._small = None
+        self.size_bytes = 0
         return pieces if len(pieces) <= PIECES_MAX else [b"".join(pieces)]

@@ -105,11 +105,14 @@ class Reservation:
     )
 
     def __init__(self, budget: Pool, client: Client | None, *, may_cut: bool) -> None:
-        self._budget, self.client, self._may_cut = budget, client, may_cut
+        self._budget = budget
+        self.client = client
+        self._may_cut = may_cut
         self.address = client.address if client is not None else ""
         #: the declared size, rounded up to a power of two; 0 once released
         self.size_class_bytes = self._declared_bytes = self.held_bytes = 0
-        self._waited_before_s, self._is_cut = 0.0, False
+        self._waited_before_s = 0.0
+        self._is_cut = False
 
     def declare(self, declared_bytes: int) -> None:
         """Set the largest size of an empty reservation."""

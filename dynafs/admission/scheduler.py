@@ -46,7 +46,8 @@ class Account:
 
     def __init__(self) -> None:
         self.used_s = self._averaged_s = -math.inf
-        self._turn_s, self.turns = SHORT_QUOTA_S, 0
+        self._turn_s = SHORT_QUOTA_S
+        self.turns = 0
         self.firsts: deque[asyncio.Future[None]] = deque()
         self.pieces: deque[asyncio.Future[None]] = deque()
         self._firsts_in_a_row = 0
@@ -76,7 +77,8 @@ class Scheduler:
 
     def __init__(self, now_s: Callable[[], float], threads: ThreadShare, connections_max: int) -> None:
         self._connections_max = connections_max
-        self.now_s, self._threads = now_s, threads
+        self.now_s = now_s
+        self._threads = threads
         #: what requests have taken since turns were last granted from the queues
         self.spent_s = 0.0
         self.account_of: Callable[[str], Account] = lru_cache(ACCOUNTS_MAX)(lambda _client: Account())
@@ -101,7 +103,8 @@ class Scheduler:
         now_s = self.now_s()
         if account is not self._last and now_s < self._last_s + SHARED_S:
             self._shared_until_s = now_s + SHARED_S
-        self._last, self._last_s = account, now_s
+        self._last = account
+        self._last_s = now_s
         if account.used_s < self._clock_s and account not in self._waiting:
             if account.used_s < self._clock_s - CREDIT_S:
                 account.move_to(self._clock_s - CREDIT_S)
@@ -109,7 +112,8 @@ class Scheduler:
                 self._short_until_s = min(max(self._short_until_s, now_s) + weight * SHORT_S, self._shared_until_s)
                 self._quota_s = SHORT_QUOTA_S
                 if not is_piece:
-                    self.served, self._served_s = account, now_s
+                    self.served = account
+                    self._served_s = now_s
         elif self._waiting or self.spent_s >= self._quota_s:
             return self._enqueue(account, is_piece=is_piece)
         account.used_s += TURN_S_MIN
@@ -166,7 +170,8 @@ class Scheduler:
                 turn.set_result(None)
                 account.used_s += TURN_S_MIN
                 account.turns += 1
-                used_s, quota_s = used_s + turn_s, quota_s - turn_s
+                used_s = used_s + turn_s
+                quota_s = quota_s - turn_s
             if account.firsts or account.pieces:
                 heapq.heappush(due, (used_s, turn_s, place, account))
             else:

@@ -21,7 +21,9 @@ class Ticket:
     __slots__ = ("_waited_until_s", "account", "client", "number", "queued_s", "scheduler")
 
     def __init__(self, scheduler: Scheduler) -> None:
-        self.scheduler, self.number, self.queued_s = scheduler, 0, 0.0
+        self.scheduler = scheduler
+        self.number = 0
+        self.queued_s = 0.0
         self._waited_until_s = 0.0
         #: None until the request's client is known
         self.account: Account | None = None
@@ -44,7 +46,8 @@ class Ticket:
         """Forget the client: a proxy sends the requests of many over one connection."""
         if self.scheduler.served is self.account:
             self.scheduler.served = None
-        self.account, self.queued_s = None, 0.0
+        self.account = None
+        self.queued_s = 0.0
         self.number += 1
 
     async def _wait(self, turn: "asyncio.Future[None]") -> None:
@@ -64,13 +67,16 @@ class Metered(Coroutine[Any, Any, T]):
     __slots__ = ("__wrapped__", "_is_part", "_ticket")
 
     def __init__(self, ticket: Ticket, request: Coroutine[Any, Any, T], *, is_part: bool = False) -> None:
-        self._ticket, self.__wrapped__, self._is_part = ticket, request, is_part
+        self._ticket = ticket
+        self.__wrapped__ = request
+        self._is_part = is_part
 
     def send(self, value: None = None) -> Any:
         """Run one step."""
         ticket = self._ticket
         scheduler = ticket.scheduler
-        began_s, has_ended = scheduler.now_s(), False
+        began_s = scheduler.now_s()
+        has_ended = False
         try:
             return self.__wrapped__.send(value)
         except BaseException:  # also the StopIteration of a return

@@ -34,12 +34,14 @@ def _position(text: str, at: Sequence[str | int]) -> tuple[int, int]:
 
 def _members(text: str, opening: int) -> Iterator[tuple[str | int, tuple[int, int]]]:
     """Yield each name or index of an object or array, with the offsets of the member and of its value."""
-    start, index = _next_token(text, opening + 1), 0
+    start = _next_token(text, opening + 1)
+    index = 0
     while text[opening] in "{[" and text[start] not in "}]":
         name, end = _decoder.raw_decode(text, start) if text[opening] == "{" else (index, start)
         value = _next_token(text, end)
         yield name, (start, value)
-        start, index = _next_token(text, _decoder.raw_decode(text, value)[1]), index + 1
+        start = _next_token(text, _decoder.raw_decode(text, value)[1])
+        index = index + 1
 
 
 def _next_token(text: str, offset: int) -> int:

@@ -15,7 +15,8 @@ from dynafs.ring.change import CODE_OFF
 from dynafs.ring.fragments import CODE
 from dynafs.ring.names import BYTES_PER_S_MAX, HOST_LENGTH_MAX, LABEL_LENGTH_MAX, NODE_PATTERN, WEIGHT_MAX, WEIGHT_MIN
 
-_LABEL, _GROUP = "[a-zA-Z0-9_-]{1,63}", "[0-9a-fA-F]{1,4}"
+_LABEL = "[a-zA-Z0-9_-]{1,63}"
+_GROUP = "[0-9a-fA-F]{1,4}"
 _HOST = rf"{_LABEL}(\.{_LABEL})*\.?"
 _PORT = "[1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5]"
 #: RFC 4291 section 2.2, without the mixed form: all eight groups, or "::" for at least one of them.

@@ -99,7 +99,8 @@ def local_time(unix_ms: int) -> str:
 
 
 def _parse(time: str | datetime, now_ms: int, zone: tzinfo | None, field: str, direction: int) -> int:
-    text, now = " ".join(str(time).split()), _EPOCH + timedelta(milliseconds=now_ms)
+    text = " ".join(str(time).split())
+    now = _EPOCH + timedelta(milliseconds=now_ms)
     try:
         moment = _moment(text, now, zone, direction)
         if moment.tzinfo is None and _is_skipped_or_repeated(moment):
@@ -174,7 +175,8 @@ def _calendar_time(found: re.Match[str], now: datetime, zone: tzinfo | None) -> 
     if found["half"]:
         hour = hour % 12 + (12 if found["half"] == "P" else 0)
     clock = time.fromisoformat(f"{hour:02}{found['rest'] or ''}{found['offset'] or ''}")
-    name, day = found["name"], found["day"] or "TODAY"
+    name = found["name"]
+    day = found["day"] or "TODAY"
     stated = timezone(timedelta(hours=_ZONES_H[name])) if name in _ZONES_H else clock.tzinfo
     if day in _DAYS_AHEAD:
         on = now.astimezone(stated or zone).date() + timedelta(_DAYS_AHEAD[day])

@@ -33,7 +33,9 @@ class Console:
     def __init__(self, path: Path, read_line: Callable[[str], str], show: Callable[[str], None]) -> None:
         """ask: shows a prompt and returns the line typed after it; raises EOFError at the end of input. say: shows
         output."""
-        self._path, self._read_line, self._show = path, read_line, show
+        self._path = path
+        self._read_line = read_line
+        self._show = show
         self._socket: socket.socket | None = None
         self._compiler = codeop.CommandCompiler()
         self._compiler.compiler.flags |= ast.PyCF_ALLOW_TOP_LEVEL_AWAIT

@@ -41,13 +41,15 @@ class Prompt:
 
     def __init__(self, directory: Path, names: Callable[[], Mapping[str, object]]) -> None:
         """directory: the node's data directory, locked by it. names: returns the names in every new session."""
-        self._directory, self._names = directory, names
+        self._directory = directory
+        self._names = names
         self._server: asyncio.Server | None = None
         self.terminals: set[_Terminal] = set()
 
     async def start(self) -> None:
         """Listen, if the file system can hold a socket. The node does not need one."""
-        path, listening = self._directory / SOCKET_NAME, socket.socket(socket.AF_UNIX)
+        path = self._directory / SOCKET_NAME
+        listening = socket.socket(socket.AF_UNIX)
         try:
             path.unlink(missing_ok=True)
             with short_path(path) as address:
@@ -77,7 +79,8 @@ class _Terminal(asyncio.Protocol):
     """One connection. Closing it cancels what runs for it."""
 
     def __init__(self, terminals: "set[_Terminal]", names: Callable[[], Mapping[str, object]]) -> None:
-        self._terminals, self._session = terminals, Session(names())
+        self._terminals = terminals
+        self._session = Session(names())
         self._typed = bytearray()
         self._transport: asyncio.Transport | None = None
         self._running: asyncio.Task[None] | None = None
@@ -98,7 +101,8 @@ class _Terminal(asyncio.Protocol):
         if len(self._typed) > SOURCE_SIZE_BYTES_MAX or (self._running is not None and not self._running.done()):
             self.abort()
         elif self._typed.endswith(b"\n"):
-            line, self._typed = self._typed, bytearray()
+            line = self._typed
+            self._typed = bytearray()
             self._running = asyncio.ensure_future(self._answer(line))
 
     async def _answer(self, line: bytearray) -> None:

@@ -13,7 +13,8 @@ from dynafs.errors.counts import counted
 from dynafs.ring.history import Past
 from dynafs.wire.messages.audit import AuditFilter
 
-OUT, TOO_OLD = "out", "too_old"
+OUT = "out"
+TOO_OLD = "too_old"
 _SILENCES = {OUT: "out of the cluster", TOO_OLD: "the release is too old; upgrade it, or read audit.log there"}
 _TITLES = {CHANGES: "changes", READS: "reads", EXPIRY: "expiries"}
 

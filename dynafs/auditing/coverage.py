@@ -35,7 +35,9 @@ class Coverage(msgspec.Struct):
         if (is_on, buckets) != (self.is_on, self.buckets):
             if not self.is_on or self.buckets:
                 self.add(AuditGap("off", self.set_ms, now_ms, buckets=self.buckets if self.is_on else []))
-            self.is_on, self.buckets, self.set_ms = is_on, buckets, now_ms
+            self.is_on = is_on
+            self.buckets = buckets
+            self.set_ms = now_ms
         self.opened_ms = now_ms if is_on else 0
 
     def add(self, gap: AuditGap) -> None:

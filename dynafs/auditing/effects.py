@@ -64,7 +64,8 @@ def operation_of(entry: AuditEntry) -> str:
 def effects_of(entry: AuditEntry, operation: str) -> list[AuditEffect]:
     """Return at least one effect."""
     error = entry.error or ("" if 0 < entry.status < 400 else "failed" if entry.status else "interrupted")
-    name, details = _name_of(entry), entry.details
+    name = _name_of(entry)
+    details = entry.details
     if operation.startswith(f"POST {RESTORES}") and not _field(details, "dry_run", bool):
         folder = f"{name.partition('/')[0]}/{_field(details, 'path', str)}"
         # One that broke off may have deleted objects that it does not name.
@@ -85,7 +86,8 @@ def effects_of(entry: AuditEntry, operation: str) -> list[AuditEffect]:
 
 def _deletes(entry: AuditEntry, target: str) -> Iterator[AuditEffect]:
     """Yield the deletes that have an outcome of their own."""
-    bucket, details = target.partition("/")[0], entry.details
+    bucket = target.partition("/")[0]
+    details = entry.details
     version = _field(details, "version_id", str)
     versions = dict.fromkeys(entry.deleted, [version] if version else [])
     purged = _field(details, "purged", dict)

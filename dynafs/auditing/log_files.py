@@ -79,6 +79,7 @@ def _opened(path: Path, number: int) -> Iterator[tuple[LogFile, int]]:
 
 
 def _described(descriptor: int, number: int) -> LogFile:
-    status, head = os.fstat(descriptor), os.pread(descriptor, _HEAD_SIZE_BYTES, 0)
+    status = os.fstat(descriptor)
+    head = os.pread(descriptor, _HEAD_SIZE_BYTES, 0)
     file_id = zlib.crc32(b"%d %s" % (status.st_ino, head[:_ID_SIZE_BYTES]))
     return LogFile(file_id, number, status.st_size, first_time_ms(head), status.st_mtime_ns // 1_000_000)

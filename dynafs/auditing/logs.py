@@ -30,7 +30,9 @@ class Log:
     """One log that is on."""
 
     def __init__(self, file: AuditFile, coverage: Coverage, save_coverage: Callable[[], None]) -> None:
-        self._file, self._coverage, self._save_coverage = file, coverage, save_coverage
+        self._file = file
+        self._coverage = coverage
+        self._save_coverage = save_coverage
         self._saved_ms = 0
 
     def add(self, entry: AuditEntry) -> None:
@@ -58,7 +60,9 @@ class AuditLogs:
 
     def __init__(self, settings: Settings, store: Store, clock: Clock, *, has_files: bool) -> None:
         """has_files: false for a simulated node."""
-        self._facts, self._clock, self._settings = store, clock, settings.audit
+        self._facts = store
+        self._clock = clock
+        self._settings = settings.audit
         audit = settings.audit
         self._data_dir = Path(settings.node.data_dir)
         path = Path(audit.path or self._data_dir / "audit.log")
@@ -85,7 +89,8 @@ class AuditLogs:
         now_ms = self._clock.wall_ms()
         coverage = self.coverage.setdefault(name, Coverage(now_ms))
         coverage.begin_run(now_ms, max(map(_written_ms, self.paths.values())), buckets, is_on=is_on)
-        path, files_max = self.paths[name], self._settings.files_max
+        path = self.paths[name]
+        files_max = self._settings.files_max
         self._delete_surplus(path, coverage)
         if not is_on:
             return None

@@ -44,16 +44,20 @@ class Matcher:
     """Applies a filter to the lines of one node. The tests of bytes spare it decoding most of them."""
 
     def __init__(self, wanted: AuditFilter, node: str) -> None:
-        self.wanted, self._node = wanted, node
-        self._keys, self._name = set(wanted.keys), f"{wanted.bucket}/{wanted.path or wanted.prefix}"
-        self._name_words, self._key_words = _words(self._name), [_words(key) for key in wanted.keys]
+        self.wanted = wanted
+        self._node = node
+        self._keys = set(wanted.keys)
+        self._name = f"{wanted.bucket}/{wanted.path or wanted.prefix}"
+        self._name_words = _words(self._name)
+        self._key_words = [_words(key) for key in wanted.keys]
         self._seconds = _second(wanted.since_ms or 0), _second(wanted.until_ms or _LAST_MS)
 
     def may_have_time(self, lines: bytes) -> bool:
         """Return False only if no line is of the wanted time."""
         if self.wanted.since_ms is None and self.wanted.until_ms is None:
             return True
-        seconds, (first, last) = _SECOND.findall(lines), self._seconds
+        seconds = _SECOND.findall(lines)
+        first, last = self._seconds
         return not seconds or (max(seconds) >= first and min(seconds) <= last)
 
     def may_have_names(self, lines: bytes) -> bool:
@@ -67,7 +71,8 @@ class Matcher:
 
     def match(self, entry: AuditEntry) -> AuditMatch | None:
         """Return an entry with the effects that are asked for, if it has any."""
-        time_ms, operations = entry.unix_ms, self.wanted.operations
+        time_ms = entry.unix_ms
+        operations = self.wanted.operations
         if not overlaps(self.wanted, time_ms, time_ms) or not self._has_sender(entry):
             return None
         operation = operation_of(entry)

@@ -9,8 +9,10 @@ from dynafs.errors import DynafsError, NotFound, PreconditionFailed, VersionLock
 from dynafs.files import FileName
 from dynafs.ports import Clock
 
-EXPIRE_OBJECT, EXPIRE_VERSION = "ExpireObject", "ExpireVersion"
-EXPIRE_MARKER, EXPIRE_UPLOAD = "ExpireDeleteMarker", "ExpireUpload"
+EXPIRE_OBJECT = "ExpireObject"
+EXPIRE_VERSION = "ExpireVersion"
+EXPIRE_MARKER = "ExpireDeleteMarker"
+EXPIRE_UPLOAD = "ExpireUpload"
 #: In place of a key; no key's id has a colon.
 LIFECYCLE_KEY, EXPIRY_KEY = "dynafs:lifecycle", "dynafs:expiry"
 #: A client has deleted, replaced or locked the version first.
@@ -29,7 +31,9 @@ class OwnDeletes:
     """Records the deletes of one job. log: None while it is off."""
 
     def __init__(self, log: Log | None, clock: Clock, key: str) -> None:
-        self._log, self._clock, self._key = log, clock, key
+        self._log = log
+        self._clock = clock
+        self._key = key
 
     def add(self, expired: Expired, rule: str, error: DynafsError | None = None) -> None:
         """Record a delete, also one that has failed but may still take effect."""

@@ -68,8 +68,11 @@ class LogScanner:
     """Searches the logs of this node."""
 
     def __init__(self, node: str, logs: AuditLogs, clock: Clock) -> None:
-        self._node, self._logs, self._clock = node, logs, clock
-        self._steps, self._pace = asyncio.Semaphore(STEPS_MAX), _Pace()
+        self._node = node
+        self._logs = logs
+        self._clock = clock
+        self._steps = asyncio.Semaphore(STEPS_MAX)
+        self._pace = _Pace()
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handler."""
@@ -81,7 +84,9 @@ class LogScanner:
         return Answer(Report(), msgspec.json.encode(found))
 
     async def _scan(self, log: str, request: SearchAudit) -> Scanned:
-        path, writer, position = self._logs.paths.get(log), self._logs.files.get(log), request.positions[log]
+        path = self._logs.paths.get(log)
+        writer = self._logs.files.get(log)
+        position = request.positions[log]
         if path is None:
             return Scanned(self._reach(log, [], 0))
         unwritten = 0
@@ -111,10 +116,14 @@ class _Step:
     """Collects matches from one log until a limit is reached, and always gets further."""
 
     def __init__(self, path: Path, request: SearchAudit, matcher: Matcher, pace: _Pace) -> None:
-        self._path, self._request, self._matcher, self._pace = path, request, matcher, pace
+        self._path = path
+        self._request = request
+        self._matcher = matcher
+        self._pace = pace
         self._now_s = asyncio.get_running_loop().time
         self._size_bytes, self._deadline_s = 0, self._now_s() + STEP_S
-        self.found, self._oldest = Scanned(), 0
+        self.found = Scanned()
+        self._oldest = 0
 
     async def run(self, files: list[LogFile], start: LogPosition | None) -> LogPosition | None:
         """Return where to continue."""
@@ -171,7 +180,9 @@ class _Step:
 
     def _candidates(self, piece: bytes) -> Iterator[tuple[int, int, AuditEntry]]:
         """Yield start, end and entry of the lines that may match, the last one first."""
-        matcher, is_intact, end = self._matcher, _looks_intact(piece), len(piece)
+        matcher = self._matcher
+        is_intact = _looks_intact(piece)
+        end = len(piece)
         if is_intact and not (matcher.may_have_names(piece) and matcher.may_have_time(piece)):
             return
         while end:

@@ -27,7 +27,8 @@ from dynafs.wire.messages.audit import AuditFilter, LogPosition, SearchAudit
 
 #: What all logs together send for one page, besides the last match of each.
 PAGE_SIZE_BYTES = 1 << 20
-KEYS_WAIT_S, NAMESAKES_MAX = 5.0, 100
+KEYS_WAIT_S = 5.0
+NAMESAKES_MAX = 100
 
 #: A node, and one of its logs.
 _Source = tuple[str, str]
@@ -43,7 +44,10 @@ class AuditSearch:
         rings: Callable[[], Sequence[Past]],
         outsiders: Callable[[], list[str]],
     ) -> None:
-        self._cluster, self._keys, self._rings, self._outsiders = cluster, keys, rings, outsiders
+        self._cluster = cluster
+        self._keys = keys
+        self._rings = rings
+        self._outsiders = outsiders
 
     async def begin(self, wanted: AuditFilter, limit: int) -> AuditPage:
         """Return the first page. wanted: has at most one key."""
@@ -134,7 +138,8 @@ def _merged(
     found: Mapping[_Source, Scanned], limit: int
 ) -> tuple[list[AuditMatch], dict[str, dict[str, LogPosition | None]]]:
     """Return the newest matches, down to the time that all logs have reached, and where the logs continue."""
-    matches, taken = list[AuditMatch](), Counter[_Source]()
+    matches: list[AuditMatch] = []
+    taken = Counter[_Source]()
     timelines = [_timeline(source, scanned) for source, scanned in found.items()]
     for _, source, match in heapq.merge(*timelines, key=itemgetter(0), reverse=True):
         if match is None or len(matches) == limit:

@@ -82,8 +82,13 @@ class AccessKeys:
         """known_since_ms: returns the time before which this node may have missed keys; see `replica.remade_keys`."""
         self._known_since_ms = known_since_ms
         self._waking = waking
-        self._records, self._committer, self._lister = records, committer, lister
-        self._clock, self._policy, self._sealer, self._support = clock, policy, sealer, support
+        self._records = records
+        self._committer = committer
+        self._lister = lister
+        self._clock = clock
+        self._policy = policy
+        self._sealer = sealer
+        self._support = support
         self._cache = ExpiringCache[KnownKey | None](clock)
         #: ids without a key, apart from the others because strangers can invent any number of them
         self._missing = ExpiringCache[KnownKey | None](clock)
@@ -134,19 +139,22 @@ class AccessKeys:
         if self._unknown < UNKNOWN_MAX:
             self._unknown += 1
             return False
-        listed, now_s = self._listed.get(""), self._clock.monotonic_s()
+        listed = self._listed.get("")
+        now_s = self._clock.monotonic_s()
         ids = listed.value if listed and now_s < listed.until_s else await self._listed.reads.run("", self._list_ids)
         return ids is not None and key_id not in ids
 
     async def _list_ids(self, prefix: str) -> frozenset[str] | None:
-        expiry, ids = self._listed.begin_read(LIFETIME_S), None
+        expiry = self._listed.begin_read(LIFETIME_S)
+        ids = None
         with suppress(QuorumError):
             ids = frozenset(await self.stamps(prefix))
         self._listed.keep(prefix, ids, expiry())
         return ids
 
     async def _read(self, key_id: str) -> KnownKey | None:
-        expiry, doubt = self._cache.begin_read(LIFETIME_S), None
+        expiry = self._cache.begin_read(LIFETIME_S)
+        doubt = None
         record_key = FileName.of_access_key(key_id).key
         try:
             record = await self._records.read(record_key, self._policy)
@@ -290,7 +298,8 @@ class AccessKeys:
             if changed is None or changed == found:
                 return found
             await self._enable_policies_for(changed)
-            condition, changed = IF_ABSENT, msgspec.structs.replace(changed, expects_deny=False)
+            condition = IF_ABSENT
+            changed = msgspec.structs.replace(changed, expects_deny=False)
             if found is not None and newest is not None:
                 condition = WriteCondition(if_match='""', upload_id=newest.upload_id)
                 if _has_deny(changed) and not _has_deny(found) and newest.upload_id != announced:

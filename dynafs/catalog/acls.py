@@ -27,7 +27,9 @@ class BucketAcls:
     """Changes ACLs and public access blocks. All methods raise what `PublicAccess.replace` raises."""
 
     def __init__(self, settings: BucketSettings, public: PublicAccess, support: PolicySupport) -> None:
-        self._settings, self._public, self._support = settings, public, support
+        self._settings = settings
+        self._public = public
+        self._support = support
 
     async def replace(self, bucket: str, rights: Sequence[BucketRight]) -> None:
         """Replace what everyone may do by the ACL."""

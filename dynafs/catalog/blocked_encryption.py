@@ -15,7 +15,8 @@ class BlockedEncryption:
     """Sets and enforces the block. gate: keeps out nodes that would ignore it."""
 
     def __init__(self, settings: BucketSettings, gate: UpgradeGate) -> None:
-        self._settings, self._gate = settings, gate
+        self._settings = settings
+        self._gate = gate
 
     async def check_customer_key(self, bucket: str) -> None:
         """Raise CustomerKeyBlocked if a bucket takes no such file. Raises ReadQuorumLost."""

@@ -15,7 +15,9 @@ class BucketAccess:
     """Looks up the rights that keys have besides their grants."""
 
     def __init__(self, keys: AccessKeys, buckets: Buckets, clock: Clock) -> None:
-        self._keys, self._buckets, self._clock = keys, buckets, clock
+        self._keys = keys
+        self._buckets = buckets
+        self._clock = clock
 
     async def maker(self, bucket: str) -> str:
         """Return the id of the key that made a bucket, empty if it was none. Raises NotFound, ReadQuorumLost."""

@@ -68,8 +68,14 @@ class BucketDeleter:
         end_uploads: Callable[[str], Awaitable[None]],
     ) -> None:
         """policy: quorum of the records of buckets. end_uploads: deletes the uploads in parts of a bucket."""
-        self._cluster, self._buckets, self._committer, self._lister = cluster, buckets, committer, lister
-        self._public, self._clock, self._policy, self._end_uploads = public, clock, policy, end_uploads
+        self._cluster = cluster
+        self._buckets = buckets
+        self._committer = committer
+        self._lister = lister
+        self._public = public
+        self._clock = clock
+        self._policy = policy
+        self._end_uploads = end_uploads
 
     async def delete(self, bucket: str) -> None:
         """Delete a bucket. Raises NotFound, BucketNotEmpty, BucketInUse, BucketClosing, NotSafe while a node is away,

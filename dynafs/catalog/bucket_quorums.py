@@ -47,8 +47,11 @@ class BucketQuorums:
     def __init__(
         self, cluster: Cluster, consensus: RingConsensus, buckets: Buckets, committer: Committer, clock: Clock
     ) -> None:
-        self._cluster, self._consensus, self._buckets = cluster, consensus, buckets
-        self._committer, self._clock = committer, clock
+        self._cluster = cluster
+        self._consensus = consensus
+        self._buckets = buckets
+        self._committer = committer
+        self._clock = clock
 
     async def check(self, bucket: str, r: int | None, w: int | None) -> None:
         """Raise what would refuse this change now. Changes nothing."""
@@ -87,10 +90,12 @@ class BucketQuorums:
         """Return the policy to store. Raises PolicyRefused, NotSafe."""
         policy = replace(policy, w_next=msgspec.UNSET)
         now = self._at_present_n(policy)
-        r, w = now.r if r is None else r, now.w if w is None else w
+        r = now.r if r is None else r
+        w = now.w if w is None else w
         if (r, w) == (now.r, now.w):
             return policy
-        r_min, w_min = now.r_min or now.r, now.w_min or now.w
+        r_min = now.r_min or now.r
+        w_min = now.w_min or now.w
         QuorumPolicy(now.n, r, w, now.is_available).check_change(r_min, w_min)
         wanted = replace(now, r=r, w=w, r_min=min(r, r_min), w_min=min(w, w_min))
         self._check_members(bucket, now, wanted)
@@ -103,7 +108,9 @@ class BucketQuorums:
         return StoredPolicy(**msgspec.structs.asdict(self._buckets.in_effect(policy)), n=n)
 
     def _check_members(self, bucket: str, now: StoredPolicy, wanted: StoredPolicy) -> None:
-        cluster, view, doing = self._cluster, self._cluster.view, _doing(bucket)
+        cluster = self._cluster
+        view = self._cluster.view
+        doing = _doing(bucket)
         is_thinning = _is_thinning(now, wanted)
         if view.ring.n != view.n or (is_thinning and not view.is_stable):
             raise NotSafe(doing, ["the ring is changing; wait for that with `dynafs ring transfers --wait`"])

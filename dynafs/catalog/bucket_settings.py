@@ -69,8 +69,12 @@ class BucketSettings:
         rule_dates: RuleDates,
     ) -> None:
         """policy: quorum of the records of buckets."""
-        self._buckets, self._records, self._committer, self._clock = buckets, records, committer, clock
-        self._policy, self.rule_dates = policy, rule_dates
+        self._buckets = buckets
+        self._records = records
+        self._committer = committer
+        self._clock = clock
+        self._policy = policy
+        self.rule_dates = rule_dates
         self._cache = ExpiringCache[_Known](clock)
         buckets.on_deletion.append(self._cache.note_change)
         #: called with a bucket whose settings this node may have changed
@@ -101,7 +105,8 @@ class BucketSettings:
 
     async def if_readable(self, bucket: str) -> Mapping[str, str] | None:
         """Like `shown`, but return None while the settings cannot be read."""
-        settings, cached = await self.shown(bucket), self._cache.get(bucket)
+        settings = await self.shown(bucket)
+        cached = self._cache.get(bucket)
         return None if cached is not None and cached.value.is_old else settings
 
     async def read(self, bucket: str) -> Mapping[str, str]:

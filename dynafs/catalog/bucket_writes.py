@@ -28,7 +28,9 @@ class BucketWrites:
     """Counts the requests of one node that write files."""
 
     def __init__(self, cluster: Cluster, buckets: Buckets, gate: CommitGate) -> None:
-        self._cluster, self.buckets, self._gate = cluster, buckets, gate
+        self._cluster = cluster
+        self.buckets = buckets
+        self._gate = gate
         #: {bucket: requests under way}
         self._counts: dict[str, int] = {}
         #: {bucket: set when its last request ends}
@@ -107,12 +109,16 @@ class BucketWrite:
     __slots__ = ("_bucket", "_is_new", "_missed", "_term", "_was_asked", "_writes")
 
     def __init__(self, writes: BucketWrites, bucket: str, *, is_new: bool) -> None:
-        self._writes, self._bucket, self._is_new, self._was_asked = writes, bucket, is_new, writes.is_asked
+        self._writes = writes
+        self._bucket = bucket
+        self._is_new = is_new
+        self._was_asked = writes.is_asked
         self._term = writes.term
 
     async def __aenter__(self) -> StoredPolicy:
         """Return the policy. Raises BucketClosing, QuorumError, and NotFound unless the bucket may be created."""
-        buckets, bucket = self._writes.buckets, self._bucket
+        buckets = self._writes.buckets
+        bucket = self._bucket
         self._writes.begin(bucket)
         try:
             policy = await (buckets.find_or_make(bucket) if self._is_new else buckets.find_open(bucket))

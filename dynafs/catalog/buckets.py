@@ -138,8 +138,12 @@ class Buckets:
         disk: DiskHistory,
     ) -> None:
         """n, default: as the cluster was founded."""
-        self._cluster, self._records, self._committer, self._clock = cluster, records, committer, clock
-        self._ages, self._disk = Ages(clock), disk
+        self._cluster = cluster
+        self._records = records
+        self._committer = committer
+        self._clock = clock
+        self._ages = Ages(clock)
+        self._disk = disk
         self._founding = _chosen_for(default, n)
         #: quorum of the cluster's own records
         self.own_quorum = QuorumPolicy(n, default.r, default.w)

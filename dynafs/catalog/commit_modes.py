@@ -40,10 +40,16 @@ class CommitModes:
         register: RingRegister,
         disk: DiskHistory,
     ) -> None:
-        self._cluster, self._buckets, self._settings, self._gate = cluster, buckets, settings, gate
-        self._stamps, self._register, self._disk = stamps, register, disk
+        self._cluster = cluster
+        self._buckets = buckets
+        self._settings = settings
+        self._gate = gate
+        self._stamps = stamps
+        self._register = register
+        self._disk = disk
         self._reads = SharedTasks[tuple[int, Versioning]]()
-        gate.look_up, gate.forget = self._for_commit, buckets.drop
+        gate.look_up = self._for_commit
+        gate.forget = buckets.drop
         # A virtual machine that is reverted to a snapshot gets its old cache back, too.
         disk.observe(buckets.drop_all)
 
@@ -62,7 +68,8 @@ class CommitModes:
         except TimeoutError:
             raise BucketInUse(bucket) from None
         await self._stamps.rewind()
-        time, state = self._stamps.peek(), self._cluster.view.state
+        time = self._stamps.peek()
+        state = self._cluster.view.state
         unknown_before = max(self._disk.lost_before, self._stamps.wrong_time_max)
         if state.out:
             # Those cannot name their last stamps, but what they have written is here.

@@ -33,7 +33,8 @@ class ExpiringCache(Generic[T]):
     """Holds entries, including expired ones, and the reads that concurrent requests share."""
 
     def __init__(self, clock: Clock) -> None:
-        self._clock, self._changes = clock, 0
+        self._clock = clock
+        self._changes = 0
         self._entries: OrderedDict[str, Cached[T]] = OrderedDict()
         #: Callers check `until_s` themselves, so that a hit costs no Python call.
         self.get = self._entries.get
@@ -41,7 +42,8 @@ class ExpiringCache(Generic[T]):
 
     def begin_read(self, lifetime_s: float) -> Callable[[], float]:
         """Return a function to call after the read, which tells when its result expires."""
-        until_s, changes = self._clock.monotonic_s() + lifetime_s, self._changes
+        until_s = self._clock.monotonic_s() + lifetime_s
+        changes = self._changes
         return lambda: until_s if changes == self._changes else EXPIRED
 
     def keep(self, key: str, value: T, until_s: float) -> None:

@@ -58,7 +58,9 @@ class Keyring:
     """Holds the unwrapped store keys, in memory only. `admin.encryption` changes them."""
 
     def __init__(self, cluster: Cluster, register: RingRegister, buckets: BucketSettings, settings: Settings) -> None:
-        self._cluster, self._register, self._buckets = cluster, register, buckets
+        self._cluster = cluster
+        self._register = register
+        self._buckets = buckets
         texts = (settings.encryption.master_key, settings.encryption.master_key_previous)
         #: the present one first
         self.master_keys = [parse_master_key(text) for text in texts if text]
@@ -148,7 +150,8 @@ class Keyring:
 
     def _open(self) -> None:
         """Unwrap the keys of the ring state and the kept ones, and drop kept sets that a rotation has taken over."""
-        sets, kept = self.stored.sets, self._register.kept_keys
+        sets = self.stored.sets
+        kept = self._register.kept_keys
         self.opened = OpenedKeys((*sets, *kept.sets), self.master_keys)
         by_set = self.opened.by_set
         self._current = by_set[sets[0]] if sets else {}

@@ -100,7 +100,9 @@ class ListingReader:
     """Lists buckets and files. rows_max: names that one round can decide in a range."""
 
     def __init__(self, cluster: Cluster, records: ReplicatedRecords, rows_max: int) -> None:
-        self._cluster, self._records, self.rows_max = cluster, records, rows_max
+        self._cluster = cluster
+        self._records = records
+        self.rows_max = rows_max
         self._source = RowSource(cluster)
 
     def step_rows(self, rows: int) -> int:
@@ -179,19 +181,23 @@ class ListingReader:
         Returns the position of the next round, None at the end, and whether nodes may skip common prefixes there:
         not inside a prefix without any file so far.
         """
-        horizon, gaps = of.horizon(), of.gaps()
+        horizon = of.horizon()
+        gaps = of.gaps()
         paths = sorted(set().union(*(page.records for page in of.pages)))
         if horizon is not None:
             del paths[bisect_right(paths, horizon, key=str.encode) :]
         if gaps:
             paths = [path for path in paths if path <= gaps.get(draft.fold(path), path)]
-        decided, group, is_shown = of.request.after, "", False
+        decided = of.request.after
+        group = ""
+        is_shown = False
         for one in await self._candidates(of, paths):
             folded = draft.fold(one.path)
             if folded != group:
                 if not is_shown and group in gaps:
                     return decided, False
-                group, is_shown = folded, False
+                group = folded
+                is_shown = False
             if is_shown:
                 continue
             if draft.is_full:
@@ -210,7 +216,8 @@ class ListingReader:
         """Return the listed names with the records of the nodes that decide about them. Requests missing rows; nodes
         that do not reply are left out."""
         found: list[_Candidate] = []
-        agreement, tables = _Agreement(of), {page.node: page.records for page in of.pages}
+        agreement = _Agreement(of)
+        tables = {page.node: page.records for page in of.pages}
         for path in paths:
             agreed = agreement.of_all(path)
             if agreed is not None:
@@ -263,7 +270,8 @@ class ListingReader:
 
 def _take_same_rows(replies: Replies, draft: Draft) -> bool:
     """Add a round to the draft if its nodes sent the same bytes and that decides it; return whether it did."""
-    view, policy = replies.view, replies.policy
+    view = replies.view
+    policy = replies.policy
     if not view.only_node and not _is_everywhere(view, policy, frozenset(replies.answers)):
         return False
     try:
@@ -278,7 +286,8 @@ class _Agreement:
     so that the version needs no repair. Applies only to strong buckets while the ring is stable."""
 
     def __init__(self, of: _Round) -> None:
-        self._needed, self._listed = of.quorum.needed, of.listed
+        self._needed = of.quorum.needed
+        self._listed = of.listed
         self._is_possible = _may_agree(of.view, of.policy)
         self._is_everywhere = _is_everywhere(of.view, of.policy, frozenset(page.node for page in of.pages))
         self._tables = [page.records for page in of.pages]

@@ -30,10 +30,12 @@ class Draft:
     """The part of the listing that is decided, and the position, size and skipping of the next round."""
 
     def __init__(self, bucket: str, paths: PathRange, rows: int, *, with_markers: bool) -> None:
-        self._bucket, self._with_markers = bucket, with_markers
+        self._bucket = bucket
+        self._with_markers = with_markers
         self._prefix, self._delimiter, _, self._limit = paths
         self.position: bytes | None = paths.after
-        self.rows, self.is_skipping = rows, True
+        self.rows = rows
+        self.is_skipping = True
         self.seen_shares: dict[str, float] = {}
         self.files: list[tuple[str, Version]] = []
         self.prefixes: list[str] = []
@@ -56,7 +58,8 @@ class Draft:
 
     def wanted(self, rows_max: int) -> Wanted:
         """Return what the next round asks for."""
-        delimiter, after = self._delimiter if self.is_skipping else "", self.position or b""
+        delimiter = self._delimiter if self.is_skipping else ""
+        after = self.position or b""
         rows = min(self.rows, rows_max)
         request = ListRecords(
             self._bucket, self._prefix, delimiter, after, rows, is_live=True, with_markers=self._with_markers

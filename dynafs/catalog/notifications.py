@@ -58,8 +58,12 @@ class BucketNotifications:
         clock: Clock,
         upgrade: UpgradeGate,
     ) -> None:
-        self._cluster, self._buckets, self._settings = cluster, buckets, settings
-        self.targets, self._lister, self._clock = targets, lister, clock
+        self._cluster = cluster
+        self._buckets = buckets
+        self._settings = settings
+        self.targets = targets
+        self._lister = lister
+        self._clock = clock
         self._ages = Ages(clock)
         self._upgrade = upgrade
         #: returns what `find` does, or None if that takes a read
@@ -75,7 +79,8 @@ class BucketNotifications:
             state = await self._buckets.read(bucket)
         except NotFound:
             return ()
-        settings, stamp = state.version.metadata, state.version.stamp
+        settings = state.version.metadata
+        stamp = state.version.stamp
         if CHANGING in settings and state.lost is None and self._ages.age_ms(stamp, stamp.wall_ms) > MARK_MS_MAX:
             await self._unmark(bucket, settings[CHANGING])
         return rules_of(settings)

@@ -176,7 +176,8 @@ class Replies:
 
     def check(self) -> None:
         """Raise ReadQuorumLost if fewer than r owners of any partition have replied."""
-        ring, replied = self.view.reading_ring, self.answers.keys() - self.failures.keys()
+        ring = self.view.reading_ring
+        replied = self.answers.keys() - self.failures.keys()
         r = self.policy.at(ring.n).readers
         if fewest_owners(ring.owner_sets, frozenset(replied)) < r:
             metrics.quorum_lost.labels("list").inc()

@@ -112,7 +112,8 @@ class PastReader:
     """Reads versioned buckets at a point in time. Calls raise ReadQuorumLost."""
 
     def __init__(self, lister: ListingReader, versions: VersionLister) -> None:
-        self._lister, self._versions = lister, versions
+        self._lister = lister
+        self._versions = versions
 
     async def file(self, moment: Moment, path: str) -> PastFile | None:
         """Return one file, None if it has no versions."""
@@ -146,7 +147,8 @@ class PastReader:
         # The first round takes all folders, so each unfinished one has a position of its own.
         count = len(pending)
         for _ in range(SEARCH_ROUNDS_MAX):
-            ranges, unfinished = pending[:count], list[PathRange]()
+            ranges = pending[:count]
+            unfinished: list[PathRange] = []
             pages = await self._lister.pages(moment.bucket, ranges, moment.quorum, with_markers=True)
             files = await self._resolve(moment, [head for page in pages for head in page.files])
             existing = {one.path for one in files if one.may_have_existed}

@@ -73,8 +73,12 @@ class BucketPolicies:
         public: PublicAccess,
         clock: Clock,
     ) -> None:
-        self._cluster, self.support, self._buckets, self._settings = cluster, support, buckets, settings
-        self._public, self._clock = public, clock
+        self._cluster = cluster
+        self.support = support
+        self._buckets = buckets
+        self._settings = settings
+        self._public = public
+        self._clock = clock
         self._cache = ExpiringCache[_Entry](clock)
         self.may_have_acls = buckets.may_have_acls
         settings.observers.append(self._drop)
@@ -85,7 +89,8 @@ class BucketPolicies:
 
     async def find(self, bucket: str) -> KnownRules:
         """Return a bucket's rules, up to `LIFETIME_S` old; none for a missing one. Raises ReadQuorumLost."""
-        cached, drops = self._cache.get(bucket), self._buckets.drops
+        cached = self._cache.get(bucket)
+        drops = self._buckets.drops
         if cached is not None and cached.value.drops == drops and self._clock.monotonic_s() < cached.until_s:
             return cached.value.known
         if not self.support.may_be_enabled(features.POLICIES):
@@ -102,7 +107,8 @@ class BucketPolicies:
         return NO_RULES if cached is None else cached.value.known.rules
 
     async def _fetch(self, bucket: str) -> _Entry:
-        expiry, drops = self._cache.begin_read(LIFETIME_S), self._buckets.drops
+        expiry = self._cache.begin_read(LIFETIME_S)
+        drops = self._buckets.drops
         try:
             state = await self._buckets.read(bucket)
         except NotFound:
@@ -197,7 +203,8 @@ class _Change(NamedTuple):
     legacy: str
 
     def check(self, settings: Mapping[str, str]) -> None:
-        policy, current = self.policy, policy_text(settings) or self.legacy
+        policy = self.policy
+        current = policy_text(settings) or self.legacy
         is_retry = current == (policy.text if policy else "")
         if self.only_if and not is_retry and (failure := self.only_if.failure_of_etag(policy_etag(current))):
             raise failure

@@ -26,7 +26,10 @@ class PublicAccess:
     """Shows and changes what everyone may do in a bucket."""
 
     def __init__(self, keys: AccessKeys, buckets: Buckets, clock: Clock, settings: BucketSettings) -> None:
-        self._keys, self._buckets, self._clock, self._settings = keys, buckets, clock, settings
+        self._keys = keys
+        self._buckets = buckets
+        self._clock = clock
+        self._settings = settings
 
     async def rights(self, bucket: str) -> frozenset[Right]:
         """Return what everyone may do, past the cache. Raises ReadQuorumLost."""
@@ -52,7 +55,8 @@ class PublicAccess:
     async def shown(self, buckets: Sequence[str]) -> list[tuple[BucketRight, ...]]:
         """Return what everyone may do in each of these buckets by a grant or its policy, up to `access_keys.LIFETIME_S`
         old. Raises ReadQuorumLost."""
-        known, now_ms = await self._keys.find(ANONYMOUS_ID), self._clock.wall_ms()
+        known = await self._keys.find(ANONYMOUS_ID)
+        now_ms = self._clock.wall_ms()
         key = new_anonymous_key(now_ms) if known is None or known.key.is_expired(now_ms) else known.key
         return [
             names_of(key.rights_in(one) | public_rights(one, rules_of(one, await self._settings.shown(one))))

@@ -85,8 +85,12 @@ class Quotas:
         buckets: Buckets,
         uploads: UploadUsage,
     ) -> None:
-        self._cluster, self._records, self._settings, self._buckets = cluster, records, settings, buckets
-        self._usage, self._now_s = usage, cluster.loop.time
+        self._cluster = cluster
+        self._records = records
+        self._settings = settings
+        self._buckets = buckets
+        self._usage = usage
+        self._now_s = cluster.loop.time
         self._known: OrderedDict[str, _Known] = OrderedDict()
         self._reads = SharedTasks[_Known]()
         self._uploads = uploads
@@ -156,7 +160,8 @@ class Quotas:
             before = await self._replaced(name, policy, seen)
         except QuorumError:
             return
-        files, more_bytes = 1 - before.files, size_bytes - before.size_bytes
+        files = 1 - before.files
+        more_bytes = size_bytes - before.size_bytes
         quota = known.quota.times(RESTORE_FACTOR) if is_restored else known.quota
         exceeds_files = files > 0 and not quota.allows(usage.files + files, 0)
         exceeds_size = more_bytes > 0 and not quota.allows(0, usage.size_bytes + more_bytes)
@@ -187,7 +192,8 @@ class Quotas:
 
     def _keep(self, known: _Known, usage: Usage, size_bytes: int) -> None:
         known.usage, known.usage_until_s = usage, self._now_s() + USAGE_LIFETIME_S
-        known.files, known.size_bytes = 1, size_bytes
+        known.files = 1
+        known.size_bytes = size_bytes
 
     def _is_far_below(self, known: _Known, size_bytes: int) -> bool:
         """Return whether the bucket stays below its quota even if every node writes as much as this one."""
@@ -223,7 +229,8 @@ class Quotas:
         return await self._reads.run(bucket, self._read)
 
     async def _read(self, bucket: str) -> _Known:
-        began_s, before = self._now_s(), self._known.pop(bucket, None)
+        began_s = self._now_s()
+        before = self._known.pop(bucket, None)
         were_up = set(filter(self._cluster.is_up, self._cluster.others))
         awaited: tuple[str, ...] = ()
         try:
@@ -231,7 +238,8 @@ class Quotas:
             quota = Quota.of(settings)
             counts_uploads = COUNTS_UPLOADS in settings and quota.size_bytes_max is not None
         except NotFound:
-            quota, counts_uploads = UNLIMITED, False
+            quota = UNLIMITED
+            counts_uploads = False
         except QuorumError:
             quota, counts_uploads = (UNLIMITED, False) if before is None else (before.quota, before.counts_uploads)
             awaited = tuple(one for one in self._cluster.others if not (one in were_up and self._cluster.is_up(one)))

@@ -22,7 +22,8 @@ class Roles:
     end. Only changed records are read again."""
 
     def __init__(self, keys: AccessKeys, upgrade: UpgradeGate) -> None:
-        self._keys, self._upgrade = keys, upgrade
+        self._keys = keys
+        self._upgrade = upgrade
         self._listings = SharedTasks[list[AccessKey]]()
         self._turns = defaultdict[str, asyncio.Lock](asyncio.Lock)
         #: {prefix: {(id, stamp): the role or provider, None for an ordinary key}}
@@ -66,7 +67,8 @@ class Roles:
             return await self._list(prefix)
 
     async def _list(self, prefix: str) -> list[AccessKey]:
-        before, seen = self._seen.get(prefix, {}), {}
+        before = self._seen.get(prefix, {})
+        seen = {}
         for version in (await self._keys.stamps(prefix)).items():
             with suppress(NotFound):  # removed since the listing
                 key = before[version] if version in before else await self._keys.show(version[0])

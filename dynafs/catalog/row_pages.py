@@ -88,14 +88,16 @@ class RowSource:
     """Requests listing rows from nodes."""
 
     def __init__(self, cluster: Cluster) -> None:
-        self._cluster, self._paces = cluster, Paces(cluster)
+        self._cluster = cluster
+        self._paces = Paces(cluster)
 
     async def replies(self, wanted: Wanted, policy: QuorumPolicy, view: RingView, *, hears_all: bool) -> Replies:
         """Ask nodes for their share of a page. hears_all: wait for every node in the ring view. Raises like
         `Replies.check`."""
 
         def request_to(node: str) -> tuple[ListRecords, bytes]:
-            rows, size_bytes = wanted.rows_of(node, view), _page_size_bytes(view)
+            rows = wanted.rows_of(node, view)
+            size_bytes = _page_size_bytes(view)
             return replace(wanted.request, limit=rows, ring_version=view.version, size_bytes_max=size_bytes), b""
 
         replies = Replies(self._cluster, self._paces, request_to, policy, view)
@@ -107,7 +109,8 @@ class RowSource:
     ) -> tuple[list[list[Page]], Replies]:
         """Return the nodes' pages for each of some listings that differ only in their ranges, and the replies that they
         are from. wanted: see `one_round_of`. Raises like `Replies.check`."""
-        listings, known = [one.request for one in wanted], _Known()
+        listings = [one.request for one in wanted]
+        known = _Known()
 
         def request_to(node: str) -> tuple[ListRanges, bytes]:
             ranges = [
@@ -153,7 +156,8 @@ class RowSource:
 
 def one_round_of(wanted: Iterable[Wanted], view: RingView) -> list[Wanted]:
     """Return the first listings, as many as can share one request to each node."""
-    found, room_bytes = [], _page_size_bytes(view)
+    found = []
+    room_bytes = _page_size_bytes(view)
     for one in islice(wanted, ROWS_MAX):
         found.append(one)
         room_bytes -= len(one.request.prefix.encode()) + len(one.request.after)

@@ -24,7 +24,9 @@ class RuleDates:
     """Knows when the waits of rules begin and end."""
 
     def __init__(self, clock: Clock, clocks: PeerClocks, logbook: Logbook, wait_s: float) -> None:
-        self._clock, self._clocks, self.wait_ms = clock, clocks, round(1000 * wait_s)
+        self._clock = clock
+        self._clocks = clocks
+        self.wait_ms = round(1000 * wait_s)
         entry = logbook.entry(SETTING)
         self._upgraded_ms = entry.since_ms = entry.since_ms or clock.wall_ms()
 
@@ -38,7 +40,8 @@ class RuleDates:
 
     def of(self, record: Version) -> DatedRules:
         """Return the rules in the record of a bucket."""
-        settings, written_ms = record.metadata, record.stamp.wall_ms
+        settings = record.metadata
+        written_ms = record.stamp.wall_ms
         if SETTING not in settings and written_ms <= self._upgraded_ms:
             return _undated(settings)
         # Stamps stay in the future once a clock was ahead.

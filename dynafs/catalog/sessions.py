@@ -34,7 +34,9 @@ class Sessions:
     """The sessions of a cluster. Nothing here writes a record."""
 
     def __init__(self, keys: AccessKeys, clock: Clock, cluster_secret: str) -> None:
-        self._keys, self._clock, self._sealer = keys, clock, SessionSealer(cluster_secret)
+        self._keys = keys
+        self._clock = clock
+        self._sealer = SessionSealer(cluster_secret)
         self._cached: OrderedDict[tuple[str, str], KnownSession] = OrderedDict()
 
     def issue(self, parents: Sequence[AccessKey], terms: Terms) -> KnownSession:

@@ -55,8 +55,12 @@ class Targets:
         sealer: SecretSealer,
         gate: UpgradeGate,
     ) -> None:
-        self._records, self._committer, self._clock = records, committer, clock
-        self._quorum, self._sealer, self._gate = quorum, sealer, gate
+        self._records = records
+        self._committer = committer
+        self._clock = clock
+        self._quorum = quorum
+        self._sealer = sealer
+        self._gate = gate
         self._cached: Mapping[str, Target] = {}
         self._until_s = 0.0
         #: runs after a change that may concern a target of the status
@@ -157,7 +161,8 @@ class Targets:
     def _sealed(self, target: Target) -> _Stored:
         if target.url == target.shown_url and not target.secret:
             return _Stored(target.url, gets_status=target.gets_status)
-        text, nonce = f"{target.url} {target.secret}", self._clock.random_bytes(NONCE_SIZE_BYTES)
+        text = f"{target.url} {target.secret}"
+        nonce = self._clock.random_bytes(NONCE_SIZE_BYTES)
         return _Stored(target.shown_url, self._sealer.seal(_label(target.name), text, nonce), target.gets_status)
 
     def _opened(self, name: str, stored: _Stored) -> Target:

@@ -37,7 +37,9 @@ class UploadUsage:
 
     def __init__(self, usage: UsageReader, records: ReplicatedRecords, policy: QuorumPolicy) -> None:
         """policy: quorum of the records of uploads."""
-        self._usage, self._records, self._policy = usage, records, policy
+        self._usage = usage
+        self._records = records
+        self._policy = policy
         self._buckets: OrderedDict[str, str] = OrderedDict()
 
     async def read(self, without: Collection[str] = (), *, rereading: str = "") -> Counter[str]:
@@ -52,7 +54,8 @@ class UploadUsage:
         found = Counter[str]()
 
         async def add(counter: str) -> None:
-            upload_id, bucket = counter.removeprefix(PARTS_PREFIX), ""
+            upload_id = counter.removeprefix(PARTS_PREFIX)
+            bucket = ""
             if rereading and self._buckets.get(upload_id) == rereading:
                 del self._buckets[upload_id]
             with suppress(QuorumError):

@@ -57,7 +57,9 @@ class UsageReader:
 
         without: nodes that are not asked.
         """
-        view, totals, counted = self._cluster.view, Counter[str](), 0
+        view = self._cluster.view
+        totals = Counter[str]()
+        counted = 0
         failed = {*without, *view.away}
         left: Sequence[int] = range(COUNTED_SLICES)
         if view.partition_count > COUNTED_SLICES:

@@ -72,8 +72,13 @@ class VersioningSwitch:
         clock: Clock,
         max_clock_skew_ms: int,
     ) -> None:
-        self._cluster, self._consensus, self._buckets, self._settings = cluster, consensus, buckets, settings
-        self._modes, self._clock, self._max_clock_skew_ms = modes, clock, max_clock_skew_ms
+        self._cluster = cluster
+        self._consensus = consensus
+        self._buckets = buckets
+        self._settings = settings
+        self._modes = modes
+        self._clock = clock
+        self._max_clock_skew_ms = max_clock_skew_ms
 
     async def read(self, bucket: str) -> Versioning:
         """Return the configuration in effect, past the cache. Raises NotFound, ReadQuorumLost."""
@@ -182,7 +187,8 @@ class VersioningSwitch:
     def _floor(self, bucket: str, replies: Mapping[str, Drained]) -> int:
         """Return a time above all stamps so far, which every member can exceed. Raises NotSafe if there is none."""
         by_time = sorted(replies, key=lambda node: replies[node].time)
-        floor, skew_ms = replies[by_time[-1]].time, self._max_clock_skew_ms
+        floor = replies[by_time[-1]].time
+        skew_ms = self._max_clock_skew_ms
         # What a wrong clock has left cannot be waited for.
         wrong = [one.lost_before for one in replies.values() if _wall_ms(one.lost_before - floor) > 2 * skew_ms]
         can_exceed = self._cluster.all_support(features.STAMPS_AHEAD, unknown="new")

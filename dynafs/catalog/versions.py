@@ -171,7 +171,8 @@ class VersionLister:
         end = 0
         while end < len(seeks) and len(found) < wanted:
             await next_turn()
-            start, expected = end, len(found)
+            start = end
+            expected = len(found)
             expected_max = expected + self._lister.step_rows(wanted - expected)
             while end < len(seeks) and expected < expected_max:
                 expected += 1 + seeks[end].older
@@ -187,7 +188,8 @@ class VersionLister:
         pages = await self._lister.pages(rows_bucket(bucket), [_range_of(run, wanted) for run in runs], quorum)
         page_of = {one.path: page for run, page in zip(runs, pages, strict=True) for one in run}
         found: dict[str, list[ListedVersion]] = {}
-        count, unfinished = 0, list[Seek]()
+        count = 0
+        unfinished: list[Seek] = []
         for one in seeks:
             rows, is_all = _rows_in(page_of[one.path], one) if one.older else ([], True)
             found[one.path] = one.versions(rows)
@@ -205,7 +207,8 @@ def _runs(seeks: Sequence[Seek], folders: Sequence[str], rows_max: int) -> list[
     runs: list[list[Seek]] = []
     rows = place = 0
     for one in (one for one in seeks if one.row_count):
-        before, place = place, bisect_right(folders, one.path)
+        before = place
+        place = bisect_right(folders, one.path)
         rows += one.row_count
         if not runs or place != before or rows >= rows_max:
             runs.append([])

@@ -86,7 +86,8 @@ class VersionSet(Generic[V]):
         """
         current = dict.fromkeys(version.stamp.actor for version in self.versions)
         others = sorted(self.context.keys() - current, key=lambda actor: (self.context[actor], actor), reverse=True)
-        shown, size_bytes = {}, ENTRY_SIZE_BYTES
+        shown = {}
+        size_bytes = ENTRY_SIZE_BYTES
         for actor in [*current, *others]:
             entry_bytes = len(actor.encode()) + ENTRY_SIZE_BYTES
             if size_bytes + entry_bytes <= size_bytes_max:

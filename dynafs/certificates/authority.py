@@ -29,7 +29,8 @@ class KeyPair(NamedTuple):
     @classmethod
     def from_pem(cls, data: bytes) -> Self:
         """Parse `pem`. Raises ValueError."""
-        key, certificate = load_pem_private_key(data, None), x509.load_pem_x509_certificate(data)
+        key = load_pem_private_key(data, None)
+        certificate = x509.load_pem_x509_certificate(data)
         if not isinstance(key, ec.EllipticCurvePrivateKey) or key.public_key() != certificate.public_key():
             raise ValueError("the key does not match the certificate")
         return cls(key, certificate)

@@ -30,7 +30,8 @@ def authority_in(directory: Path, now: datetime) -> KeyPair:
 
     Raises StoreRefused, OSError.
     """
-    private, public = directory / CA_KEY_FILE, directory / CA_FILE
+    private = directory / CA_KEY_FILE
+    public = directory / CA_FILE
     # A new authority in place of a lost one would lock out all clients.
     if not lexists(private) and not lexists(public):
         write_durably(private, new_authority().pem)
@@ -82,7 +83,8 @@ class AutoCertificate:
         directory = Path(settings.node.data_dir)
         #: PEM file with both the key and the certificate
         self.path = directory / CERTIFICATE_FILE
-        self._authority, self._hosts = authority_in(directory, now), _hosts_of(settings)
+        self._authority = authority_in(directory, now)
+        self._hosts = _hosts_of(settings)
         #: the times between which the certificate needs no renewal
         self._since, self._due = self._stored_span() or (now, now)
         self.renew(now)
@@ -105,7 +107,8 @@ class AutoCertificate:
         try:
             write_durably(self.path, pair.pem)
         except OSError as error:
-            self._since, self._due = now, now + RETRY_AFTER
+            self._since = now
+            self._due = now + RETRY_AFTER
             log.warning("certificate.renewal_failed", path=str(self.path), reason=error.strerror)
             count_file_failure(work, error, self.path, LASTING)
         else:
@@ -128,7 +131,8 @@ def _span_of(certificate: x509.Certificate) -> tuple[datetime, datetime]:
 
 def _warn_of_invalid_authority(authority: x509.Certificate, directory: Path, now: datetime) -> None:
     """The node keeps one that it cannot extend: the clock may be wrong, and a new authority locks out all clients."""
-    valid_from, valid_until = authority.not_valid_before_utc, authority.not_valid_after_utc
+    valid_from = authority.not_valid_before_utc
+    valid_until = authority.not_valid_after_utc
     if not valid_from <= now <= valid_until:
         cure = (
             f"if this machine's clock is right, delete {CA_KEY_FILE} and {CA_FILE} in {directory} and restart; copy "
@@ -152,7 +156,8 @@ def _warn_of_short_domains(domains: tuple[str, ...]) -> None:
 
 def _hosts_of(settings: Settings) -> list[str]:
     """Return the names and addresses that clients may use for a node."""
-    http, s3 = settings.http, settings.s3
+    http = settings.http
+    s3 = settings.s3
     addresses = (settings.peer_address, http.advertise, http.listen, http.shared_listen, s3.listen, s3.shared_listen)
     hosts = {split_address(address)[0] for address in addresses if address and not is_unspecified(address)}
     hosts |= {*LOOPBACK_HOSTS, socket.gethostname(), *http.tls_names, *s3.domains, *(f"*.{one}" for one in s3.domains)}

@@ -143,7 +143,8 @@ class _Commands(Mapping[str, Any]):
 
 
 def _build(entry: Entry) -> Any:
-    parent, found = typer.Typer(rich_markup_mode=None), load(entry.name)
+    parent = typer.Typer(rich_markup_mode=None)
+    found = load(entry.name)
     if isinstance(found, typer.Typer):
         parent.add_typer(found, name=entry.name, help=entry.summary)
     else:

@@ -57,7 +57,8 @@ class Connection:
         list with the result or error of each."""
 
         async def run() -> tuple[int, list[object]]:
-            worst, results = 0, list[object]()
+            worst = 0
+            results: list[object] = []
             async with DynafsClient(self.url, self.token, ca=self.ca, is_ring_aware=False) as client:
                 for thing in things:
                     try:

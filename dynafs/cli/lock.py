@@ -50,7 +50,8 @@ def lock(
 async def _run(command: list[str], held: Lock, name: str) -> int:
     """Return the exit code of a command that runs while the lock is held."""
     process = await asyncio.create_subprocess_exec(*command)
-    ended, lost = asyncio.create_task(process.wait()), asyncio.create_task(held.keep())
+    ended = asyncio.create_task(process.wait())
+    lost = asyncio.create_task(held.keep())
     try:
         await asyncio.wait((ended, lost), return_when=asyncio.FIRST_COMPLETED)
         if not ended.done():

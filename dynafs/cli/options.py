@@ -98,7 +98,8 @@ def link_base(context: typer.Context, url: str) -> str:
 
 def _connection(context: typer.Context, parameter: typer.CallbackParam, value: str) -> str:
     """Return the URL, token or CA: from the command line, --data, its variable or DYNAFS_DATA, in this order."""
-    name, found = parameter.name or "", _inherited(context, parameter, value)
+    name = parameter.name or ""
+    found = _inherited(context, parameter, value)
     if _giver(context, name) or (os.environ.get(f"DYNAFS_{name.upper()}") and not _giver(context, "data")):
         return found
     try:

@@ -24,7 +24,8 @@ from dynafs.errors import (
 )
 from dynafs.errors.counts import counted as counted  # noqa: PLC0414
 
-EXIT_REFUSED, EXIT_USAGE = 1, 2
+EXIT_REFUSED = 1
+EXIT_USAGE = 2
 
 T = TypeVar("T")
 

@@ -114,7 +114,8 @@ class Screen(Console):
             yield lambda newer: status.update(Text(shown(newer)))
 
 
-out, err = Screen(), Screen(stderr=True)
+out = Screen()
+err = Screen(stderr=True)
 
 
 def is_attended() -> bool:

@@ -17,9 +17,11 @@ class Body:
         self.error: Exception | None = None
         self.size_bytes: int | None = None
         if isinstance(source, bytes | bytearray):
-            self.size_bytes, self._pieces = len(source), _byte_pieces(source)
+            self.size_bytes = len(source)
+            self._pieces = _byte_pieces(source)
         elif isinstance(source, LocalSource):
-            self.size_bytes, self._pieces = source.size_bytes, source.pieces()
+            self.size_bytes = source.size_bytes
+            self._pieces = source.pieces()
         else:
             self._pieces = source
 

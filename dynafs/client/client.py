@@ -234,7 +234,8 @@ class DynafsClient(
         named. version_id: one version in a versioned bucket. at: the version that was current at a time: a datetime,
         or text such as "2h", "2026-12-24" or ISO 8601; local time unless it has an offset.
         """
-        headers, statuses = {}, (200,)
+        headers = {}
+        statuses = (200,)
         if start or stop is not None:
             if start < 0 or (stop is not None and stop <= start):
                 raise RequestInvalid("stop", f"no byte lies from {start} to {stop} (exclusive)")
@@ -261,7 +262,8 @@ class DynafsClient(
         self, bucket: str, path: str, *, version_id: str | None = None, at: Time | None = None
     ) -> RemoteFile:
         """Return a file's size, ETag and version, without its contents. Raises as `open`."""
-        name, query = FileName(bucket, path), version_query(version_id, at)
+        name = FileName(bucket, path)
+        query = version_query(version_id, at)
         # Only the body of a GET has the siblings, or the reason why a version or a bucket cannot be read.
         statuses = (200, 300, 400, 403, 404, 405, 409, 503) if any(query.values()) else (200, 300, 503)
         async with self.request("HEAD", _files(bucket, path), statuses=statuses, query=query, file=name) as response:
@@ -367,7 +369,8 @@ class DynafsClient(
     ) -> str | None:
         """Delete a file; return the id of its delete marker in a versioned bucket. context, if_match, request_key: see
         `put`."""
-        file, headers = FileName(bucket, path), write_terms(if_match, request_key=request_key)
+        file = FileName(bucket, path)
+        headers = write_terms(if_match, request_key=request_key)
         if context is not None:
             headers[fields.CONTEXT] = context
         async with self.request(

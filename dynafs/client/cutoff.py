@@ -15,7 +15,9 @@ class Cutoff:
     """The start of a delete by the node's clock. kept: the objects found to be newer."""
 
     def __init__(self, client: DynafsClient, unix_ms: int) -> None:
-        self._client, self._unix_ms, self._present_ms = client, unix_ms, unix_ms
+        self._client = client
+        self._unix_ms = unix_ms
+        self._present_ms = unix_ms
         self.kept = 0
 
     @classmethod

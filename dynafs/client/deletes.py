@@ -69,7 +69,8 @@ class DeleteCalls(Connection):
 
     async def _delete_together(self, bucket: str, files: list[FileToDelete]) -> list[DeleteResult] | None:
         """Return the outcomes, None if the node may lack the route."""
-        target, body = f"/v1/deletes/{quoted(bucket, 'bucket')}", encoded(FilesToDelete(files))
+        target = f"/v1/deletes/{quoted(bucket, 'bucket')}"
+        body = encoded(FilesToDelete(files))
         try:
             found = await self.json("POST", target, DeleteResults, data=body, file=FileName(bucket, files[0].path))
         except ServerRefused as error:
@@ -136,7 +137,8 @@ def _in_requests(files: Iterable[FileToDelete]) -> Iterator[list[FileToDelete]]:
         size_bytes = len(encoded(file)) + len(",")
         if some and (len(some) >= DELETES_MAX or size_bytes > room_bytes):
             yield some
-            some, room_bytes = [], empty_bytes
+            some = []
+            room_bytes = empty_bytes
         some.append(file)
         room_bytes -= size_bytes
     if some:
@@ -168,7 +170,8 @@ async def delete_all(
             errors = await _attempt(client, bucket, paths[start : start + DELETES_MAX], maybe_gone, etags)
         pauses_s = iter(retries.PAUSES_S)
         while errors:
-            pause_s, again = next(pauses_s, None), []
+            pause_s = next(pauses_s, None)
+            again = []
             for path, error in errors.items():
                 if pause_s is not None and error is not None and is_temporary(error):
                     again.append(path)

@@ -34,7 +34,8 @@ class Destination:
 
     def __init__(self, descriptor: int, name: str) -> None:
         """name: for messages."""
-        self._descriptor, self._name = descriptor, name
+        self._descriptor = descriptor
+        self._name = name
 
     def write(self, piece: bytes) -> None:
         """Write a piece. Raises OSError with the name in it, and BrokenPipeError when the reader closed the pipe."""

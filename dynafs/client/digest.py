@@ -18,7 +18,8 @@ class ContentDigest:
     def __init__(self, chunk_size_bytes: int) -> None:
         self._chunk_size_bytes = chunk_size_bytes
         self._ids: list[bytes] = []
-        self._hash, self._left = blake3(), chunk_size_bytes
+        self._hash = blake3()
+        self._left = chunk_size_bytes
 
     def update(self, piece: bytes) -> None:
         """Add the next bytes."""
@@ -26,7 +27,8 @@ class ContentDigest:
         while view:
             if not self._left:
                 self._ids.append(self._hash.digest())
-                self._hash, self._left = blake3(), self._chunk_size_bytes
+                self._hash = blake3()
+                self._left = self._chunk_size_bytes
             part = view[: self._left]
             self._hash.update(part)
             self._left -= len(part)

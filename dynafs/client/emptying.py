@@ -36,7 +36,8 @@ async def delete_prefix(
         raise RequestInvalid("prefix", 'give a str; "" means the whole bucket')
     if bypass_governance and not all_versions:
         raise RequestInvalid("bypass_governance", "it applies to the removal of versions; add all_versions")
-    count, first_error = 0, list[ServerRefused]()
+    count = 0
+    first_error: list[ServerRefused] = []
 
     def end(_: str, error: DynafsError | None) -> None:
         nonlocal count
@@ -65,12 +66,14 @@ async def delete_prefix(
 
 async def in_batches(items: AsyncIterator[T], entries_of: Callable[[T], int] = lambda _: 1) -> AsyncIterator[list[T]]:
     """Yield items as soon as they fill a request."""
-    batch, entries = list[T](), 0
+    batch: list[T] = []
+    entries = 0
     async for one in items:
         batch.append(one)
         if (entries := entries + entries_of(one)) >= DELETES_MAX:
             yield batch
-            batch, entries = [], 0
+            batch = []
+            entries = 0
     if batch:
         yield batch
 
@@ -92,7 +95,9 @@ class Purger:
     """Removes listed versions of one bucket, and none that was written since."""
 
     def __init__(self, client: DynafsClient, bucket: str, *, bypass_governance: bool) -> None:
-        self._client, self._bucket, self._bypasses = client, bucket, bypass_governance
+        self._client = client
+        self._bucket = bucket
+        self._bypasses = bypass_governance
 
     async def purge(self, files: Sequence[Sequence[VersionEntry]]) -> dict[str, ServerRefused]:
         """Remove the versions of distinct files; return {path: why one of them stays}. Raises ServerUnreachable.

@@ -55,14 +55,19 @@ class Lock:
         self, client: DynafsClient, bucket: str, path: str, holder: str, owner: str, lease_s: float = LEASE_S
     ) -> None:
         """holder: shown to others. owner: a random text."""
-        self._client, self._bucket, self._path = client, bucket, path
+        self._client = client
+        self._bucket = bucket
+        self._path = path
         self._entry = Entry(holder, owner, 0, lease_s)
-        self._etag, self._renewed_s = "", 0.0
+        self._etag = ""
+        self._renewed_s = 0.0
 
     async def take(self, *, is_patient: bool = False) -> None:
         """Return when this client holds the lock. Raises LockHeld when another one renews it, unless is_patient, and
         DynafsError."""
-        clock, seen, since_s = asyncio.get_running_loop().time, "", 0.0
+        clock = asyncio.get_running_loop().time
+        seen = ""
+        since_s = 0.0
         while True:
             found = await self._read()
             if found is None:
@@ -75,7 +80,8 @@ class Lock:
             if found is not None and found.etag != seen:
                 if seen and not is_patient:
                     raise LockHeld(f"{self._bucket}/{self._path}", found.entry.holder)
-                seen, since_s = found.etag, clock()
+                seen = found.etag
+                since_s = clock()
             await asyncio.sleep(LOOK_INTERVAL_S)
 
     async def keep(self) -> None:
@@ -122,7 +128,8 @@ class Lock:
     async def _replace(self, etag: str) -> bool:
         """Replace the entry with this ETag, empty for none, by the next one; return whether that certainly worked."""
         self._entry = msgspec.structs.replace(self._entry, count=self._entry.count + 1)
-        data, began_s = msgspec.json.encode(self._entry), asyncio.get_running_loop().time()
+        data = msgspec.json.encode(self._entry)
+        began_s = asyncio.get_running_loop().time()
         try:
             stored = await self._client.put(self._bucket, self._path, data, if_match=etag or None, is_new=not etag)
         except DynafsError as error:
@@ -133,5 +140,6 @@ class Lock:
             if is_taken or may_pass(error):
                 return False
             raise
-        self._etag, self._renewed_s = stored.etag, began_s
+        self._etag = stored.etag
+        self._renewed_s = began_s
         return True

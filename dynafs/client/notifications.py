@@ -40,7 +40,8 @@ class NotificationCalls(StreamCalls):
         """Replace the rules by what `change` returns for them. Refused if someone else changes them meanwhile."""
         async with self.request("GET", _rules_path(bucket)) as response:
             old = await self._decoded(response, await body_of(response, JSON_SIZE_BYTES_MAX), Notifications)
-        body, unchanged = encoded(Notifications(change(old.rules))), {"If-Match": response.headers.get("ETag", "")}
+        body = encoded(Notifications(change(old.rules)))
+        unchanged = {"If-Match": response.headers.get("ETag", "")}
         return await self.json("PUT", _rules_path(bucket), Notifications, data=body, headers=unchanged)
 
     async def targets(self) -> list[TargetStatus]:

@@ -63,7 +63,9 @@ class PartUpload:
 
     def __init__(self, calls: UploadCalls, file: OpenFile, on_progress: Callable[[int], object]) -> None:
         """on_progress: called with bytes that are stored, or on their way; negative when they have to be sent again."""
-        self._calls, self._file, self._on_progress = calls, file, on_progress
+        self._calls = calls
+        self._file = file
+        self._on_progress = on_progress
 
     async def run(
         self,
@@ -111,7 +113,8 @@ class PartUpload:
 
     async def _send(self, upload: Upload, part: Part, stored: UploadPart | None) -> None:
         """Send a part, unless it is stored already."""
-        size_bytes, unit = part.stop - part.start, upload.part_unit_bytes
+        size_bytes = part.stop - part.start
+        unit = upload.part_unit_bytes
         if stored is not None and stored.size_bytes == size_bytes:
             etag = await asyncio.to_thread(etag_of_range, self._file.descriptor, part.start, part.stop, unit)
             if etag == stored.etag:

@@ -6,7 +6,8 @@ import sys
 import threading
 import unicodedata
 
-IS_LINUX, IS_WINDOWS = sys.platform == "linux", sys.platform == "win32"
+IS_LINUX = sys.platform == "linux"
+IS_WINDOWS = sys.platform == "win32"
 #: On Windows, st_ctime is when a file was created, or 0 in a listing.
 HAS_CHANGE_TIME = not IS_WINDOWS
 #: Flags for every `os.open`. Windows translates line ends without the first; a terminal must not become the process's.

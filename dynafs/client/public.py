@@ -50,7 +50,8 @@ class PublicCalls(Connection):
 
     async def set_file_acl(self, bucket: str, path: str, acl: Acl, *, version_id: str | None = None) -> FileAcl:
         """Replace the ACL of a file, without adding a version. With an empty one, it is as public as its bucket."""
-        target, body = f"/v1/acls/{quoted_name(bucket, path)}", encoded(AclChange(acl))
+        target = f"/v1/acls/{quoted_name(bucket, path)}"
+        body = encoded(AclChange(acl))
         return await self.json("PUT", target, FileAcl, data=body, query=version_query(version_id))
 
 

@@ -24,7 +24,8 @@ class RemoteFile:
 
     def __init__(self, response: aiohttp.ClientResponse, name: str = "the object") -> None:
         """name: for messages."""
-        self._response, self._name = response, name
+        self._response = response
+        self._name = name
         headers = response.headers
         self.size_bytes = response.content_length or 0
         self.etag = headers.get("ETag", "").strip('"')

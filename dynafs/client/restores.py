@@ -87,7 +87,8 @@ class RestoreCalls(RoutedConnection):
 
     async def _restore_page(self, bucket: str, request: RestoreRequest) -> RestoreProgress:
         # Any node will do; naming a record lets its owners stand in when the node at `url` does not answer.
-        target, record = f"/v1/restores/{quoted(bucket, 'bucket')}", FileName.of_bucket(bucket)
+        target = f"/v1/restores/{quoted(bucket, 'bucket')}"
+        record = FileName.of_bucket(bucket)
         return await self.json("POST", target, RestoreProgress, data=encoded(request), file=record)
 
 

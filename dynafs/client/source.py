@@ -30,11 +30,13 @@ class LocalSource:
 
     def __init__(self, descriptor: int, name: str) -> None:
         """name: for messages. Raises IsADirectoryError."""
-        self.descriptor, self._name = descriptor, name
+        self.descriptor = descriptor
+        self._name = name
         found = os.fstat(descriptor)
         if stat.S_ISDIR(found.st_mode):
             raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR), name)
-        self.is_regular, self._modified_ns = stat.S_ISREG(found.st_mode), found.st_mtime_ns
+        self.is_regular = stat.S_ISREG(found.st_mode)
+        self._modified_ns = found.st_mtime_ns
         self.size_bytes = self._size_left(found.st_size) if self.is_regular else None
 
     def _size_left(self, size_bytes: int) -> int | None:
@@ -79,7 +81,8 @@ class LocalSource:
 
     async def _read_in_daemon(self, size_bytes: int) -> bytes:
         """Read in a thread with a descriptor of its own, so that neither the close nor the exit waits for it."""
-        descriptor, result = os.dup(self.descriptor), Future[bytes]()
+        descriptor = os.dup(self.descriptor)
+        result = Future[bytes]()
         result.set_running_or_notify_cancel()
 
         def read() -> None:

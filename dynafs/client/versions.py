@@ -95,7 +95,8 @@ class VersionCalls(Connection):
         """Remove a version or delete marker permanently. If it was current, the next older one becomes current.
         if_match: only if it has this ETag. is_marker: only if it is a delete marker."""
         query = version_query(version_id or "", bypass_governance=bypass_governance)  # None must not delete the file
-        target, file = f"/v1/files/{quoted_name(bucket, path)}", FileName(bucket, path)
+        target = f"/v1/files/{quoted_name(bucket, path)}"
+        file = FileName(bucket, path)
         headers = write_terms(if_match, is_new=is_marker)
         async with self.request("DELETE", target, statuses=(204,), headers=headers, query=query, file=file):
             return
@@ -132,7 +133,8 @@ class VersionCalls(Connection):
         self, bucket: str, path: str, change: RetentionChange | LegalHoldChange, query: dict[str, str]
     ) -> None:
         route = "retention" if isinstance(change, RetentionChange) else "legal-holds"
-        target, file = f"/v1/{route}/{quoted_name(bucket, path)}", FileName(bucket, path)
+        target = f"/v1/{route}/{quoted_name(bucket, path)}"
+        file = FileName(bucket, path)
         async with self.request("PUT", target, statuses=(204,), data=encoded(change), query=query, file=file):
             return
 

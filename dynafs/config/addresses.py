@@ -52,7 +52,8 @@ def client_network(text: str) -> str:
 def is_within(host: str, network: str) -> bool:
     """Return whether an IP address is in a network, also as an IPv4-mapped one. False if either is malformed."""
     try:
-        found, wanted = ipaddress.ip_address(host), ipaddress.ip_network(network, strict=False)
+        found = ipaddress.ip_address(host)
+        wanted = ipaddress.ip_network(network, strict=False)
     except ValueError:
         return False
     return found in wanted or (isinstance(found, ipaddress.IPv6Address) and (found.ipv4_mapped or found) in wanted)

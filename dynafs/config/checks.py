@@ -61,7 +61,8 @@ def check_sections(settings: Settings, problems: Problems) -> None:
 def ranged_numbers(section: Section, path: str = "") -> Iterator[tuple[str, float, Meta]]:
     """Yield (field, value, range) for every number in a section and its subsections."""
     for info in fields_of(type(section)):
-        where, value = f"{path}.{info.name}".lstrip("."), getattr(section, info.name)
+        where = f"{path}.{info.name}".lstrip(".")
+        value = getattr(section, info.name)
         if isinstance(value, Section):
             yield from ranged_numbers(value, where)
         elif isinstance(value, tuple):
@@ -78,7 +79,8 @@ def _is_within(value: float, limits: Meta) -> bool:
 
 
 def _check_names(settings: Settings, problems: Problems) -> None:
-    node, cluster = settings.node, settings.cluster
+    node = settings.node
+    cluster = settings.cluster
     for field, name in (("node.name", node.name), ("node.machine", node.machine), ("node.disk", node.disk)):
         if name:
             problems.check(field, checked_node, name)
@@ -130,7 +132,8 @@ def _host_in(origin: str) -> str:
 
 
 def _check_secrets(settings: Settings, problems: Problems) -> None:
-    secret, token = settings.cluster.secret, settings.http.token
+    secret = settings.cluster.secret
+    token = settings.http.token
     for field, value, variable in (
         ("cluster.secret", secret, "DYNAFS_CLUSTER_SECRET"),
         ("http.token", token, "DYNAFS_HTTP_TOKEN"),
@@ -152,7 +155,9 @@ def _check_secrets(settings: Settings, problems: Problems) -> None:
 
 
 def _check_addresses(settings: Settings, problems: Problems) -> None:
-    node, http, cluster = settings.node, settings.http, settings.cluster
+    node = settings.node
+    http = settings.http
+    cluster = settings.cluster
     addresses = {"http.listen": http.listen}
     for number, member in enumerate(cluster.members, 1):
         if not _is_derived(settings, member.address, node.advertise):
@@ -188,7 +193,9 @@ def _check_public_url(settings: Settings, problems: Problems) -> None:
 
 
 def _check_website(settings: Settings, problems: Problems) -> None:
-    website, http, s3 = settings.website, settings.http, settings.s3
+    website = settings.website
+    http = settings.http
+    s3 = settings.s3
     # On a machine with several nodes no bind would fail, because these ports are shared.
     others = filter(is_address, (http.listen, http.shared_listen, s3.listen, s3.shared_listen))
     if is_address(website.listen) and any(_overlap(website.listen, other) for other in others):
@@ -244,7 +251,8 @@ def _s3_addresses(settings: Settings) -> tuple[tuple[str, str], ...]:
 
 
 def _optional_addresses(settings: Settings) -> tuple[tuple[str, str], ...]:
-    node, http = settings.node, settings.http
+    node = settings.node
+    http = settings.http
     return (
         ("node.advertise", node.advertise),
         ("node.listen", node.listen),
@@ -256,7 +264,8 @@ def _optional_addresses(settings: Settings) -> tuple[tuple[str, str], ...]:
 
 
 def _check_cluster(settings: Settings, problems: Problems) -> None:
-    cluster, names = settings.cluster, [m.node for m in settings.cluster.members]
+    cluster = settings.cluster
+    names = [m.node for m in settings.cluster.members]
     if settings.node.name not in names and not settings.node.listen:
         problems.add(
             "node.name",
@@ -333,7 +342,8 @@ def _check_seal(settings: Settings, problems: Problems) -> None:
 
 
 def _check_limits(settings: Settings, problems: Problems) -> None:
-    limits, chunk = settings.limits, read_size_bytes(settings.cluster.chunk_size_bytes)
+    limits = settings.limits
+    chunk = read_size_bytes(settings.cluster.chunk_size_bytes)
     for field in ("upload_seat_bytes", "upload_send_bytes", "download_bytes", "receive_bytes"):
         if getattr(limits, field) < chunk:
             problems.add(f"limits.{field}", f"must hold at least one chunk or slice of {chunk} bytes")
@@ -343,7 +353,8 @@ def _check_limits(settings: Settings, problems: Problems) -> None:
             "http.headers_pending_size_bytes_max",
             f"must hold the headers of one request, {http.headers_total_size_bytes_max} bytes",
         )
-    storage, timeouts = settings.storage, settings.timeouts
+    storage = settings.storage
+    timeouts = settings.timeouts
     if not storage.soft_mark <= storage.hard_mark <= storage.reserve_mark:
         problems.add("storage.soft_mark", "soft_mark, hard_mark and reserve_mark must be in ascending order")
     if timeouts.reconnect_min_s > timeouts.reconnect_max_s:

@@ -19,7 +19,8 @@ def client_address(settings: Settings, listen: str, host: str) -> str:
 
     `http.advertise` itself takes precedence for the native API.
     """
-    http, (own_host, port) = settings.http, split_address(listen)
+    http = settings.http
+    own_host, port = split_address(listen)
     if is_unspecified(listen):
         return joined(host, port)
     is_translated = http.advertise and own_host == split_address(http.listen)[0] and not is_loopback(listen)

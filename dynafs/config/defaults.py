@@ -10,7 +10,10 @@ from dynafs.config.sections import HttpSettings, NodeSettings, Settings
 from dynafs.ring.names import is_address
 
 LOOPBACK = "127.0.0.1"
-HTTP_PORT, S3_PORT, PEER_PORT, GOSSIP_PORT = 8080, 8480, 7400, 7500
+HTTP_PORT = 8080
+S3_PORT = 8480
+PEER_PORT = 7400
+GOSSIP_PORT = 7500
 #: Some offsets put one node's port on another port of a second node; the start notices that it is taken.
 PORT_OFFSET_MAX = 65535 - S3_PORT
 #: Each node of a machine takes the next ports. One more would have its peer port on the first one's gossip port.
@@ -37,7 +40,8 @@ def with_defaults(raw: Mapping[str, Any], given: Settings) -> Tables:
     tables = merged({"cluster": {"r": quorum, "w": quorum}} if n >= 1 else {}, raw)
     if n != 1 or given.cluster.members or given.cluster.seeds:
         return tables
-    name, address = given.node.name or "n1", own_address(given.node)
+    name = given.node.name or "n1"
+    address = own_address(given.node)
     member = {"node": name, "address": address, "zone": given.node.zone}
     gossip = {"node": {"gossip_port": gossip_port_for(address)}}
     return merged(gossip, tables, {"node": {"name": name}, "cluster": {"members": [member]}})

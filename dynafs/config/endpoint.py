@@ -12,7 +12,9 @@ from dynafs.config.sections import Settings
 from dynafs.config.user_files import read_text
 from dynafs.errors import ConfigError
 
-MANAGED_FOLDER, ENDPOINT_FILE, CA_FILE = "managed", "endpoint.json", "ca.pem"
+MANAGED_FOLDER = "managed"
+ENDPOINT_FILE = "endpoint.json"
+CA_FILE = "ca.pem"
 
 
 class Endpoint(msgspec.Struct, frozen=True):
@@ -40,7 +42,8 @@ class Endpoint(msgspec.Struct, frozen=True):
 
 def endpoint_of(settings: Settings) -> Endpoint:
     """Return the endpoint of a node with these settings."""
-    http, data = settings.http, Path(settings.node.data_dir).absolute()
+    http = settings.http
+    data = Path(settings.node.data_dir).absolute()
     advertised = advertised_host(settings)
 
     def loopback_of(address: str) -> str:

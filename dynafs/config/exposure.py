@@ -28,7 +28,8 @@ def advertising(host: str, peer_listen: str) -> Tables:
 
 def needs_certificate(draft: Settings) -> bool:
     """Return whether other machines can reach HTTP or S3, and the operator has not decided about TLS."""
-    http, s3 = draft.http, draft.s3
+    http = draft.http
+    s3 = draft.s3
     addresses = (http.listen, http.shared_listen, s3.listen, s3.shared_listen)
     is_public = any(is_address(address) and not is_loopback(address) for address in addresses)
     return is_public and not (http.tls_certificate or http.allow_plain or http.insecure)

@@ -53,7 +53,8 @@ def fill_master_keys(raw: dict[str, Any], source: Path, environment: Mapping[str
     """Like `fill_secrets`. Afterwards FIELD_file names the file that holds a key, even if it is the settings file."""
     table = raw.setdefault("encryption", {})
     for field, variable in MASTER_KEYS.items() if isinstance(table, dict) else ():
-        name, file_field = f"encryption.{field}", f"{field}_file"
+        name = f"encryption.{field}"
+        file_field = f"{field}_file"
         file = expand_home(environment.get(f"{variable}_FILE", "")) or table.get(file_field)
         # With --data, every setting also has a variable of the general form, which is in the table by now.
         general = environment.get(f"DYNAFS_ENCRYPTION_{field.upper()}")

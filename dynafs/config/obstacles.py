@@ -55,7 +55,8 @@ def obstacle_of(error: BaseException, path: Path | None = None, home: Path | Non
     named = found.filename if isinstance(found.filename, str | Path) else path
     path = None if named is None else _unpinned(Path(named))
     if found.errno in _ANYWHERE:
-        text, cure = _reason(found.errno), _ANYWHERE[found.errno]
+        text = _reason(found.errno)
+        cure = _ANYWHERE[found.errno]
         return Obstacle(text if path is None else f"{path}: {text}", cure)
     if path is None:
         return Obstacle(_reason(found.errno), _WITHOUT_PATH[found.errno], is_lack_of_space=found.errno == errno.ENOSPC)
@@ -143,7 +144,8 @@ def _unpinned(path: Path) -> Path:
 
 def _denial(path: Path, home: Path | None) -> Obstacle:
     # What denies is the last part of the path that can be seen: the file, or a directory above it.
-    culprit, status = path, None
+    culprit = path
+    status = None
     for culprit in (path, *path.parents):
         with suppress(OSError):
             status = culprit.stat()
@@ -151,9 +153,11 @@ def _denial(path: Path, home: Path | None) -> Obstacle:
     text = f"{path}: permission denied"
     if status is None:
         return Obstacle(text, _WITHOUT_PATH[errno.EACCES])
-    name, is_directory = "it" if culprit == path else str(culprit), stat.S_ISDIR(status.st_mode)
+    name = "it" if culprit == path else str(culprit)
+    is_directory = stat.S_ISDIR(status.st_mode)
     if status.st_uid != os.geteuid():
-        owner, me = user_name(status.st_uid), user_name(os.geteuid())
+        owner = user_name(status.st_uid)
+        me = user_name(os.geteuid())
         text = f"{text}: {name} belongs to {owner}, and dynafs runs as {me}"
         return Obstacle(text, _ownership_cure(culprit, home or _home_of(culprit), me, is_directory=is_directory))
     needed = stat.S_IRWXU if is_directory else stat.S_IRUSR | stat.S_IWUSR

@@ -40,7 +40,8 @@ def trace_origins(
     """Return {SECTION.FIELD: origin}. layers: later ones override. causes: {setting: what it may be derived from}."""
     named = {name: origin for origin, tables in layers for name in _names_in(tables)}
     tables = with_expanded_paths(merged(*(tables for _, tables in layers)), Problems())
-    given, values = dict(values_of(draft_settings(tables))), dict(values_of(settings))
+    given = dict(values_of(draft_settings(tables)))
+    values = dict(values_of(settings))
 
     def origin_of(name: str) -> Origin:
         if name in _VARIABLES and environment.get(_VARIABLES[name]):

@@ -31,7 +31,8 @@ def fill_secrets(raw: dict[str, Any], source: Path, environment: Mapping[str, st
         table = raw.setdefault(section, {})
         if not isinstance(table, dict):
             continue
-        name, file = f"{section}.{field}", table.get(f"{field}_file")
+        name = f"{section}.{field}"
+        file = table.get(f"{field}_file")
         if table.get(field):
             check_private(name, source, problems)
             if file:
@@ -51,7 +52,8 @@ def fill_secrets(raw: dict[str, Any], source: Path, environment: Mapping[str, st
 
 def secret_in(environment: Mapping[str, str], variable: str, problems: Problems) -> str:
     """Return the value of a variable, or the contents of the file that VARIABLE_FILE names; "" if neither is set."""
-    value, file = environment.get(variable, ""), environment.get(f"{variable}_FILE")
+    value = environment.get(variable, "")
+    file = environment.get(f"{variable}_FILE")
     if value and file:
         problems.add(variable, f"set either this or {variable}_FILE")
     return read_secret(f"{variable}_FILE", user_path(file), problems) if file else value

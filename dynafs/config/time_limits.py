@@ -48,7 +48,8 @@ class LinkLimits(NamedTuple):
     @classmethod
     def of(cls, timeouts: TimeoutSettings) -> Self:
         """Return the limits by a node's settings."""
-        interval_s, timeout_s = timeouts.ping_interval_s, timeouts.ping_timeout_s
+        interval_s = timeouts.ping_interval_s
+        timeout_s = timeouts.ping_timeout_s
         queue_s = max(min(timeouts.request_s / 8, timeout_s / 4), QUEUE_S_MIN)
         return cls(interval_s + timeout_s, _silence_s(interval_s, timeout_s), queue_s)
 
@@ -57,7 +58,8 @@ class TimeLimits:
     """The limits of one node, in seconds."""
 
     def __init__(self, settings: Settings) -> None:
-        timeouts, grace_s = settings.timeouts, settings.healing.collection_grace_s
+        timeouts = settings.timeouts
+        grace_s = settings.healing.collection_grace_s
         #: T: one round of calls, or the wait for the turn of a file
         self.request_s = timeouts.request_s
         #: After this time, an operation of this node counts no reply any more.

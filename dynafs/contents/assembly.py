@@ -48,7 +48,9 @@ class Assembly:
 
     def __init__(self, services: AssemblyServices, target: WriteTarget, *, is_copy: bool = False) -> None:
         """is_copy: see `ChunkClaim`."""
-        self._services, self._target, self._is_copy = services, target, is_copy
+        self._services = services
+        self._target = target
+        self._is_copy = is_copy
         self._upload_id = services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
         self._ids: list[bytes] = []
         #: chunks that no other version lists
@@ -83,7 +85,8 @@ class Assembly:
         await self._secure(ids, chunk_size_bytes, is_renewal=False)
 
     async def _secure(self, ids: Sequence[bytes], chunk_size_bytes: int, *, is_renewal: bool) -> None:
-        key, policy = self._target.name.key, self._target.policy
+        key = self._target.name.key
+        policy = self._target.policy
         claim = ChunkClaim(key, self._upload_id, policy, ids, chunk_size_bytes, is_renewal, self._is_copy)
         await self._services.claims.secure(claim)
 

@@ -23,7 +23,9 @@ class CachedRuns:
 
     def __init__(self, find: Callable[[bytes, int, int], CachedRange | None], layout: Layout, stop: int) -> None:
         """find: takes a chunk's id, and a start and a stop in it."""
-        self._find, self._layout, self._stop = find, layout, stop
+        self._find = find
+        self._layout = layout
+        self._stop = stop
         #: no run begins before it: the end of the last chunk that no thread can read, or of a run that failed
         self._barred_until = 0
 

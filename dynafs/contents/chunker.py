@@ -125,7 +125,9 @@ class Chunker:
 
     def __init__(self, services: ChunkerServices, plan: UploadPlan, seat: Reservation) -> None:
         """seat: reservation for the buffer of the next slice."""
-        self._services, self._plan, self._seat = services, plan, seat
+        self._services = services
+        self._plan = plan
+        self._seat = seat
         self.upload_id = services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
         self._key = plan.target.name.key
         self._buffer = ChunkBuffer()
@@ -156,7 +158,8 @@ class Chunker:
         tasks = [*self._sends] if self._renewal is None else [*self._sends, self._renewal]
         tasks += self._parking.close()
         # A task that has failed or was cancelled holds its frames, and so its chunk and this chunker.
-        self._sends, self._renewal = {}, None
+        self._sends = {}
+        self._renewal = None
         for task in tasks:
             task.cancel()
         for reservation in self._unstarted:
@@ -197,7 +200,8 @@ class Chunker:
 
     async def _send_if_whole(self, piece: memoryview) -> bool:
         """Fast path: send a piece that is exactly the next chunk, if the budget has room for it at once."""
-        plan, end = self._plan, self._size_bytes + len(piece)
+        plan = self._plan
+        end = self._size_bytes + len(piece)
         is_last = end == plan.body.size_bytes and len(piece) < plan.chunk_size_bytes
         if self._size_bytes % plan.chunk_size_bytes or not (is_last or len(piece) == plan.chunk_size_bytes):
             return False
@@ -261,7 +265,8 @@ class Chunker:
     async def _store(
         self, chunk_id: bytes, body: ChunkBytes, checksum: int, reservation: Reservation, *, is_followed: bool = False
     ) -> None:
-        chunks, policy = self._services.chunks, self._plan.target.policy
+        chunks = self._services.chunks
+        policy = self._plan.target.policy
         self._unstarted.discard(reservation)
         await chunks.store(
             chunk_id, self.upload_id, self._key, body, policy, reservation.release, checksum, is_followed=is_followed
@@ -316,7 +321,8 @@ class Chunker:
     async def _renew(self) -> None:
         """In a long upload, check that all chunks are still stored, and renew their references so that they are not
         collected before the commit."""
-        plan, ids = self._plan, tuple(self._all_ids)
+        plan = self._plan
+        ids = tuple(self._all_ids)
         if self._sends:
             await asyncio.wait(self._sends)
         claim = ChunkClaim(self._key, self.upload_id, plan.target.policy, ids, plan.chunk_size_bytes, is_renewal=True)

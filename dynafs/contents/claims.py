@@ -57,8 +57,11 @@ class Claims:
         sending: ByteBudget,
         terms: LeaseTerms,
     ) -> None:
-        self._cluster, self._references, self._chunks = cluster, references, chunks
-        self._sending, self._terms = sending, terms
+        self._cluster = cluster
+        self._references = references
+        self._chunks = chunks
+        self._sending = sending
+        self._terms = terms
 
     async def secure(self, claim: ChunkClaim) -> None:
         """Return when each chunk has the upload's reference at W owners or at all holders. Raises WriteQuorumLost, and
@@ -68,20 +71,26 @@ class Claims:
         )
         if not (lacking := await confirm(claim.ids)):
             return
-        now_s, wait_s, pause_s = self._cluster.loop.time, 0.0, RETRY_S
+        now_s = self._cluster.loop.time
+        wait_s = 0.0
+        pause_s = RETRY_S
         on_delay.get()()
         if self._cluster.view.has_holders:
             wait_s = min(len(lacking) * claim.chunk_size_bytes / MOVE_BYTES_PER_S, WAIT_S_MAX)
         began_s = asked_s = renewed_s = now_s()
-        failed, down = _failed_nodes(lacking), set[str]()
+        failed = _failed_nodes(lacking)
+        down: set[str] = set()
         while lacking:
-            was_down, down = down, {node for node in failed if not self._cluster.is_up(node)}
+            was_down = down
+            down = {node for node in failed if not self._cluster.is_up(node)}
             is_due = now_s() - renewed_s > self._terms.renew_after_s
             if is_due or was_down - down or (not down and now_s() - asked_s > pause_s):
                 # Chunks that are done must not be collected while the others move.
                 folds = await confirm(claim.ids if is_due else list(lacking))
                 lacking = {one: fold for one, fold in folds.items() if one in lacking}
-                failed, asked_s, pause_s = _failed_nodes(lacking), now_s(), 2 * pause_s
+                failed = _failed_nodes(lacking)
+                asked_s = now_s()
+                pause_s = 2 * pause_s
                 renewed_s = asked_s if is_due else renewed_s
                 down = {node for node in failed if not self._cluster.is_up(node)}
             if down - self._cluster.view.out and now_s() + POLL_S < began_s + wait_s:

@@ -25,13 +25,16 @@ class _PlainEtag:
 
     def __init__(self, chunk_size_bytes: int) -> None:
         self._chunk_size_bytes = self._room_bytes = chunk_size_bytes
-        self._ids, self._hasher = list[bytes](), blake3()
+        self._ids: list[bytes] = []
+        self._hasher = blake3()
 
     def add(self, piece: Piece) -> None:
         view = memoryview(piece)
         while len(view) > self._room_bytes:
             self._ids.append(self._hasher.update(view[: self._room_bytes]).digest())
-            view, self._hasher, self._room_bytes = view[self._room_bytes :], blake3(), self._chunk_size_bytes
+            view = view[self._room_bytes :]
+            self._hasher = blake3()
+            self._room_bytes = self._chunk_size_bytes
         self._hasher.update(view)
         self._room_bytes -= len(view)
 
@@ -43,15 +46,21 @@ class BodyEncryptor:
     """Encrypts one body."""
 
     def __init__(self, plan: UploadPlan, encryption: EncryptionPlan, clock: Clock) -> None:
-        self._body, self._encryption, self._clock = plan.body, encryption, clock
-        self._etag, self._fields = encryption.etag, dict[str, str]()
+        self._body = plan.body
+        self._encryption = encryption
+        self._clock = clock
+        self._etag = encryption.etag
+        self._fields: dict[str, str] = {}
         if encryption.key.envelope.has_customer_key:
-            self._etag, self._fields = clock.random_bytes(ETAG_SIZE_BYTES).hex(), {ETAG_DIGEST: "none"}
+            self._etag = clock.random_bytes(ETAG_SIZE_BYTES).hex()
+            self._fields = {ETAG_DIGEST: "none"}
         elif plan.body.has_md5_etag:
             self._fields = {ETAG_DIGEST: "md5"}
         self._digests = BodyDigests(plan.body.expected, has_md5=plan.body.has_md5_etag and not self._etag)
         self._plain_etag = None if self._etag or plan.body.has_md5_etag else _PlainEtag(plan.chunk_size_bytes)
-        self._size_bytes, self._block_count, self._rest = 0, 0, bytearray()
+        self._size_bytes = 0
+        self._block_count = 0
+        self._rest = bytearray()
 
     def stored_plan(self, plan: UploadPlan) -> UploadPlan:
         """Return the plan for storing the blocks."""
@@ -62,7 +71,8 @@ class BodyEncryptor:
     async def blocks(self, source: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
         """Yield the blocks of a body, several at a time. Raises BodyIncomplete, DigestMismatch."""
         # Enough to be hashed and encrypted in a thread. No budget covers it, like the buffers of the connection.
-        batch, announced_bytes = ChunkBuffer(), self._body.size_bytes
+        batch = ChunkBuffer()
+        announced_bytes = self._body.size_bytes
         async for piece in source:
             batch.add(piece)
             self._size_bytes += len(piece)
@@ -97,7 +107,8 @@ class BodyEncryptor:
         for block, nonce in zip(plain, nonces, strict=True):
             size_bytes = len(block) + OVERHEAD_BYTES
             key.encrypt_block(part, self._block_count, nonce, block, room[:size_bytes])
-            room, self._block_count = room[size_bytes:], self._block_count + 1
+            room = room[size_bytes:]
+            self._block_count = self._block_count + 1
 
     def _cut(self, piece: Piece) -> Iterator[Piece]:
         """Yield the plain blocks that a piece completes."""
@@ -106,7 +117,8 @@ class BodyEncryptor:
         view = memoryview(piece)
         while len(view) >= (lacking_bytes := PLAINTEXT_SIZE_BYTES - len(self._rest)):
             yield self._rest + view[:lacking_bytes] if self._rest else view[:lacking_bytes]
-            view, self._rest = view[lacking_bytes:], bytearray()
+            view = view[lacking_bytes:]
+            self._rest = bytearray()
         self._rest += view
 
     def _described(self, stored: Version) -> Version:

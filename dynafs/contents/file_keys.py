@@ -27,7 +27,9 @@ class FileKeys:
 
     def __init__(self, keyring: Keyring, blocked: BlockedEncryption, upgrade: UpgradeGate, clock: Clock) -> None:
         self.blocked = blocked
-        self.keyring, self._upgrade, self._clock = keyring, upgrade, clock
+        self.keyring = keyring
+        self._upgrade = upgrade
+        self._clock = clock
 
     async def chosen(self, bucket: str, asked: Encryption | None) -> Encryption | None:
         """Return how a new file is encrypted, None if it is plain. Raises CustomerKeyBlocked, QuorumError."""

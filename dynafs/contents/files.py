@@ -45,8 +45,11 @@ class FileReader:
         chunks_ahead: int,
     ) -> None:
         """budget: for the chunks of downloads. chunks_ahead: see the property."""
-        self._records, self._committer, self._chunks = records, committer, chunks
-        self._budget, self._chunks_ahead = budget, chunks_ahead
+        self._records = records
+        self._committer = committer
+        self._chunks = chunks
+        self._budget = budget
+        self._chunks_ahead = chunks_ahead
         self.cached_range = chunks.cached_range
         self.pins = Pins()
 
@@ -127,9 +130,11 @@ class FileReader:
             return ()
         if not manifest.paged:
             return _ids_in(manifest.ids, first, stop)
-        first_page, ids = first // PAGE_CHUNKS, list[bytes]()
+        first_page = first // PAGE_CHUNKS
+        ids: list[bytes] = []
         for number, page_id in enumerate(_ids_in(manifest.ids, first_page, -(-stop // PAGE_CHUNKS)), first_page):
-            page, base = await self.read_chunk(name, version, page_id), number * PAGE_CHUNKS
+            page = await self.read_chunk(name, version, page_id)
+            base = number * PAGE_CHUNKS
             ids += _ids_in(page, max(first - base, 0), stop - base)
         return tuple(ids)
 
@@ -151,7 +156,8 @@ class FileReader:
     ) -> tuple[list[memoryview], Reservation] | None:
         """Return the contents of a version, or a range of them, and the memory reserved for them; None when they are
         encrypted, longer than a chunk or a slice, or when the memory is not free. Raises ChunkUnavailable."""
-        manifest, (start, stop) = version.manifest, wanted or (0, version.size_bytes)
+        manifest = version.manifest
+        start, stop = wanted or (0, version.size_bytes)
         if (
             manifest is None
             or version.envelope is not None

@@ -21,7 +21,8 @@ class InlineWindow:
     """Limits the bytes in some running commits to what the links carry in the target time."""
 
     def __init__(self, target_s: float) -> None:
-        self._window, self._loop = SendWindow(target_s, WINDOW_BYTES_MIN), asyncio.get_running_loop()
+        self._window = SendWindow(target_s, WINDOW_BYTES_MIN)
+        self._loop = asyncio.get_running_loop()
         self._flight_bytes = 0
         #: (size, resolved with the bytes in flight when it may begin)
         self._waiting: deque[tuple[int, asyncio.Future[int]]] = deque()

@@ -44,14 +44,16 @@ class Lease:
     """The age of one upload's references. It begins before the first of them is created."""
 
     def __init__(self, terms: LeaseTerms, clock: Clock) -> None:
-        self._terms, self._clock = terms, clock
+        self._terms = terms
+        self._clock = clock
         self._since = self._now()
 
     def _now(self) -> tuple[float, float]:
         return self._clock.monotonic_s(), self._clock.wall_ms() / 1000
 
     def _age_s(self) -> float:
-        now, since = self._now(), self._since
+        now = self._now()
+        since = self._since
         return max(now[0] - since[0], now[1] - since[1])
 
     @property

@@ -19,7 +19,9 @@ class Lookahead:
 
     def __init__(self, prefetcher: Prefetcher, spans: Iterator[Span], *, is_whole: bool) -> None:
         """spans: one for each chunk. is_whole: the download asks for whole chunks."""
-        self._prefetcher, self._spans, self._is_whole = prefetcher, spans, is_whole
+        self._prefetcher = prefetcher
+        self._spans = spans
+        self._is_whole = is_whole
         self._next = next(spans, None)
         #: the number of the chunk at which the next step is announced
         self._due = 0
@@ -39,7 +41,8 @@ class Lookahead:
         self._calls += self._prefetcher.begin(step, self._shares, is_whole=self._is_whole)
 
     def _take_step(self, number: int, ids: Sequence[bytes], ids_first: int) -> list[tuple[bytes, Span]]:
-        step, size_bytes = list[tuple[bytes, Span]](), 0
+        step: list[tuple[bytes, Span]] = []
+        size_bytes = 0
         while (span := self._next) is not None and span.number < ids_first + len(ids):
             if len(step) > 1 and (size_bytes >= STEP_BYTES or len(step) >= STEP_CHUNKS):
                 break

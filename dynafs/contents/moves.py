@@ -104,7 +104,8 @@ async def copy_file(
     Raises NotFound, RequestInvalid for a file with concurrent versions, FileChanged, QuorumError, ChunkUnavailable, and
     what `Assembly.commit` raises.
     """
-    moved, receipt = None, None
+    moved = None
+    receipt = None
     is_renamed = is_move and source.name.bucket == target.name.bucket
     if not is_renamed and source.name != target.name:
         attributes = partial(_of_new_file, attributes, is_move=is_move)
@@ -116,7 +117,8 @@ async def copy_file(
             raise RequestInvalid(
                 "from_path", f"{source.name} has {len(record.files)} concurrent versions; store one of them first"
             )
-        version, target = record.files[0], target._replace(is_renamed=is_renamed)
+        version = record.files[0]
+        target = target._replace(is_renamed=is_renamed)
         if is_move:
             seen = record.shown_context(SEEN_SIZE_BYTES_MAX) if source.keeps_both else {}
             moved = MoveSource(version.upload_id, seen)

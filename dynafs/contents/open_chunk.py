@@ -37,7 +37,8 @@ class _Sums:
     """The hash and the checksum of a chunk's bytes so far. A job may still use them when its upload has ended."""
 
     def __init__(self) -> None:
-        self._hasher, self._crc = blake3(), 0
+        self._hasher = blake3()
+        self._crc = 0
 
     def add(self, pieces: Sequence[Piece]) -> None:
         for piece in pieces:
@@ -57,12 +58,15 @@ class OpenChunk:
     """Collects the slices of one chunk after another. size_bytes: of the slices so far."""
 
     def __init__(self, seats: ByteBudget, spool: Spool, client: Client | None) -> None:
-        self._seats, self._spool, self._client = seats, spool, client
+        self._seats = seats
+        self._spool = spool
+        self._client = client
         #: the first slices, and those after them
         self._slots: list[int] = []
         self._spooled_bytes = 0
         self._kept: deque[tuple[Sequence[Piece], Reservation]] = deque()
-        self._sums, self.size_bytes = _Sums(), 0
+        self._sums = _Sums()
+        self.size_bytes = 0
 
     async def add(self, pieces: Sequence[Piece]) -> None:
         """Add the pieces that complete a slice, which is not the last. Raises Overloaded."""
@@ -123,7 +127,8 @@ class OpenChunk:
         size_bytes = self.size_bytes + sum(map(len, last))
         copied = [*chain.from_iterable(pieces for pieces, _ in self._kept), *last]
         if (body := _only_buffer(copied, size_bytes)) is not None:
-            room, copied = memoryview(b""), []
+            room = memoryview(b"")
+            copied = []
         else:
             body = uncleared_buffer(size_bytes)
             room = memoryview(body)[self._spooled_bytes :]

@@ -145,8 +145,13 @@ class Outcomes:
         events: Announcer,
     ) -> None:
         """quorum_of: returns the quorum of a file. policy: of the records of keys."""
-        self._records, self._committer, self._quorum_of, self._events = records, committer, quorum_of, events
-        self._clock, self._policy, self._limits = clock, policy, limits
+        self._records = records
+        self._committer = committer
+        self._quorum_of = quorum_of
+        self._events = events
+        self._clock = clock
+        self._policy = policy
+        self._limits = limits
         #: {ETag of a record without a result: monotonic time at which this node read it first}
         self._seen_since_s: OrderedDict[str, float] = OrderedDict()
 
@@ -180,7 +185,8 @@ class Outcomes:
             source=request.source,
             cause=request.cause,
         )
-        begun, began_s = _draft(attempt), self._clock.monotonic_s()
+        begun = _draft(attempt)
+        began_s = self._clock.monotonic_s()
         try:
             await self._store(request.id, begun, condition)
         except PreconditionFailed:

@@ -32,7 +32,8 @@ class OwnWriteReader:
     """Reads files after a client's writes."""
 
     def __init__(self, cluster: Cluster, records: ReplicatedRecords) -> None:
-        self._cluster, self._records = cluster, records
+        self._cluster = cluster
+        self._records = records
 
     async def read(self, name: FileName, policy: QuorumPolicy, write: OwnWrite) -> Record:
         """Return the file's record with a write in it. If the nodes that are read first do not have it, all live ones

@@ -13,7 +13,8 @@ class Pin:
     __slots__ = ("_held", "upload_ids")
 
     def __init__(self, held: set["Pin"], upload_id: bytes) -> None:
-        self._held, self.upload_ids = held, [upload_id]
+        self._held = held
+        self.upload_ids = [upload_id]
         held.add(self)
 
     def release(self) -> None:

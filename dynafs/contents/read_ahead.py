@@ -44,7 +44,9 @@ class ReadAhead:
     """The pieces of a body, in order. Use as an async context manager, which also reports the upload as delayed."""
 
     def __init__(self, source: AsyncIterator[bytes], body: BodyInfo, spool: Spool) -> None:
-        self._source, self._size_bytes, self._spool = source, body.size_bytes, spool
+        self._source = source
+        self._size_bytes = body.size_bytes
+        self._spool = spool
         self._has_client = body.client is not None
         #: what was read ahead: first in the spool, then in memory
         self._spooled: deque[_Spooled] = deque()
@@ -90,7 +92,8 @@ class ReadAhead:
         if self._spooled:
             return await self._unspool()
         if self._batch:
-            piece, self._batch = bytes(self._batch), bytearray()
+            piece = bytes(self._batch)
+            self._batch = bytearray()
             return piece
         if self._end is not None:
             raise self._end
@@ -99,7 +102,8 @@ class ReadAhead:
     async def _read(self) -> bytes:
         self._is_reading = True
         piece = await anext(self._source)
-        self._is_reading, self._quiet_checks = False, 0
+        self._is_reading = False
+        self._quiet_checks = 0
         self._read_bytes += len(piece)
         return piece
 

@@ -58,7 +58,8 @@ class ReferenceNotifier:
     """Notifies the owners of chunks about uploads that no longer need them."""
 
     def __init__(self, cluster: Cluster, files: FileReader) -> None:
-        self._cluster, self._files = cluster, files
+        self._cluster = cluster
+        self._files = files
         self._waiting: deque[_Release] = deque()
         self._waiting_ids = 0
         self._missed = MissedReleases()
@@ -220,9 +221,11 @@ class ReferenceNotifier:
     ) -> dict[bytes, WriteFold]:
         if policy.is_available:
             w = policy.at(view.ring.n).w
-            ring_version, folds = 0, {one: WriteFold(w, view.owners_and_fallbacks(one)) for one in ids}
+            ring_version = 0
+            folds = {one: WriteFold(w, view.owners_and_fallbacks(one)) for one in ids}
         else:
-            ring_version, folds = view.version, {one: WriteFold.of(policy, view.writers(one)) for one in ids}
+            ring_version = view.version
+            folds = {one: WriteFold.of(policy, view.writers(one)) for one in ids}
         batches: dict[str, list[tuple[bytes, ...]]] = {}
         for node, some in _by_node(lambda chunk_id: folds[chunk_id].waiting, list(folds)):
             batches.setdefault(node, []).append(some)

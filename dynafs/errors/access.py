@@ -57,7 +57,10 @@ class PolicyInvalid(RequestInvalid):
         """line, column: of a syntax error, from 1."""
         path = "".join(f"[{one}]" if isinstance(one, int) else f".{repr(one[:100])[1:-1]}" for one in at)[1:]
         super().__init__("policy", reason, path, at=list(at), path=path, line=line, column=column)
-        self.at, self.path, self.line, self.column = tuple(at), path, line, column
+        self.at = tuple(at)
+        self.path = path
+        self.line = line
+        self.column = column
 
 
 class KeyExists(DynafsError):

@@ -32,7 +32,9 @@ class SiblingsFound(DynafsError):
             versions=msgspec.to_builtins(versions),
             context=context,
         )
-        self.name, self.versions, self.context = name, list(versions), context
+        self.name = name
+        self.versions = list(versions)
+        self.context = context
 
 
 class AnswerUnexpected(DynafsError):
@@ -69,7 +71,8 @@ class ServerRefused(DynafsError):
 
     def __init__(self, status: int, remote_code: str, message: str, evidence: Mapping[str, object]) -> None:
         super().__init__(message, **{**evidence, "status": status, "code": remote_code})
-        self.status, self.remote_code = status, remote_code
+        self.status = status
+        self.remote_code = remote_code
 
 
 class ServerUnreachable(DynafsError):

@@ -50,7 +50,8 @@ class PeerUnreachable(PeerError):
 
     def __init__(self, node: str, reason: str, *, is_sent: bool = False) -> None:
         super().__init__(f"node {node} is unreachable: {reason}", node, reason=reason)
-        self.reason, self.is_sent = reason, is_sent
+        self.reason = reason
+        self.is_sent = is_sent
 
 
 class PeerTimeout(PeerError):
@@ -95,7 +96,8 @@ class PeerRefused(PeerError):
 
     def __init__(self, node: str, remote_code: str, message: str, remote: Mapping[str, object]) -> None:
         super().__init__(f"node {node} refused: {message}", node, remote_code=remote_code)
-        self.remote_code, self.remote_message = remote_code, message
+        self.remote_code = remote_code
+        self.remote_message = message
         #: evidence of the remote error
         self.remote = remote
 

@@ -16,7 +16,9 @@ class QuorumError(DynafsError):
         self, request: str, needed: int, answered: Sequence[str], failures: Mapping[str, str], remark: str = ""
     ) -> None:
         """request: "write" or "read". remark: ends the message."""
-        self.needed, self.answered, self.failures = needed, list(answered), dict(failures)
+        self.needed = needed
+        self.answered = list(answered)
+        self.failures = dict(failures)
         # Without the number of replies: the request ends with the failure that decides it, while others are under way.
         failed = ", ".join(f"{node} ({_in_words(code)})" for node, code in sorted(self.failures.items()))
         reason = f"these failed: {failed}" if failed else f"{len(self.answered)} replied in time"
@@ -75,7 +77,8 @@ class Promised(DynafsError):
         """is_assumed: the owner knows of no such promise, but may have lost one with its disk."""
         message = "this replica node has promised a conditional write to store nothing older"
         super().__init__(message, promised=promised, is_assumed=is_assumed)
-        self.promised, self.is_assumed = promised, is_assumed
+        self.promised = promised
+        self.is_assumed = is_assumed
 
 
 class NewerStored(DynafsError):

@@ -62,7 +62,8 @@ class RequestInvalid(DynafsError):
         """place: where in the field, for the message."""
         where = f"{field}: {place}" if place else field
         super().__init__(f"{where}: {message}", field=field, **evidence)
-        self.field, self.reason = field, message
+        self.field = field
+        self.reason = message
 
 
 class NameInvalid(RequestInvalid):

@@ -51,7 +51,8 @@ class VersionIsMarker(DynafsError):
             version_id=version_id,
             modified_unix_ms=modified_unix_ms,
         )
-        self.version_id, self.modified_unix_ms = version_id, modified_unix_ms
+        self.version_id = version_id
+        self.modified_unix_ms = modified_unix_ms
 
 
 class ClocksDisagree(DynafsError):

@@ -45,8 +45,13 @@ class Announcer:
         clock: Clock,
         limits: TimeLimits,
     ) -> None:
-        self._rules, self._courier, self._limits = rules, courier, limits
-        self.feed, self.queues, self.judge, self.clock = feed, queues, judge, clock
+        self._rules = rules
+        self._courier = courier
+        self._limits = limits
+        self.feed = feed
+        self.queues = queues
+        self.judge = judge
+        self.clock = clock
 
     def is_wanted(self, bucket: str) -> bool:
         """Return whether the changes in a bucket may have a rule or a listener."""
@@ -104,7 +109,8 @@ class Announcement(NamedTuple):
         if intent is None:
             return await self._remove(commit, version_id)
         outbox = self.announcer.queues.outbox(INTENTS)
-        slot, finish = outbox.add(intent, self.copies), outbox.remove
+        slot = outbox.add(intent, self.copies)
+        finish = outbox.remove
         try:
             # Only deletes can free a full disk.
             if (lost := await slot.stored) is not None and StoreFull.code not in lost.failures.values():
@@ -141,7 +147,8 @@ class Announcement(NamedTuple):
         return self._queue(event)
 
     def _queue(self, event: Event) -> list[Stored]:
-        outbox, rules = self.announcer.queues.outbox, matching(self.rules, event.name, event.path)
+        outbox = self.announcer.queues.outbox
+        rules = matching(self.rules, event.name, event.path)
         return [outbox(rule.target).offer(QueuedEvent(event, rule.id), self.copies) for rule in rules]
 
     async def _remove(self, commit: Commit, version_id: str) -> Receipt:
@@ -159,11 +166,13 @@ class Announcement(NamedTuple):
         return QueuedEvent(self._removal(version, sequencer), row_id=version.internal_id)
 
     def _removal(self, version: Version, sequencer: int) -> Event:
-        name, now_ms = self.name, self.announcer.clock.wall_ms()
+        name = self.name
+        now_ms = self.announcer.clock.wall_ms()
         return Event(DELETE, name.bucket, name.path, now_ms, sequencer, version.version_id or NULL_ID, self.cause.actor)
 
     def _intent(self, upload_id: bytes) -> QueuedEvent:
-        name, now_ms = self.name, self.announcer.clock.wall_ms()
+        name = self.name
+        now_ms = self.announcer.clock.wall_ms()
         return QueuedEvent(
             Event(self.cause.event, name.bucket, name.path, now_ms, actor=self.cause.actor), "", upload_id
         )

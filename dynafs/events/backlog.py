@@ -55,8 +55,12 @@ class BacklogKeeper:
         held: Callable[[], set[str]],
     ) -> None:
         """held: returns the pages of this node's outboxes."""
-        self._store, self._pages, self._deliver, self._clock = store, pages, deliver, clock
-        self._tasks, self._held = tasks, held
+        self._store = store
+        self._pages = pages
+        self._deliver = deliver
+        self._clock = clock
+        self._tasks = tasks
+        self._held = held
         self._found: dict[str, _Found] = {}
         self._draining: set[str] = set()
         self._reported: set[str] = set()
@@ -71,7 +75,8 @@ class BacklogKeeper:
     async def _scan(self) -> None:
         self._found = await self._list()
         own: dict[str, dict[str, _Found]] = {queue: {} for queue in sorted(self._reported)}
-        others, held = list[str](), self._held()
+        others: list[str] = []
+        held = self._held()
         for path, found in self._found.items():
             if self._pages.is_own(path):
                 own.setdefault(queue_of(path), {})[path] = found
@@ -90,13 +95,17 @@ class BacklogKeeper:
             self._found[path].is_repaired = True
 
     async def _list(self) -> dict[str, _Found]:
-        listed, after, is_end = dict[str, _Found](), b"", False
+        listed: dict[str, _Found] = {}
+        after = b""
+        is_end = False
         while not is_end:
             paths = PathRange("", "", after, PAGE_ROWS)
             (rows,) = await self._store.list_ranges(EVENTS_BUCKET, [paths], with_markers=False)
             for one in rows.records:
                 path = one.path
-                after, row, before = path.encode(), stored_record(one.data).newest, self._found.get(path)
+                after = path.encode()
+                row = stored_record(one.data).newest
+                before = self._found.get(path)
                 if row is not None and before is not None and before.row.stamp == row.stamp:
                     before.scans += 1
                     listed[path] = before
@@ -109,7 +118,8 @@ class BacklogKeeper:
     def _report(self, queue: str, pages: dict[str, _Found]) -> None:
         if queue == INTENTS:
             return
-        total, now_ms = Backlog(), self._clock.wall_ms()
+        total = Backlog()
+        now_ms = self._clock.wall_ms()
         for found in pages.values():
             total = total.plus(found.row)
         self._reported.add(queue)
@@ -119,7 +129,8 @@ class BacklogKeeper:
 
     async def _trim(self, queue: str, pages: dict[str, _Found]) -> None:
         """Drop the oldest pages beyond the limit, also from `pages`."""
-        excess_bytes, dropped = sum(found.row.size_bytes for found in pages.values()) - BACKLOG_BYTES_MAX, Backlog()
+        excess_bytes = sum(found.row.size_bytes for found in pages.values()) - BACKLOG_BYTES_MAX
+        dropped = Backlog()
         with suppress(DynafsError):  # the next scan goes on
             while dropped.size_bytes < excess_bytes:
                 path = next(iter(pages))
@@ -128,7 +139,8 @@ class BacklogKeeper:
         if dropped.events:
             metrics.events_dropped.labels(queue).inc(dropped.events)
             log.warning("target.events_dropped", target=queue, events=dropped.events)
-            work, error = f"keep the events for the target {queue}", "its backlog is full, and the oldest are lost"
+            work = f"keep the events for the target {queue}"
+            error = "its backlog is full, and the oldest are lost"
             cure = "repair or remove the target that `dynafs target list` shows as failing"
             count_failure(work, error, LASTING._replace(quiet=UNPROVEN), cure)
 
@@ -153,7 +165,8 @@ class BacklogKeeper:
         page = await self._pages.read(path)
         if page is None or page.stamp != found.row.stamp:
             return True  # the read repairs the local copy
-        entries, done_before = entries_of(page), len(found.done)
+        entries = entries_of(page)
+        done_before = len(found.done)
         await gather_bounded((deliver(*one) for one in enumerate(entries)), min(len(entries), SENDS_AT_ONCE))
         if len(found.done) < len(entries):
             return len(found.done) > done_before

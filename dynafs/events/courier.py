@@ -19,7 +19,9 @@ class Courier:
     """Calls return why a target has not accepted an event, empty if it has. They raise ReadQuorumLost."""
 
     def __init__(self, targets: Targets, webhooks: Webhooks, clock: Clock) -> None:
-        self._targets, self._webhooks, self._clock = targets, webhooks, clock
+        self._targets = targets
+        self._webhooks = webhooks
+        self._clock = clock
         self._quiet_until_s: dict[str, float] = {}
 
     async def deliver(self, name: str, entry: QueuedEvent) -> str:

@@ -26,7 +26,9 @@ class IntentJudge:
     """Reads files for intents. Calls raise ReadQuorumLost, and NotFound for a missing bucket."""
 
     def __init__(self, buckets: Buckets, records: ReplicatedRecords, versions: VersionLister) -> None:
-        self.quorum_of, self._records, self._versions = buckets.quorum_of, records, versions
+        self.quorum_of = buckets.quorum_of
+        self._records = records
+        self._versions = versions
 
     async def event_of(self, intent: QueuedEvent) -> Event | None:
         """Return the event of an intent, None if the file does not show its change."""

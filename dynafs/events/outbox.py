@@ -82,7 +82,9 @@ class EventOutbox:
         self._open = _Page(pages.new_path(queue))
         self._held: dict[_Page, None] = {}
         self._unsent = deque[tuple[Slot, float]]()
-        self._senders, self._error, self._is_quick = 0, "", False
+        self._senders = 0
+        self._error = ""
+        self._is_quick = False
 
     def held_paths(self) -> set[str]:
         """Return the pages that this node is still working on."""
@@ -130,7 +132,8 @@ class EventOutbox:
                 metrics.events_dropped.labels(self._queue).inc()
                 raise WriteQuorumLost(copies, [], {"its event": Overloaded.code})
             self._open = _Page(self._pages.new_path(self._queue))
-        page, data = self._open, msgspec.Raw(msgspec.msgpack.encode(entry))
+        page = self._open
+        data = msgspec.Raw(msgspec.msgpack.encode(entry))
         slot = Slot(entry, data, page, page.time, copies, self._loop.create_future())
         page.slots[slot] = None
         page.size_bytes += len(data)
@@ -138,7 +141,8 @@ class EventOutbox:
 
     def _begin_store(self, slot: Slot) -> None:
         page = slot.page
-        page.is_dirty, self._is_quick = True, False
+        page.is_dirty = True
+        self._is_quick = False
         page.waiters.append((slot.stored, slot.copies))
         page.wakeup.set()
         if page not in self._held:
@@ -181,10 +185,14 @@ class EventOutbox:
             del self._held[page]
 
     async def _store(self, page: _Page) -> None:
-        waiters, page.waiters, page.is_dirty = page.waiters, [], False
-        copies, now_ms = max([copies for _, copies in waiters], default=1), self._clock.wall_ms()
+        waiters = page.waiters
+        page.waiters = []
+        page.is_dirty = False
+        copies = max([copies for _, copies in waiters], default=1)
+        now_ms = self._clock.wall_ms()
         if page.time > hybrid_time(now_ms + CLOCK_STEP_MS):
-            page.path, page.time = self._pages.new_path(self._queue), 0
+            page.path = self._pages.new_path(self._queue)
+            page.time = 0
         page.time = max(page.time + 2, hybrid_time(now_ms))
         oldest_ms = next(iter(page.slots)).entry.event.unix_ms if page.slots else 0
         version = page_version(page.time, [slot.data for slot in page.slots], oldest_ms, self._error)
@@ -192,7 +200,8 @@ class EventOutbox:
         try:
             await self._pages.store(page.path, version, copies)
         except WriteQuorumLost as error:
-            failure, page.is_dirty = error, True
+            failure = error
+            page.is_dirty = True
         for stored, needed in waiters:
             if failure is not None and needed < copies:
                 page.waiters.append((stored, needed))

@@ -58,7 +58,8 @@ class Backlog(NamedTuple):
 
     def plus(self, page: Version) -> "Backlog":
         """Return the sum with a later page. Its listing row suffices."""
-        facts, oldest_ms = page.metadata, int(page.metadata["oldest"])
+        facts = page.metadata
+        oldest_ms = int(page.metadata["oldest"])
         return Backlog(
             self.events + int(facts["events"]),
             self.size_bytes + page.size_bytes,
@@ -91,7 +92,9 @@ class Pages:
 
     def __init__(self, cluster: Cluster, records: ReplicatedRecords, clock: Clock, quorum: QuorumPolicy) -> None:
         """quorum: of the cluster's own records."""
-        self._cluster, self._records, self._clock = cluster, records, clock
+        self._cluster = cluster
+        self._records = records
+        self._clock = clock
         self._quorum = replace(quorum, is_available=True)
         self._quorums: dict[int, QuorumPolicy] = {}
 
@@ -111,7 +114,8 @@ class Pages:
 
     async def store(self, path: str, page: Version, copies: int) -> None:
         """Send a page to n live nodes, and wait for some of them. Raises WriteQuorumLost."""
-        key, data = _key(path), encode_record(Record.of({}, [page]))
+        key = _key(path)
+        data = encode_record(Record.of({}, [page]))
         if copies not in self._quorums:
             self._quorums[copies] = self._quorum.asking(w=copies)
         # Forced, because deletes must work on full disks. The backlog has its own limit.

@@ -15,10 +15,8 @@ from dynafs.files.ranges import ByteRange, parse_ranges
 
 #: What the S3 API appends to an ETag that is not an MD5.
 NOT_MD5 = "-0"
-_DAYS, _LONG_DAYS = (
-    "Mon|Tue|Wed|Thu|Fri|Sat|Sun",
-    "Monday|Tuesday|Wednesday|Thursday|Friday|Saturday|Sunday",
-)
+_DAYS = "Mon|Tue|Wed|Thu|Fri|Sat|Sun"
+_LONG_DAYS = "Monday|Tuesday|Wednesday|Thursday|Friday|Saturday|Sunday"
 _MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
 _MONTH = rf"(?P<month>{'|'.join(_MONTHS)})"
 _TIME = r"(?P<hour>[0-9]{2}):(?P<minute>[0-9]{2}):(?P<second>[0-9]{2})"
@@ -125,7 +123,8 @@ def parse_date(text: str | None, now_s: float) -> int | None:
     match = next((found for form in _DATES if (found := form.fullmatch(text))), None)
     if match is None:
         return None
-    year, second = int(match["year"]), int(match["second"])
+    year = int(match["year"])
+    second = int(match["second"])
     if len(match["year"]) == 2:
         year = _full_year(year, datetime.fromtimestamp(now_s, UTC).year)
     try:

@@ -16,7 +16,9 @@ from dynafs.errors import RequestInvalid
 #: The bucket's setting that has them.
 SETTING = "cors"
 METHODS = ("GET", "HEAD", "PUT", "POST", "DELETE")
-RULES_MAX, ID_SIZE_MAX, AGE_S_MAX = 100, 255, 1 << 31
+RULES_MAX = 100
+ID_SIZE_MAX = 255
+AGE_S_MAX = 1 << 31
 _VARY = "Origin, Access-Control-Request-Headers, Access-Control-Request-Method"
 #: A token of RFC 9110 without the wildcard.
 _HEADER_NAME = re.compile(r"[!#$%&'+.^_`|~0-9A-Za-z-]+")

@@ -12,8 +12,10 @@ from typing import NamedTuple, Self
 import msgspec
 
 ENVELOPE_FORMAT = 1
-KEY_SIZE_BYTES, SALT_SIZE_BYTES = 32, 16
-NONCE_SIZE_BYTES, TAG_SIZE_BYTES = 12, 16
+KEY_SIZE_BYTES = 32
+SALT_SIZE_BYTES = 16
+NONCE_SIZE_BYTES = 12
+TAG_SIZE_BYTES = 16
 OVERHEAD_BYTES = NONCE_SIZE_BYTES + TAG_SIZE_BYTES
 BLOCK_SIZE_BYTES = 64 << 10
 PLAINTEXT_SIZE_BYTES = BLOCK_SIZE_BYTES - OVERHEAD_BYTES
@@ -75,7 +77,8 @@ class Envelope(msgspec.Struct, frozen=True, array_like=True):
         """Yield the blocks that have the plain bytes from start to stop (exclusive)."""
         run_start = stored_run_start = 0
         for first, count, size_bytes in self.parts:
-            run_stop, stored_bytes = run_start + count * size_bytes, stored_size_bytes(size_bytes)
+            run_stop = run_start + count * size_bytes
+            stored_bytes = stored_size_bytes(size_bytes)
             while start < min(stop, run_stop):
                 index, offset = divmod(start - run_start, size_bytes)
                 number, skipped = divmod(offset, PLAINTEXT_SIZE_BYTES)
@@ -85,11 +88,13 @@ class Envelope(msgspec.Struct, frozen=True, array_like=True):
                 start += block_bytes - skipped
             if start >= stop:
                 return
-            run_start, stored_run_start = run_stop, stored_run_start + count * stored_bytes
+            run_start = run_stop
+            stored_run_start = stored_run_start + count * stored_bytes
 
     def stored_range(self, start: int, stop: int) -> tuple[int, int]:
         """Return the range of those blocks. Requires a range within the file."""
         if start >= stop:
             return 0, 0
-        (first,), (last,) = self.blocks(start, start + 1), self.blocks(stop - 1, stop)
+        (first,) = self.blocks(start, start + 1)
+        (last,) = self.blocks(stop - 1, stop)
         return first.stored_start, last.stored_start + last.size_bytes + OVERHEAD_BYTES

@@ -55,12 +55,14 @@ class FileKey:
     """The data key of one file, and its envelope."""
 
     def __init__(self, envelope: Envelope, data_key: bytes) -> None:
-        self.envelope, self._cipher = envelope, AESGCM(data_key)
+        self.envelope = envelope
+        self._cipher = AESGCM(data_key)
 
     @classmethod
     def new(cls, key_id: int, by: bytes, random_bytes: RandomBytes) -> Self:
         """Return a random key, wrapped by a customer's key or by a store key with this id."""
-        data_key, salt = random_bytes(KEY_SIZE_BYTES), random_bytes(SALT_SIZE_BYTES)
+        data_key = random_bytes(KEY_SIZE_BYTES)
+        salt = random_bytes(SALT_SIZE_BYTES)
         return cls(Envelope(ENVELOPE_FORMAT, key_id, salt, wrap_key(data_key, by, salt)), data_key)
 
     @classmethod
@@ -114,9 +116,13 @@ class RangeDecryptor:
 
     def __init__(self, key: FileKey, start: int, stop: int, allocate: Callable[[int], bytearray] = bytearray) -> None:
         """allocate: returns a buffer, which need not be cleared."""
-        self._key, self._start, self._stop, self._allocate = key, start, stop, allocate
+        self._key = key
+        self._start = start
+        self._stop = stop
+        self._allocate = allocate
         self._blocks = key.envelope.blocks(start, stop)
-        self._next, self._rest = next(self._blocks, None), b""
+        self._next = next(self._blocks, None)
+        self._rest = b""
 
     def feed(self, data: Buffer) -> memoryview:
         """Return the plain bytes of the blocks that these bytes complete. Raises DecryptionFailed."""

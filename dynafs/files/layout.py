@@ -33,7 +33,8 @@ def read_size_bytes(chunk_size_bytes: int) -> int:
 def _step_bytes(chunk_size_bytes: int) -> int:
     """Return the distance between the reads of a chunk: as many whole quarters as fit. If it is coded, each of its
     fragments is then fetched once."""
-    read_bytes, quarter_bytes = read_size_bytes(chunk_size_bytes), -(-chunk_size_bytes // SLICES_MAX)
+    read_bytes = read_size_bytes(chunk_size_bytes)
+    quarter_bytes = -(-chunk_size_bytes // SLICES_MAX)
     return read_bytes if read_bytes == chunk_size_bytes else read_bytes - read_bytes % quarter_bytes
 
 
@@ -61,7 +62,8 @@ class Layout:
 
     def __init__(self, chunk_size_bytes: int, runs: Sequence[Run]) -> None:
         """chunk_size_bytes: size of the chunks that are not the last of their part. Requires positive numbers."""
-        self.chunk_size_bytes, self.runs = chunk_size_bytes, tuple(runs)
+        self.chunk_size_bytes = chunk_size_bytes
+        self.runs = tuple(runs)
         #: first byte of each run, and the size of the file
         self._starts = [0, *itertools.accumulate(repeat * size for repeat, size in self.runs)]
         #: number of the first chunk of each run, and of all chunks

@@ -18,7 +18,8 @@ from dynafs.files.version import Version
 SETTING = "lifecycle"
 DAY_MS = 86_400_000
 RULES_MAX = 100
-RULE_ID_SIZE_MAX, PREFIX_SIZE_MAX = 255, 1024
+RULE_ID_SIZE_MAX = 255
+PREFIX_SIZE_MAX = 1024
 Days = Annotated[int, Meta(ge=1, le=36_500)]
 KEPT_VERSIONS_MAX = 100
 KeptVersions = Annotated[int, Meta(ge=1, le=KEPT_VERSIONS_MAX)]
@@ -233,7 +234,8 @@ class Lifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             return self
         if self == current.by_prefix:
             return current
-        rules, taken = [*self.rules], {one.id for one in self.rules}
+        rules = [*self.rules]
+        taken = {one.id for one in self.rules}
         for rule in current.rules:
             if rule.has_tag_or_size:
                 name = free_id(one.id for one in (*rules, *current.rules)) if rule.id in taken else rule.id

@@ -26,7 +26,8 @@ NOT_FOR_S3 = (
 )
 #: Buckets of the cluster's own records. Their names do not match BUCKET_PATTERN, so clients cannot access them.
 KEYS_BUCKET, UPLOADS_BUCKET, OUTCOMES_BUCKET = ".keys", ".uploads", ".outcomes"
-TARGETS_BUCKET, EVENTS_BUCKET = ".targets", ".events"
+TARGETS_BUCKET = ".targets"
+EVENTS_BUCKET = ".events"
 SYSTEM_BUCKETS = frozenset({KEYS_BUCKET, TARGETS_BUCKET, EVENTS_BUCKET, UPLOADS_BUCKET, OUTCOMES_BUCKET})
 #: Before a bucket's name: the bucket of its noncurrent versions, which clients cannot name either.
 ROWS_PREFIX = "~"

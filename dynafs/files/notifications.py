@@ -14,12 +14,17 @@ from dynafs.files.path_filter import begins_with, ends_with, from_stored, pieces
 
 #: The bucket's setting that has them, and the one that marks a change in progress (`catalog.notifications`).
 SETTING, CHANGING = "notifications", "notifications_changing"
-RULES_MAX, ID_SIZE_MAX = 50, 255
+RULES_MAX = 50
+ID_SIZE_MAX = 255
 
-PUT, POST, COPY = "s3:ObjectCreated:Put", "s3:ObjectCreated:Post", "s3:ObjectCreated:Copy"
+PUT = "s3:ObjectCreated:Put"
+POST = "s3:ObjectCreated:Post"
+COPY = "s3:ObjectCreated:Copy"
 COMPLETE = "s3:ObjectCreated:CompleteMultipartUpload"
-DELETE, MARKER = "s3:ObjectRemoved:Delete", "s3:ObjectRemoved:DeleteMarkerCreated"
-CREATED, REMOVED = "s3:ObjectCreated:*", "s3:ObjectRemoved:*"
+DELETE = "s3:ObjectRemoved:Delete"
+MARKER = "s3:ObjectRemoved:DeleteMarkerCreated"
+CREATED = "s3:ObjectCreated:*"
+REMOVED = "s3:ObjectRemoved:*"
 #: Accepted because MinIO's clients ask for them by default. Reads produce no events.
 _NEVER_SENT = ("s3:ObjectAccessed:*", "s3:ObjectAccessed:Get", "s3:ObjectAccessed:Head")
 #: {name in a filter: the events that it selects}

@@ -7,7 +7,8 @@ and a wildcard is stored as NUL, which no filter could ever contain.
 import re
 from functools import lru_cache
 
-_WILDCARD, _STORED_WILDCARD = re.compile(r"(?<!\\)\*"), "\0"
+_WILDCARD = re.compile(r"(?<!\\)\*")
+_STORED_WILDCARD = "\0"
 
 
 @lru_cache(maxsize=1024)

@@ -6,8 +6,10 @@ import msgspec
 
 from dynafs.errors import RequestInvalid
 
-KIB, MIB = 1 << 10, 1 << 20
-CHUNK_SIZE_BYTES_MIN, CHUNK_SIZE_BYTES_MAX = 64 * KIB, 16 * MIB
+KIB = 1 << 10
+MIB = 1 << 20
+CHUNK_SIZE_BYTES_MIN = 64 * KIB
+CHUNK_SIZE_BYTES_MAX = 16 * MIB
 
 
 class BucketPolicy(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

@@ -42,7 +42,8 @@ class Quota(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
 
     def times(self, factor: int) -> "Quota":
         """Return a multiple of this quota."""
-        files, size_bytes = self.files_max, self.size_bytes_max
+        files = self.files_max
+        size_bytes = self.size_bytes_max
         return Quota(files_max=files and files * factor, size_bytes_max=size_bytes and size_bytes * factor)
 
     @classmethod

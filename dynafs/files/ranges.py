@@ -46,7 +46,8 @@ def parse_ranges(header: str | None, size_bytes: int) -> list[ByteRange] | None:
         match = _SPEC.fullmatch(spec)
         if match is None or spec == "-":
             return None
-        first, last = _position(match[1]), _position(match[2])
+        first = _position(match[1])
+        last = _position(match[2])
         if first is not None and last is not None and first > last:
             return None
         if first is None and last and not size_bytes:

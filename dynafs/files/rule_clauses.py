@@ -45,7 +45,8 @@ def overlap(clause: LifecycleRule, other: LifecycleRule) -> LifecycleRule | None
     """Return a clause narrowed to what another one deletes too, None if no clause can express that."""
     if not (deletes(clause) and deletes(other)) or (files := _common_files(clause, other)) is None:
         return None
-    mine, theirs = action_of(clause), action_of(other)
+    mine = action_of(clause)
+    theirs = action_of(other)
     if mine.keys() != theirs.keys():
         return None
     later = {name: max(_given(mine[name], theirs[name]), default=None) for name in mine}

@@ -10,10 +10,12 @@ from dynafs.files.version import TAGS_FIELD, Version
 
 #: The bucket's setting with its tags.
 SETTING = "tags"
-FILE_TAGS_MAX, BUCKET_TAGS_MAX = 10, 50
+FILE_TAGS_MAX = 10
+BUCKET_TAGS_MAX = 50
 #: In characters.
 KEY_SIZE_MAX, VALUE_SIZE_MAX = 128, 256
-_TEXT, _ALLOWED = re.compile(r"[\w .:/=+@-]*"), "letters, digits, spaces and _.:/=+-@"
+_TEXT = re.compile(r"[\w .:/=+@-]*")
+_ALLOWED = "letters, digits, spaces and _.:/=+-@"
 _decoder = msgspec.json.Decoder(dict[str, str])
 
 

@@ -62,7 +62,9 @@ def _check_texts(version: Version) -> None:
 
 
 def _check_sizes(version: Version) -> None:
-    size_bytes, inline, manifest = version.size_bytes, version.inline, version.manifest
+    size_bytes = version.size_bytes
+    inline = version.inline
+    manifest = version.manifest
     if size_bytes < 0 or (inline is not None and len(inline) != size_bytes):
         raise RequestInvalid("version", f"{size_bytes} bytes are not the size of its contents")
     if manifest is None:

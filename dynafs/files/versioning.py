@@ -12,7 +12,8 @@ from dynafs.files.history.locks import RetentionMode as RetentionMode  # noqa: P
 
 #: Its name among the settings of a bucket.
 VERSIONING = "history"
-RETENTION_DAYS_MAX, RETENTION_YEARS_MAX = 36_500, 100
+RETENTION_DAYS_MAX = 36_500
+RETENTION_YEARS_MAX = 100
 _DAY_MS = 86_400_000
 
 

@@ -18,8 +18,11 @@ from dynafs.ring.names import is_address, is_host
 
 #: The bucket's setting.
 SETTING = "website"
-RULES_MAX, KEY_SIZE_BYTES_MAX, LOCATION_SIZE_BYTES_MAX = 50, 1024, 2048
-MOVED, FOUND = 301, 302
+RULES_MAX = 50
+KEY_SIZE_BYTES_MAX = 1024
+LOCATION_SIZE_BYTES_MAX = 2048
+MOVED = 301
+FOUND = 302
 _CONTROL = re.compile("[\x00-\x1f\x7f\ud800-\udfff]")
 
 Scheme = Literal["", "http", "https"]

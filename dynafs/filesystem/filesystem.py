@@ -84,7 +84,9 @@ class DynafsFileSystem(ReadingFileSystem):
         **_: Any,
     ) -> None:
         """mode: see `_pipe_file`. sources: {target: source} of the files of the same call."""
-        local, path, is_new = user_path(lpath), self._strip_protocol(rpath), mode == "create"
+        local = user_path(lpath)
+        path = self._strip_protocol(rpath)
+        is_new = mode == "create"
         if await to_thread(is_dir, local):
             return
         if sources is not None and sources.setdefault(path, lpath) != lpath:
@@ -121,7 +123,8 @@ class DynafsFileSystem(ReadingFileSystem):
 
     async def _cp_file(self, path1: str, path2: str, planned: list[tuple[str, str]] | None = None, **_: Any) -> None:
         """The contents stay where they are: both files refer to them. planned: gets the names instead of a copy."""
-        source, target = self._strip_protocol(path1), self._strip_protocol(path2)
+        source = self._strip_protocol(path1)
+        target = self._strip_protocol(path2)
         if planned is not None:
             planned.append((source, target))
             return
@@ -158,7 +161,8 @@ class DynafsFileSystem(ReadingFileSystem):
         await super()._copy(path1, path2, recursive=recursive, maxdepth=maxdepth, on_error="raise", planned=planned)
         if not planned:
             raise os_error(errno.EISDIR, path1)
-        sources, counts = {source for source, _ in planned}, Counter(new for _, new in set(planned))
+        sources = {source for source, _ in planned}
+        counts = Counter(new for _, new in set(planned))
         for old, new in planned:
             if counts[new] > 1 and not await self._isdir(old):
                 raise OSError(errno.EINVAL, "several files would be moved to the same name", new)
@@ -183,13 +187,16 @@ class DynafsFileSystem(ReadingFileSystem):
 
     async def _move_one(self, source: str, target: str, suffix: str = "") -> None:
         """Move a file, or with the suffix "/" the marker of a folder."""
-        old, new, key = split(source + suffix), split(target + suffix), token_hex(16)
+        old = split(source + suffix)
+        new = split(target + suffix)
+        key = token_hex(16)
         await self.session.run(source, lambda client: client.move(*old, *new, request_key=key))
 
     async def _rm_file(self, path: str, **_: Any) -> None:
         """Some S3 clients make a folder by an empty file whose name ends with a slash; delete that, too."""
         path = self._strip_protocol(path)
-        (bucket, name), attempts = split(path), count()
+        bucket, name = split(path)
+        attempts = count()
 
         async def delete(client: DynafsClient) -> None:
             is_first = next(attempts) == 0
@@ -308,7 +315,9 @@ class DynafsFileSystem(ReadingFileSystem):
         wanted = UrlToSign(bucket=bucket, path=name, lasts_s=expiration)
         return self.url.rstrip("/") + (await self.session.run(path, lambda client: client.sign_url(wanted))).url
 
-    mv, rmdir, sign = sync_wrapper(_mv), sync_wrapper(_rmdir), sync_wrapper(_sign)
+    mv = sync_wrapper(_mv)
+    rmdir = sync_wrapper(_rmdir)
+    sign = sync_wrapper(_sign)
 
     async def aclose(self) -> None:
         """Close the connections. Only programs that use `asynchronous=True` need this."""

@@ -16,14 +16,18 @@ class PartWriter:
 
     def __init__(self, session: Session, path: str, *, is_new: bool) -> None:
         """is_new: store the file only if there is none."""
-        self._session, self._path, self._is_new = session, path, is_new
+        self._session = session
+        self._path = path
+        self._is_new = is_new
         self._upload_id = ""
         self.parts = 0
 
     async def put_whole(self, data: bytes) -> None:
         """Store the file by one request, without parts. Raises FileExistsError, OSError."""
         # With a key, an attempt whose response was lost does not make the next one fail.
-        path, is_new, key = self._path, self._is_new, token_hex(16) if self._is_new else None
+        path = self._path
+        is_new = self._is_new
+        key = token_hex(16) if self._is_new else None
         await self._session.run(path, lambda client: client.put(*split(path), data, is_new=is_new, request_key=key))
 
     async def send(self, data: bytes) -> None:

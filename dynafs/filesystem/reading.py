@@ -87,13 +87,15 @@ class ReadingFileSystem(AsyncFileSystem):  # type: ignore[misc]
         """Without `maxdepth`, this takes one listing instead of one for each folder."""
         path = self._strip_protocol(path)
         bucket, name = split(path)
-        prefix, is_detailed = options.get("prefix", ""), options.get("detail", False)
+        prefix = options.get("prefix", "")
+        is_detailed = options.get("detail", False)
         if maxdepth is not None or not bucket:
             options["prefix"] = prefix if maxdepth == 1 else ""
             return await super()._find(path, maxdepth, withdirs, **options)
 
         async def entries(client: DynafsClient) -> dict[str, Entry]:
-            files, folders = dict[str, Entry](), dict[str, Entry]()
+            files: dict[str, Entry] = {}
+            folders: dict[str, Entry] = {}
             async for one in client.list(bucket, (name and f"{name}/") + prefix):
                 if isinstance(one, Prefix):  # none was requested
                     continue

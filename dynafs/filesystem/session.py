@@ -23,7 +23,8 @@ class Session:
     """Sends requests, again while nodes restart."""
 
     def __init__(self, client: DynafsClient) -> None:
-        self._client, self._opening = client, asyncio.Lock()
+        self._client = client
+        self._opening = asyncio.Lock()
         self._is_open = False
 
     async def run(self, path: str, action: Callable[[DynafsClient], Awaitable[T]]) -> T:

@@ -13,7 +13,8 @@ from dynafs.errors import RequestInvalid
 from dynafs.files.name import FileName, check_bucket
 from dynafs.gateway.authorization import Authorizer
 
-_READ, _WRITE = (Action.GET_FILE, Action.LIST_FILES), (Action.PUT_FILE, Action.DELETE_FILE)
+_READ = (Action.GET_FILE, Action.LIST_FILES)
+_WRITE = (Action.PUT_FILE, Action.DELETE_FILE)
 #: Only the main actions of each right, or a policy that allows downloads and listings would not pass as `read`.
 _OF_RIGHTS = {
     "get": (Action.GET_FILE,),
@@ -65,14 +66,17 @@ class AccessCheck:
 
     async def answer(self, key: AccessKey, question: AccessQuestion, rejection: str = "") -> AccessAnswer:
         """Return whether a key may do something, and why. rejection: why it cannot even authenticate."""
-        actions, context = _actions_of(question), _GivenContext(question.context)
-        bucket, path = question.bucket, question.path
+        actions = _actions_of(question)
+        context = _GivenContext(question.context)
+        bucket = question.bucket
+        path = question.path
         if actions[0].target != "cluster":
             _check_place(bucket, path)
         if rejection:
             refused = [ActionDecision(one.permission, is_allowed=False, reason=rejection) for one in actions]
             return AccessAnswer(is_allowed=False, decisions=refused)
-        decisions, notes = [], []
+        decisions = []
+        notes = []
         for action in actions:
             found = await self._decide(key, action, bucket, path, context)
             statement = await self._statement(key, bucket, found)
@@ -130,7 +134,8 @@ def _actions_of(question: AccessQuestion) -> Sequence[Action]:
     word = question.action.lower()
     if word in _OF_RIGHTS:
         return _OF_RIGHTS["get" if word == "read" and _is_file(question.path) else word]
-    name, known = f"s3:{word.removeprefix('s3:')}", {one.lower(): one for one in S3_ACTIONS}
+    name = f"s3:{word.removeprefix('s3:')}"
+    known = {one.lower(): one for one in S3_ACTIONS}
     if name not in known:
         similar = known[next(iter(get_close_matches(name, known)), "s3:getobject")]
         advice = f"use one action such as {similar}, or one of {', '.join(_OF_RIGHTS)}"

@@ -46,7 +46,10 @@ class Authorizer:
     """Authorizes the requests of all APIs."""
 
     def __init__(self, access: BucketAccess, policies: BucketPolicies, files: FileGateway, clock: Clock) -> None:
-        self._access, self._policies, self._files, self._clock = access, policies, files, clock
+        self._access = access
+        self._policies = policies
+        self._files = files
+        self._clock = clock
 
     def is_granted(self, key: AccessKey, action: Action, bucket: str, path: str | None) -> bool:
         """Return whether the key's own grant allows an action on a file, and no policy can have a say. This is the
@@ -131,7 +134,10 @@ class Authorizer:
         return decision
 
     async def _decide_in_bucket(self, key: AccessKey, request: Request, file: Version | None) -> Decision:
-        action, bucket, path, context = request.action, request.bucket, request.path, request.context
+        action = request.action
+        bucket = request.bucket
+        path = request.path
+        context = request.context
         # Each step reads more, so a grant does not depend on records that could only add to it.
         rules = (await self._policies.find(bucket)).rules if self._policies.may_deny(bucket) else NO_RULES
         if key.policy or rules.policy or isinstance(key, SessionKey):
@@ -143,7 +149,8 @@ class Authorizer:
         decision = evaluate(key, request, rules)
         if decision.is_allowed or decision.is_denied or decision.source == "session":
             return decision
-        everyone, maker = None, ""
+        everyone = None
+        maker = ""
         if not key.is_anonymous:
             everyone = None if action.needs_key else await self._access.everyone()
             with suppress(NotFound):
@@ -193,11 +200,14 @@ class Authorizer:
 
     async def _read_tags(self, key: AccessKey, request: Request, rules: BucketRules) -> None:
         """Add the file's tags to a request whose decision depends on them."""
-        own, shared, limit = key.parsed_policy, rules.policy, limit_of(key)
+        own = key.parsed_policy
+        shared = rules.policy
+        limit = limit_of(key)
         asks = (own and own.reads_file_tags) or (shared and shared.reads_file_tags) or (limit and limit.reads_file_tags)
         if not asks or request.tags is not None or request.path is None or request.action.target != "file":
             return
-        version_ids, facts = request.context("s3:versionid"), facts_of(key, request)
+        version_ids = request.context("s3:versionid")
+        facts = facts_of(key, request)
         if version_ids is not None and any(one.needs_tags(facts) for one in (own, shared, limit) if one):
             file = await self._named_file(request)
             request.tags = {} if file is None else tags_of(file)

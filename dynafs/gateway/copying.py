@@ -21,14 +21,17 @@ class Copier:
     """Copies between plain, SSE-S3 and SSE-C files."""
 
     def __init__(self, services: AssemblyServices, uploader: Uploader, keys: FileKeys) -> None:
-        self._services, self._uploader, self._keys = services, uploader, keys
+        self._services = services
+        self._uploader = uploader
+        self._keys = keys
 
     async def store(
         self, source: CopySource, asked: Encryption | None, chunk_size_bytes: int, version: Version, target: WriteTarget
     ) -> Receipt:
         """Commit a copy. version: of the source, with the attributes of the copy. chunk_size_bytes: of the target's
         bucket. Raises like `FileKeys`, `Assembly.commit` and `Uploader.upload`."""
-        services, envelope = self._services, version.envelope
+        services = self._services
+        envelope = version.envelope
         is_locked = envelope is not None and envelope.has_customer_key and source.customer_key is None
         if asked is None and (is_locked or source.keeps_encryption or target.is_renamed):
             if envelope is not None and envelope.has_customer_key and source.name.bucket != target.name.bucket:

@@ -66,7 +66,10 @@ class DeletionGateway:
     """Gives each entry the outcome that `FileGateway.delete` or `change` would. They share their messages."""
 
     def __init__(self, buckets: Buckets, files: FileGateway, bulk: BulkDeleter, events: Announcer) -> None:
-        self._buckets, self._files, self._batches, self._events = buckets, files, bulk.batches, events
+        self._buckets = buckets
+        self._files = files
+        self._batches = bulk.batches
+        self._events = events
         self._bulk = bulk
 
     async def delete(self, wanted: Write | Removal, override: QuorumOverride = NO_OVERRIDE) -> Version:
@@ -148,7 +151,8 @@ class DeletionGateway:
         return {key: outcome for key, outcome in outcomes.items() if not isinstance(outcome, NotFound)}
 
     def _deletion(self, slot: bytes, left: _Left, override: QuorumOverride) -> Deletion:
-        wanted, run = left[slot][1], partial(self._delete_one, slot, left, override)
+        wanted = left[slot][1]
+        run = partial(self._delete_one, slot, left, override)
         return Deletion(wanted.name.key, run, is_purge=isinstance(wanted, Removal))
 
     async def _delete_one(self, slot: bytes, left: _Left, override: QuorumOverride) -> None:
@@ -173,7 +177,8 @@ def _in_turns(entries: Sequence[DeletionEntry]) -> list[list[DeletionEntry]]:
     counts = Counter[str]()
     removed: dict[str, set[str]] = {}
     for entry in entries:
-        version_id, ids = entry.version_id or "", removed.setdefault(entry.path, set())
+        version_id = entry.version_id or ""
+        ids = removed.setdefault(entry.path, set())
         has_id = ID_PATTERN.fullmatch(version_id) is not None
         if not (has_id and ids) or version_id in ids:
             counts[entry.path] += 1

@@ -83,8 +83,12 @@ class HistoryGateway:
         clock: Clock,
         clocks: PeerClocks,
     ) -> None:
-        self._buckets, self._settings, self._versions = buckets, settings, versions
-        self._past, self._files, self._clock = past, files, clock
+        self._buckets = buckets
+        self._settings = settings
+        self._versions = versions
+        self._past = past
+        self._files = files
+        self._clock = clock
         self.now_ms = clocks.median_ms
 
     async def list_versions(

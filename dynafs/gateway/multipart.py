@@ -16,10 +16,14 @@ class MultipartGateway:
     """Begins, continues and completes multipart uploads. Raises like `FileGateway`."""
 
     def __init__(self, planner: Planner, sessions: UploadSessions, open_uploads: OpenUploads, clock: Clock) -> None:
-        self._planner, self._sessions, self._clock = planner, sessions, clock
+        self._planner = planner
+        self._sessions = sessions
+        self._clock = clock
         # Parts live in a system bucket, so these calls need nothing of the client's bucket.
         self.find, self.parts, self.abort = sessions.find, sessions.parts, sessions.abort
-        self.put_part, self.copy_part, self.list = sessions.put_part, sessions.copy_part, open_uploads.page
+        self.put_part = sessions.put_part
+        self.copy_part = sessions.copy_part
+        self.list = open_uploads.page
 
     async def begin(
         self, write: Write, body: BodyInfo, checksum_algorithm: str = "", *, is_listed: bool = False

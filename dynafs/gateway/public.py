@@ -41,7 +41,10 @@ class PublicGateway:
     QuorumError."""
 
     def __init__(self, keys: AccessKeys, settings: BucketSettings, files: FileGateway, clock: Clock) -> None:
-        self._keys, self._settings, self._files, self._clock = keys, settings, files, clock
+        self._keys = keys
+        self._settings = settings
+        self._files = files
+        self._clock = clock
 
     async def entries(self, bucket: str = "") -> list[PublicEntry]:
         """Return all that admits requests without a key, or will once it is not suspended."""
@@ -87,7 +90,8 @@ class PublicGateway:
         return buckets, granted
 
     def _granted(self, key: AccessKey, buckets: _Buckets, only: str) -> list[PublicEntry]:
-        found, is_expired = [], key.is_expired(self._clock.wall_ms())
+        found = []
+        is_expired = key.is_expired(self._clock.wall_ms())
         for scope, rights in sorted(key.grants.items()):
             start = scope.partition("/")[0]
             covered = [name for name in buckets if covers(scope, name)] if start.endswith("*") else []
@@ -141,7 +145,8 @@ class PublicGateway:
 
 def _stored_in(bucket: str, settings: Mapping[str, str]) -> list[PublicEntry]:
     """Return the entries in a bucket's own record: its suspended ACL, those of files, and statements."""
-    found, rules = [], rules_of(bucket, settings)
+    found = []
+    rules = rules_of(bucket, settings)
     if rules.policy and not rules.policy.is_readable:
         # This node denies everything under it, but others do not.
         raise NotSafe("judging public access", [f"the policy of bucket {bucket} needs a later release on this node"])
@@ -168,7 +173,8 @@ def _stored_in(bucket: str, settings: Mapping[str, str]) -> list[PublicEntry]:
 
 def _closing(bucket: str, settings: Mapping[str, str]) -> tuple[PublicClosure, dict[str, str]]:
     """Return what closing does to a bucket's record, and the settings that change."""
-    entries, policy = _stored_in(bucket, settings), rules_of(bucket, settings).policy
+    entries = _stored_in(bucket, settings)
+    policy = rules_of(bucket, settings).policy
     changes = {IGNORED_ACL: ""} if IGNORED_ACL in settings else {}
     if acls.mode_of(settings) == "on":
         # Not "off": private files would be public as soon as the bucket is opened again.

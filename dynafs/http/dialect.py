@@ -18,4 +18,5 @@ class Dialect(NamedTuple):
     rejection: Callable[[DynafsError], tuple[int, dict[str, str], bytes]] = error_parts
 
 
-NATIVE, CONSOLE = Dialect("native"), Dialect("console")
+NATIVE = Dialect("native")
+CONSOLE = Dialect("console")

@@ -50,7 +50,8 @@ def _parameters_of(disposition: str) -> dict[str, str]:
     found: dict[str, str] = {}
     position = len(disposition.partition(";")[0])
     while match := _PARAMETER.match(disposition, position):
-        name, position = match[1].lower(), match.end()
+        name = match[1].lower()
+        position = match.end()
         if name in found:
             raise RequestInvalid("Content-Disposition", f"{name} is given twice")
         if name.startswith("filename*") and name != "filename*":

@@ -49,7 +49,8 @@ class Sender:
     """Sends parts of files. One per node."""
 
     def __init__(self, files: FileGateway, settings: HttpSettings) -> None:
-        self._files, self._settings = files, settings
+        self._files = files
+        self._settings = settings
         self._feeders: set[Feeder] = set()
 
     def _has_crowd(self) -> bool:
@@ -69,7 +70,8 @@ class Sender:
         PreconditionFailed, RangeNotSatisfiable, and like `send`."""
         ranges: Sequence[ByteRange] = ()
         if conditions is not None:
-            current, now_s = Validators(version.etag, version.modified_ms // 1000), time.time()
+            current = Validators(version.etag, version.modified_ms // 1000)
+            now_s = time.time()
             if not needs_contents(conditions, current, now_s):
                 return not_modified_response(fields)
             ranges = select_ranges(conditions, current, version.size_bytes, now_s) or ()

@@ -24,11 +24,14 @@ def endpoints_for(settings: Settings, request: web.BaseRequest) -> Endpoints:
 
 def endpoints_seen_from(settings: Settings, scheme: str, authority: str) -> Endpoints:
     """Return the endpoints for a client that reached the native API at SCHEME://AUTHORITY."""
-    http, s3, advertised = settings.http, settings.s3, advertised_host(settings)
+    http = settings.http
+    s3 = settings.s3
+    advertised = advertised_host(settings)
     own_ports = [split_address(address)[1] for address in (http.listen, http.shared_listen) if address]
     seen = authority_of(authority)
     host, port = seen.with_port_of(scheme) if seen else (LOOPBACK, own_ports[0])
-    url, is_direct = f"{scheme}://{authority}", scheme == http.scheme and port in own_ports
+    url = f"{scheme}://{authority}"
+    is_direct = scheme == http.scheme and port in own_ports
     if seen is None or (advertised and is_direct and is_loopback(joined(host, 1))):
         host = advertised or host
         url = http_url(settings, host)

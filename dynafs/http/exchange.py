@@ -55,7 +55,8 @@ class Exchange:
     """The requests of one node and their responses."""
 
     def __init__(self, services: Services) -> None:
-        self._settings, self._key_usage = services.settings.http, services.key_usage
+        self._settings = services.settings.http
+        self._key_usage = services.key_usage
         self._local_nodes = services.local_nodes
         self.waking = services.waking
         self.scheduler = Scheduler(time.monotonic, ThreadShare(is_moving), self._settings.connections_max)
@@ -70,7 +71,8 @@ class Exchange:
         return await Metered(request.client.ticket, self._respond(request, answer, refuse))
 
     async def _respond(self, request: ClientRequest, answer: Answer, refuse: Refuse) -> web.StreamResponse:
-        began_s, refusal = time.monotonic(), None
+        began_s = time.monotonic()
+        refusal = None
         heartbeat = None if request.method in ("GET", "HEAD") else Heartbeat(request)
         if heartbeat is not None:
             request.client.begin_write(request.headers)
@@ -83,7 +85,8 @@ class Exchange:
                 await self._local_nodes.hold_write()
             response = await answer(request)
         except DynafsError as error:
-            response, refusal = refuse(request, with_bucket(error, subject_of(request))), error
+            response = refuse(request, with_bucket(error, subject_of(request)))
+            refusal = error
             note_failure(request, response.status, error)
             _free(error, request.content.total_bytes, response.status)
             await self._audit.slow_down(request, error)
@@ -109,14 +112,17 @@ class Exchange:
         self, request: ClientRequest, began_s: float, response: web.StreamResponse | None, error: DynafsError | None
     ) -> None:
         """Record a request. response: None if the connection has ended first."""
-        record, delivery = _record_of(request, began_s), request.delivery
-        record.error, record.part_error = error, request.part_error
+        record = _record_of(request, began_s)
+        delivery = request.delivery
+        record.error = error
+        record.part_error = request.part_error
         request.part_error = None  # its traceback may refer to the request
         if request.has_failed:
             record.kind = ""
         if delivery is not None:
             record.status = delivery.status if response is None else response.status
-            record.sent_bytes, record.cut = delivery.sent_bytes, delivery.cut
+            record.sent_bytes = delivery.sent_bytes
+            record.cut = delivery.cut
         elif isinstance(response, ReadyResponse):
             record.status, record.sent_bytes = response.status, response.size_bytes
         elif response is not None:
@@ -124,7 +130,8 @@ class Exchange:
             record.is_stream = response.content_type == EVENT_STREAM
         elif request.method == "GET" and request.writer.output_size:
             # It has begun and is no download. Leaving is how the reader of events ends them.
-            record.status, record.is_stream = 200, True
+            record.status = 200
+            record.is_stream = True
         else:
             record.cut = CLIENT_LEFT
         if request.method == "HEAD":
@@ -137,7 +144,8 @@ class Exchange:
         assert isinstance(request, ClientRequest)
         record = _record_of(request, time.monotonic())
         record.subject = Subject(record.subject.operation, name.bucket, name.path, version=version)
-        record.status, record.sent_bytes = 200, sent_bytes
+        record.status = 200
+        record.sent_bytes = sent_bytes
         self._audit.add_read(record)
 
     def fail_write(self, record: RequestRecord, status: int, error: DynafsError) -> None:

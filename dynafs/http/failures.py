@@ -42,7 +42,8 @@ def count_failed_request(method: str, status: int, error: BaseException, kind: s
         return True
     # Downloads that succeed must not vouch for uploads, nor health checks for downloads.
     # What fails before it is routed, such as the lookup of a key, fails for objects too.
-    method, kind = metrics.known_method(method), kind or OBJECTS
+    method = metrics.known_method(method)
+    kind = kind or OBJECTS
     rule = _RULES[blame]._replace(successes=partial(metrics.http.successes, method, kind))
     work = f"answer {method} requests" if kind == OBJECTS else f"answer {method} requests for {kind}"
     count_failure(work, public_text(error), rule)

@@ -129,13 +129,15 @@ async def _parse(
 ) -> AsyncIterator[MultipartSegment | bytes | None]:
     """Yield for every part a segment, its bytes, and None. As a method it would be in a reference cycle with its
     form, and keep the last piece of a body that is not read to its end."""
-    is_inside, outside_bytes = False, 0
+    is_inside = False
+    outside_bytes = 0
     async for piece in body:
         for start in range(0, len(piece), SLICE_SIZE_BYTES):
             part = piece[start : start + SLICE_SIZE_BYTES]
             outside_bytes += len(part)
             for event in parser.parse(part):
-                is_inside, outside_bytes = event is not None, 0
+                is_inside = event is not None
+                outside_bytes = 0
                 yield event
             if is_inside:
                 outside_bytes = 0

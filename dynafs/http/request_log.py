@@ -29,7 +29,9 @@ class RequestLog:
     """The requests of one node."""
 
     def __init__(self, services: Services, audit: AuditLog) -> None:
-        self._settings, self._tap, self._audit = services.settings, services.request_tap, audit
+        self._settings = services.settings
+        self._tap = services.request_tap
+        self._audit = audit
         self._known_buckets = services.buckets.cached_names
         self._logs_responses = log.is_enabled_for(logging.DEBUG)
         ids = map("{}-{:x}".format, itertools.repeat(services.settings.node.name), itertools.count(1))
@@ -38,10 +40,13 @@ class RequestLog:
 
     def add(self, record: RequestRecord) -> None:
         """Record a request that has ended."""
-        method, status, error = record.method, record.status, record.error
+        method = record.method
+        status = record.status
+        error = record.error
         seconds = time.monotonic() - record.began_s
         if status:
-            received, sent = record.received_bytes, record.sent_bytes
+            received = record.received_bytes
+            sent = record.sent_bytes
             metrics.http.add(method, status, 0 if record.is_stream else seconds, received, sent, record.kind)
             if bucket := record.subject.bucket:
                 # A node outside the ring caches no buckets.
@@ -70,7 +75,8 @@ class RequestLog:
         request_id = request_id or self.next_id()
         if self._tap.sinks:
             record = RequestRecord(request_id, dialect, peer, "", "", CIMultiDict(), Subject("Unparsed"), 0, "")
-            record.status, record.error = status, error
+            record.status = status
+            record.error = error
             self._tap.publish(traced(record, 0, self._settings))
         return request_id
 

@@ -59,7 +59,8 @@ async def stream(
     """Send news until the client leaves or `news_of` raises DynafsError. Raises what `listening` does."""
     assert isinstance(request, ClientRequest)
     fields = {"Content-Type": EVENT_STREAM, "Cache-Control": "no-store", "X-Accel-Buffering": "no"}
-    response, loop = web.StreamResponse(headers=fields), asyncio.get_running_loop()
+    response = web.StreamResponse(headers=fields)
+    loop = asyncio.get_running_loop()
     if request.method == "HEAD":
         return response
     async with listening as listener:
@@ -81,7 +82,8 @@ async def stream(
 async def _send(
     request: ClientRequest, response: web.StreamResponse, next_news: Callable[[], Awaitable[News]], form: StreamFormat
 ) -> None:
-    loop, news = asyncio.get_running_loop(), News()
+    loop = asyncio.get_running_loop()
+    news = News()
     ping_at_s = loop.time()
     while not request.client.has_left:
         if news.data or loop.time() >= ping_at_s:

@@ -130,7 +130,8 @@ def expected_digests(headers: Headers) -> tuple[ExpectedDigest, ...]:
 
 
 def _listed(field: str, items: Iterable[str], entry: re.Pattern[str], form: str) -> list[ExpectedDigest]:
-    found, unknown = [], []
+    found = []
+    unknown = []
     for item in items:
         match = entry.fullmatch(item)
         if match is None:

@@ -59,7 +59,8 @@ class HttpWebhooks:
 
     async def close(self) -> None:
         """Close all connections."""
-        session, self._session = self._session, None
+        session = self._session
+        self._session = None
         if session is not None:
             await session.close()
 

@@ -22,7 +22,8 @@ def is_from_s3_client(headers: Mapping[str, str], query: str) -> bool:
 
 def way_to_s3(settings: Settings) -> str:
     """Return what an S3 client at the port of the native API has to do."""
-    here, s3 = "this is the port of the console and the native API", settings.s3
+    here = "this is the port of the console and the native API"
+    s3 = settings.s3
     if not (listen := s3.listen or s3.shared_listen):
         return f"{here}; S3 is off on this node, set s3.listen to turn it on"
     return f"{here}; S3 clients use {s3.public_url or f'port {split_address(listen)[1]} of this node (s3.listen)'}"

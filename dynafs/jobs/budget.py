@@ -31,13 +31,16 @@ class Budget:
 
     def __init__(self, clock: Clock, share: float = 1.0, is_disk_filling: Callable[[], bool] = lambda: False) -> None:
         """share: of one core. is_disk_filling: whether work that frees space is urgent."""
-        self.clock, self.share, self.is_disk_filling = clock, share, is_disk_filling
+        self.clock = clock
+        self.share = share
+        self.is_disk_filling = is_disk_filling
         #: processor time up to which steps are charged, and the monotonic time at which they are paid for
         self._charged_s = self._paid_s = -math.inf
 
     def charge(self, began_s: float, processor_began_s: float) -> float:
         """Charge a step that began at this monotonic and processor time; return the pause that pays for all steps."""
-        now_s, processor_s = self.clock.monotonic_s(), self.clock.processor_s()
+        now_s = self.clock.monotonic_s()
+        processor_s = self.clock.processor_s()
         # Steps that overlap have seen the same processor time.
         used_s = min(processor_s - max(processor_began_s, self._charged_s), STEP_S_MAX)
         self._charged_s = processor_s
@@ -50,8 +53,12 @@ class Allowance:
 
     def __init__(self, budget: Budget, within_s: float, *, frees_space: bool = False) -> None:
         """within_s: time in which the run should end. frees_space: it is urgent while the disk is filling."""
-        self._budget, self._clock, self._within_s, self._frees_space = budget, budget.clock, within_s, frees_space
-        self._began_s, self._used_s = self._clock.monotonic_s(), 0.0
+        self._budget = budget
+        self._clock = budget.clock
+        self._within_s = within_s
+        self._frees_space = frees_space
+        self._began_s = self._clock.monotonic_s()
+        self._used_s = 0.0
         self.begin_step()
 
     def backdate(self, passed_s: float) -> None:

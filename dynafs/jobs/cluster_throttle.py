@@ -32,11 +32,14 @@ class ClusterThrottle:
     """Computes the share of their full pace that the transfers of one node may use."""
 
     def __init__(self, cluster: Cluster, throttle: Throttle) -> None:
-        self._cluster, self._throttle = cluster, throttle
+        self._cluster = cluster
+        self._throttle = throttle
         #: {node: (time of its reply, its load)}
         self._loads: dict[str, tuple[float, Load]] = {}
         self._began_s = self._asked_s = -math.inf
-        self._turn, self._share, self._repair_share = 0, 1.0, 1.0
+        self._turn = 0
+        self._share = 1.0
+        self._repair_share = 1.0
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that ask for this node's load."""

@@ -17,7 +17,8 @@ class Headway:
     def __init__(self, monotonic_s: Callable[[], float]) -> None:
         self._monotonic_s = monotonic_s
         self._moved_s = self._advanced_s = self._failed_s = -math.inf
-        self._failing_since_s, self._error = math.inf, ""
+        self._failing_since_s = math.inf
+        self._error = ""
 
     def note_moved(self) -> None:
         """Data has been copied."""

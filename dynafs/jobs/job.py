@@ -152,7 +152,8 @@ class Job(Steps):
 
     def note(self, error: DynafsError) -> None:
         """Record an error that does not end the run."""
-        self.status.last_error, self._has_error = error.message, True
+        self.status.last_error = error.message
+        self._has_error = True
         self.progress.headway.note_error(error)
         self._count(error)
 
@@ -188,10 +189,13 @@ class Job(Steps):
             self.status.state = self._rest_state
 
     async def _run_once(self) -> None:
-        self.status.state, self._next_s = "busy", math.inf
+        self.status.state = "busy"
+        self._next_s = math.inf
         self.status.begun += 1
         self.status.began_unix_ms = self._clock.wall_ms()
-        self._rest_s, self._has_error, self._is_to_blame = 0.0, False, False
+        self._rest_s = 0.0
+        self._has_error = False
+        self._is_to_blame = False
         self._begin_steps(None if self._allow is None else self._allow())
         self.on_begin()
         error = await outcome_of(self._make_pass)
@@ -218,7 +222,9 @@ class Job(Steps):
 
     def _settle(self, error: DynafsError | None) -> None:
         """Finish a run that succeeded or ended with a DynafsError."""
-        self._bugs, self._bug, self._rest_state = 0, "", "idle"
+        self._bugs = 0
+        self._bug = ""
+        self._rest_state = "idle"
         if error is not None:
             self.note(error)
         else:
@@ -241,7 +247,9 @@ class Job(Steps):
             log_bug("job.failed", error, job=self.status.name)
         else:
             note_bug(error)
-        self._bugs, self._bug, self._rest_state = self._bugs + 1, bug, "failed"
+        self._bugs = self._bugs + 1
+        self._bug = bug
+        self._rest_state = "failed"
         self.status.last_error = bug
         pause_s = min(FAILED_PAUSE_S_MIN * 2.0 ** min(self._bugs - 1, 30), FAILED_PAUSE_S_MAX)
         self._next_s = self._clock.monotonic_s() + self.jittered(pause_s) if self.schedule.is_periodic else math.inf
@@ -257,7 +265,8 @@ class JobRegistry:
     ) -> None:
         """throttle: slows jobs down in favour of clients. budget: of routine work, None for no limit. logbook: None
         if nothing is stored."""
-        self._clock, self._throttle = clock, throttle
+        self._clock = clock
+        self._throttle = throttle
         self.budget = budget or Budget(clock)
         self.logbook = logbook or Logbook(clock)
         self._is_started = False

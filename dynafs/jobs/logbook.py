@@ -44,7 +44,8 @@ class Logbook:
 
     def __init__(self, clock: Clock, store: Store | None = None, former: dict[str, Entry] | None = None) -> None:
         """store: None to keep nothing. former: what a release without a logbook has left."""
-        self._clock, self._store = clock, store
+        self._clock = clock
+        self._store = store
         data = None if store is None else store.fact(LOGBOOK_FACT)
         self._has_past = bool(data or former)
         try:

@@ -17,9 +17,11 @@ class LoopWait:
     """Measures how late a timer fires. The timer runs only while someone asks for the result."""
 
     def __init__(self, monotonic_s: Callable[[], float]) -> None:
-        self._monotonic_s, self._loop = monotonic_s, asyncio.get_running_loop()
+        self._monotonic_s = monotonic_s
+        self._loop = asyncio.get_running_loop()
         self._waits_s: deque[float] = deque(maxlen=PROBES)
-        self._asked_s, self._is_probing = -math.inf, False
+        self._asked_s = -math.inf
+        self._is_probing = False
 
     def percentile_s(self) -> float:
         """Return the 90th percentile of the recent waits, 0 before the first."""

@@ -17,7 +17,8 @@ class Progress:
     """Shows the progress of one phase of a run in the job's status. Work is counted in any unit."""
 
     def __init__(self, status: JobStatus, monotonic_s: Callable[[], float]) -> None:
-        self._status, self._monotonic_s = status, monotonic_s
+        self._status = status
+        self._monotonic_s = monotonic_s
         self._total = self._done = 0.0
         self.headway = Headway(monotonic_s)
         #: (time, work done by then)
@@ -27,7 +28,9 @@ class Progress:
         """Start a phase with this much work, which may be an estimate. One without work is not shown."""
         self.end()
         if total > 0:
-            self._total, self._status.phase, self._status.progress = total, phase, 0.0
+            self._total = total
+            self._status.phase = phase
+            self._status.progress = 0.0
             self._samples.append((self._monotonic_s(), 0.0))
 
     def advance(self, amount: float) -> None:
@@ -49,4 +52,6 @@ class Progress:
         """Show no progress any more."""
         self._total = self._done = 0.0
         self._samples.clear()
-        self._status.phase, self._status.progress, self._status.left_s = "", None, None
+        self._status.phase = ""
+        self._status.progress = None
+        self._status.left_s = None

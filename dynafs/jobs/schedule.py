@@ -50,7 +50,10 @@ class Schedule:
     """When one job runs next, and where it continues."""
 
     def __init__(self, name: str, timing: Timing, clock: Clock, logbook: Logbook) -> None:
-        self._name, self._timing, self._clock, self._logbook = name, timing, clock, logbook
+        self._name = name
+        self._timing = timing
+        self._clock = clock
+        self._logbook = logbook
         self._interval_s = timing.interval_s or math.inf
         self._is_long = LONG_INTERVAL_S <= self._interval_s < math.inf
         self._catches_up = self._is_long or (timing.is_routine and self.is_periodic)
@@ -130,7 +133,8 @@ class Schedule:
 
     def begin_run(self) -> None:
         """Begin a pass, or continue the unfinished one."""
-        entry, now_ms = self.entry, self._clock.wall_ms()
+        entry = self.entry
+        now_ms = self._clock.wall_ms()
         # A pass without a position starts over, but stays as late as it was: else it might never fit into the uptime.
         is_resumed = bool(entry.position) or self.is_catching_up
         if not (is_resumed and 0 < entry.began_ms <= now_ms):
@@ -152,8 +156,13 @@ class Schedule:
         if not self._is_in_pass:
             return
         entry = self.entry
-        entry.finished_ms, entry.rest_s, entry.is_age_unknown = self._clock.wall_ms(), rest_s, False
-        entry.position, entry.began_ms, entry.advanced_ms, entry.excused_until_ms = b"", 0, 0, 0
+        entry.finished_ms = self._clock.wall_ms()
+        entry.rest_s = rest_s
+        entry.is_age_unknown = False
+        entry.position = b""
+        entry.began_ms = 0
+        entry.advanced_ms = 0
+        entry.excused_until_ms = 0
         is_written = is_disk_awake or self.is_catching_up or (is_requested and self._is_long)
         self._is_in_pass = self.is_catching_up = False
         self._retry_s = self._soon_s

@@ -25,7 +25,9 @@ class Steps:
     """The part of a job that sets its pace."""
 
     def __init__(self, status: JobStatus, clock: Clock, throttle: Throttle | None) -> None:
-        self.status, self._clock, self._throttle = status, clock, throttle
+        self.status = status
+        self._clock = clock
+        self._throttle = throttle
         self._wakeup = asyncio.Event()
         #: set by a new limit, which ends the pause that follows from the former one
         self._relimited = asyncio.Event()
@@ -53,11 +55,14 @@ class Steps:
 
     def _begin_steps(self, allowance: Allowance | None) -> None:
         self._stepped_s = self._moved_since_s = self._clock.monotonic_s()
-        self._moved_bytes, self._allowance = 0, allowance
+        self._moved_bytes = 0
+        self._allowance = allowance
 
     def _end_steps(self, *, is_requested: bool) -> None:
         """is_requested: whether the next run is."""
-        self._allowance, self.status.bytes_per_s, self.is_requested = None, 0, is_requested
+        self._allowance = None
+        self.status.bytes_per_s = 0
+        self.is_requested = is_requested
 
     def _note_request(self) -> None:
         self.is_requested, self._requested_s = True, self._clock.monotonic_s()
@@ -137,7 +142,8 @@ class Steps:
         self._moved_bytes += size_bytes
         if now_s - self._moved_since_s >= RATE_WINDOW_S:
             self.status.bytes_per_s = round(self._moved_bytes / (now_s - self._moved_since_s))
-            self._moved_bytes, self._moved_since_s = 0, now_s
+            self._moved_bytes = 0
+            self._moved_since_s = now_s
 
     def limit(self, bytes_per_s: int | None) -> None:
         """Set the operator's limit; None restores the job's own."""

@@ -48,7 +48,8 @@ class BoundedTasks:
 
     def __init__(self, name: str, tasks_max: int) -> None:
         """name: what the tasks do, for bug reports."""
-        self._name, self._tasks_max = name, tasks_max
+        self._name = name
+        self._tasks_max = tasks_max
         self._tasks: set[asyncio.Task[None]] = set()
 
     @property
@@ -84,7 +85,8 @@ class BoundedTasks:
 async def gather_bounded(work: Iterable[Awaitable[T]], at_once: int) -> list[T]:
     """Return the results in order. An item is taken from `work` only when fewer than `at_once` are running, so pass a
     generator. The first exception cancels the rest."""
-    numbered, results = enumerate(work), dict[int, T]()
+    numbered = enumerate(work)
+    results: dict[int, T] = {}
 
     async def run() -> None:
         for number, one in numbered:

@@ -90,7 +90,9 @@ class _Share:
     """The share of work that may add `tolerance_s` to the latency of a light load."""
 
     def __init__(self, tolerance_s: float, now_s: float) -> None:
-        self.value, self._tolerance_s, self._fell_s = 1.0, tolerance_s, now_s
+        self.value = 1.0
+        self._tolerance_s = tolerance_s
+        self._fell_s = now_s
         #: {kind of request: its percentile without this work}
         self._normal_s: dict[str, float] = {}
         #: kinds whose latency has been seen without this work
@@ -100,7 +102,8 @@ class _Share:
 
     def adjust(self, active: Mapping[str, _Kind], moment: _Moment) -> None:
         """Follow the recent requests of the active kinds."""
-        now_s, percentiles_s = moment.now_s, dict[str, float]()
+        now_s = moment.now_s
+        percentiles_s: dict[str, float] = {}
         for name, kind in active.items():
             # Requests from before the last decrease have been answered by it. One spike must not count again and again.
             since_s = max(kind.window_start_s(now_s), self._fell_s)
@@ -115,9 +118,12 @@ class _Share:
         for name, percentile_s in percentiles_s.items():
             self._learn(name, percentile_s, is_unaffected=is_unaffected)
         if not moment.is_quiet and any(self._is_late(name, one, moment) for name, one in percentiles_s.items()):
-            self.value, self._fell_s = max(self.value * FALL, SHARE_MIN), now_s
+            self.value = max(self.value * FALL, SHARE_MIN)
+            self._fell_s = now_s
         elif moment.is_long and not self._calibrated.issuperset(percentiles_s):
-            self._suspended, self.value, self._fell_s = self.value, SHARE_MIN, now_s
+            self._suspended = self.value
+            self.value = SHARE_MIN
+            self._fell_s = now_s
         elif is_clear:
             # Rare requests show the effect of a larger share later, so it grows more slowly.
             window_s = min((now_s - kind.window_start_s(now_s) for kind in active.values()), default=RECENT_S)
@@ -160,12 +166,14 @@ class Throttle:
 
     def __init__(self, monotonic_s: Callable[[], float], loop_wait_s: Callable[[], float] = lambda: 0.0) -> None:
         """loop_wait_s: returns the recent wait for the event loop; called only while there are jobs and clients."""
-        self._monotonic_s, self._loop_wait_s = monotonic_s, loop_wait_s
+        self._monotonic_s = monotonic_s
+        self._loop_wait_s = loop_wait_s
         self._kinds: dict[str, _Kind] = {}
         self._worked_s = self._adjusted_s = now_s = monotonic_s()
         #: start of the work that has gone on since without a quiet time
         self._working_since_s = now_s
-        self._upkeep, self._repair = _Share(TOLERANCE_S, now_s), _Share(REPAIR_TOLERANCE_S, now_s)
+        self._upkeep = _Share(TOLERANCE_S, now_s)
+        self._repair = _Share(REPAIR_TOLERANCE_S, now_s)
 
     def add(self, kind: str, latency_s: float) -> None:
         """Add the latency of one client request. kind: groups requests that normally take about equally long."""

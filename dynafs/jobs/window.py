@@ -67,7 +67,8 @@ class _Limit:
     """A limit on bytes in flight that follows how quickly they are moved."""
 
     def __init__(self) -> None:
-        self.size_bytes, self.held_bytes = WINDOW_BYTES_MIN, 0
+        self.size_bytes = WINDOW_BYTES_MIN
+        self.held_bytes = 0
 
     def has_room(self, more_bytes: int, size_bytes_max: float = math.inf) -> bool:
         """Return whether this many bytes more may be in flight."""
@@ -97,11 +98,16 @@ class Window:
         """share: of the full pace that clients leave. timeout_s: of a request. calls_max: to one peer; most of them are
         left to clients. round_trip_s: to the farthest peer. width: of the widest link."""
         self._width = width
-        self._round_trip_s, self._moving = round_trip_s, 0
-        self._share, self._slow_s, self._loop = share, SLOW_SHARE * timeout_s, asyncio.get_running_loop()
+        self._round_trip_s = round_trip_s
+        self._moving = 0
+        self._share = share
+        self._slow_s = SLOW_SHARE * timeout_s
+        self._loop = asyncio.get_running_loop()
         #: every move counts as this much at least, which limits their number
         self._weight_bytes_min = WINDOW_BYTES_MAX // max(min(MOVES_MAX, calls_max // 4), 1)
-        self._weights, self._payload, self._used_s = _Limit(), _Limit(), -math.inf
+        self._weights = _Limit()
+        self._payload = _Limit()
+        self._used_s = -math.inf
         #: (claim, resolved when it is held)
         self._waiting: deque[tuple[_Claim, asyncio.Future[None]]] = deque()
 
@@ -191,7 +197,8 @@ class Window:
     def _leave(self, claim: _Claim, _task: object = None) -> None:
         self._weights.held_bytes -= claim.weight_bytes
         self._payload.held_bytes -= claim.payload_bytes
-        self._used_s, self._moving = self._loop.time(), self._moving - 1
+        self._used_s = self._loop.time()
+        self._moving = self._moving - 1
         self._let_in()
 
     def _needs_another(self, weight_bytes: int) -> bool:

@@ -16,7 +16,8 @@ from dynafs.membership.cluster import Cluster
 from dynafs.ports import Answer, Clock
 from dynafs.wire.messages.listening import PolledEvents, PollEvents
 
-LISTENERS_MAX, LISTENERS_PER_KEY_MAX = 256, 128
+LISTENERS_MAX = 256
+LISTENERS_PER_KEY_MAX = 128
 #: Events by which a listener may fall behind.
 BEHIND_MAX = 10_000
 TAKEN_MAX = 100
@@ -29,7 +30,8 @@ class Listener(Subscription):
 
     def __init__(self, wanted: EventFilter, key_id: str) -> None:
         super().__init__()
-        self._wanted, self.key_id = wanted, key_id
+        self._wanted = wanted
+        self.key_id = key_id
         self._events: deque[Event] = deque()
 
     def add(self, event: Event) -> None:
@@ -56,7 +58,8 @@ class _Watch:
     """A bucket while it has listeners. received: {node: how many of its events have arrived}."""
 
     def __init__(self, watch_id: str, bucket: str) -> None:
-        self.id, self.bucket = watch_id, bucket
+        self.id = watch_id
+        self.bucket = bucket
         self.listeners: list[Listener] = []
         self.received = Counter[str]()
 
@@ -65,7 +68,8 @@ class Listeners:
     """Serves the listeners that are connected to this node."""
 
     def __init__(self, cluster: Cluster, clock: Clock) -> None:
-        self._cluster, self._clock = cluster, clock
+        self._cluster = cluster
+        self._clock = clock
         self._watches: dict[str, _Watch] = {}
         self._rounds = PollRounds(cluster, PollEvents, self._poll, self._deliver)
         self._is_closed = False
@@ -76,7 +80,8 @@ class Listeners:
         self._admit(key_id)
         if bucket not in self._watches:
             self._watches[bucket] = _Watch(self._clock.random_bytes(WATCH_ID_SIZE_BYTES).hex(), bucket)
-        watch, listener = self._watches[bucket], Listener(wanted, key_id)
+        watch = self._watches[bucket]
+        listener = Listener(wanted, key_id)
         watch.listeners.append(listener)
         self._rounds.start()
         try:

@@ -18,7 +18,8 @@ REPLY_SIZE_BYTES = 256 << 10
 
 class _Mailbox:
     def __init__(self, bucket: str, confirmed: int) -> None:
-        self.bucket, self._confirmed = bucket, confirmed
+        self.bucket = bucket
+        self._confirmed = confirmed
         self.events: deque[Event] = deque()
         self.has_overflowed = False
 

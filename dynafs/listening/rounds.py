@@ -38,7 +38,10 @@ class PollRounds(Generic[R]):
         ask: Callable[[str], "asyncio.Future[Answer[R]]"],
         deliver: Callable[[dict[str, Answer[R]]], float],
     ) -> None:
-        self._cluster, self._kind, self._ask, self._deliver = cluster, kind, ask, deliver
+        self._cluster = cluster
+        self._kind = kind
+        self._ask = ask
+        self._deliver = deliver
         self._polling: asyncio.Task[None] | None = None
         #: {node: loop time of the first poll since its last reply}
         self._asked_s: dict[str, float] = {}
@@ -60,7 +63,8 @@ class PollRounds(Generic[R]):
 
     def sources(self) -> list[str]:
         """Return the nodes to poll."""
-        cluster, old = self._cluster, self.too_old()
+        cluster = self._cluster
+        old = self.too_old()
         return [cluster.me, *(node for node in cluster.others if cluster.is_up(node) and node not in old)]
 
     def silent(self) -> list[str]:

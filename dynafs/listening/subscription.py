@@ -6,7 +6,8 @@ from contextlib import suppress
 
 from dynafs.errors import Overloaded
 
-TOO_SLOW, STOPPING = "the listener has fallen too far behind, and missed events", "this node is stopping"
+TOO_SLOW = "the listener has fallen too far behind, and missed events"
+STOPPING = "this node is stopping"
 
 
 class Subscription:

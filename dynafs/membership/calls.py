@@ -18,8 +18,10 @@ class Calls:
     """Sends requests to peers over the network, and passes requests to this node straight to its handler."""
 
     def __init__(self, me: str, peers: Peers, handle_locally: RequestHandler, timeout_s: float) -> None:
-        self.me, self.timeout_s = me, timeout_s
-        self._peers, self._handle_locally = peers, handle_locally
+        self.me = me
+        self.timeout_s = timeout_s
+        self._peers = peers
+        self._handle_locally = handle_locally
         self._loop = asyncio.get_running_loop()
         self._disk = DiskDeadline[Any](self._loop, timeout_s, partial(PeerTimeout, me, timeout_s))
 

@@ -60,7 +60,8 @@ class ClockJumps:
 
     def __init__(self, clock: Clock, store: Store, last_run_ms: int) -> None:
         """last_run_ms: the latest wall-clock time at which the node is known to have run, 0 if it never has."""
-        self._clock, self._store = clock, store
+        self._clock = clock
+        self._store = store
         #: those in doubt, oldest first
         self._jumps = _stored_jumps(store)
         self._last_run_ms = max([last_run_ms, *(one.to_ms for one in self._jumps)])
@@ -101,7 +102,8 @@ class ClockJumps:
         if now_ms < EARLIEST_MS:
             # A machine without a battery has yet to learn the time. That is neither a jump nor a correction.
             return 0
-        offset_ms, before_ms = now_ms - 1000 * self._clock.uptime_s(), self._offset_ms
+        offset_ms = now_ms - 1000 * self._clock.uptime_s()
+        before_ms = self._offset_ms
         self._offset_ms = offset_ms
         gained_ms = 0 if before_ms is None else round(offset_ms - before_ms)
         jumps = _after_correction(self._jumps, now_ms, gained_ms) if self._jumps else []

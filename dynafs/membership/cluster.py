@@ -38,11 +38,14 @@ class Cluster:
     def __init__(
         self, calls: Calls, register: RingRegister, consensus: RingConsensus, membership: Membership, limits: TimeLimits
     ) -> None:
-        self.me, self.membership, self.timeout_s = calls.me, membership, calls.timeout_s
+        self.me = calls.me
+        self.membership = membership
+        self.timeout_s = calls.timeout_s
         self.limits = limits
         #: see `Calls`
         self.call, self.serve = calls.call, calls.serve
-        self._register, self._consensus = register, consensus
+        self._register = register
+        self._consensus = consensus
         self.loop = asyncio.get_running_loop()
         self.deadlines = Deadlines(self.loop, calls.timeout_s)
         self.hedges = Hedges(self.loop)
@@ -186,7 +189,8 @@ class Cluster:
         if overdue := self.patience.overdue:
             by_speed = self.latencies.slow_last(self.membership.nearest_first(nodes))
             return tuple(sorted(by_speed, key=overdue.__contains__))
-        now_s, cached = self.loop.time(), self._read_orders.get(nodes)
+        now_s = self.loop.time()
+        cached = self._read_orders.get(nodes)
         if cached is not None and cached[0] > now_s:
             return cached[1]
         order = tuple(self.latencies.slow_last(self.membership.nearest_first(nodes)))

@@ -103,7 +103,10 @@ class Discovery:
     ) -> None:
         """call: sends a request to a connected peer. host_of: returns a connected peer's host, "" for any other node.
         peers: returns the nodes that gossip should include. info: returns current values for fields of NodeInfo."""
-        self._gossip, self._call, self._host_of, self._peers = gossip, call, host_of, peers
+        self._gossip = gossip
+        self._call = call
+        self._host_of = host_of
+        self._peers = peers
         self._info = info
         self._tasks: list[asyncio.Task[None]] = []
         #: set once each seed has replied or failed

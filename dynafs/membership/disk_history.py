@@ -21,7 +21,8 @@ from dynafs.ports.progress import PEER_POSITION_FACT, Doubt
 from dynafs.storage.index.stored import decode_stored
 from dynafs.wire.messages.ring import NodeStatus
 
-STATE_FACT, GENERATION_FACT = "refill", "met:"
+STATE_FACT = "refill"
+GENERATION_FACT = "met:"
 REAPED_FACT = "reaped_ms"
 #: These two are written like the positions of peers, and so cause no further report.
 USED_FACT, REFILLED_FACT = PEER_POSITION_FACT, PEER_POSITION_FACT + "refilled:"
@@ -85,7 +86,8 @@ class DiskHistory:
 
     def __init__(self, store: Store, generation: str) -> None:
         """generation: of this data directory."""
-        self._store, self.generation = store, generation
+        self._store = store
+        self.generation = generation
         self._state = decode_stored("refill", _decode_state, store.fact(STATE_FACT) or first_state(is_new=True))
         self.progress = store.progress
         self._ceiling_at_start = stored_ceiling(store)
@@ -235,7 +237,9 @@ class DiskHistory:
     def note_loss(self, reason: str, generation: str, lost_before: int | None) -> None:
         """Treat the disk as lost from now on, and restart the refill: records copied so far may be stale. `keep_loss`
         makes it durable. lost_before: None if there is no peer to refill from."""
-        self.loss_reason, self.generation, self._is_loss_kept = reason, generation, False
+        self.loss_reason = reason
+        self.generation = generation
+        self._is_loss_kept = False
         loss = Loss(has_records=True)
         if self.must_refill:
             # What the unfinished refill was to bring back is still missing.

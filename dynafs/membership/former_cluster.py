@@ -24,7 +24,8 @@ log = get_logger()
 
 def may_have_former_cluster(settings: Settings) -> bool:
     """Return whether a node is about to found a cluster alone, at an address that other nodes may know."""
-    node, cluster = settings.node, settings.cluster
+    node = settings.node
+    cluster = settings.cluster
     if [member.node for member in cluster.members] != [node.name] or not cluster.founding_wait_s:
         return False
     is_reachable = bool(node.advertise) or not is_loopback(settings.peer_listen)
@@ -36,7 +37,8 @@ async def wait_for_former_member(settings: Settings, credentials: Credentials) -
 
     Raises StoreRefused for a caller that this node could never connect to, and OSError.
     """
-    loop, wait_s = asyncio.get_running_loop(), settings.cluster.founding_wait_s
+    loop = asyncio.get_running_loop()
+    wait_s = settings.cluster.founding_wait_s
     found: asyncio.Future[Hello] = loop.create_future()
     host, port = split_address(settings.peer_listen)
     server = await loop.create_server(lambda: _Caller(credentials, found), hosts_to_bind(host), port)
@@ -60,7 +62,8 @@ class _Caller(FramedConnection):
 
     def __init__(self, credentials: Credentials, found: "asyncio.Future[Hello]") -> None:
         super().__init__()
-        self._credentials, self._found = credentials, found
+        self._credentials = credentials
+        self._found = found
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Close a silent connection when the wait ends."""

@@ -15,7 +15,8 @@ class Founding:
     """Decides whether one empty node may start to serve while some members are absent."""
 
     def __init__(self, cluster: Cluster, register: RingRegister, settings: Settings) -> None:
-        self._cluster, self._register = cluster, register
+        self._cluster = cluster
+        self._register = register
         self._needs_all = settings.cluster.founding_quorum == "all"
         # Long enough for one failed attempt to connect, and its retry.
         self._grace_s = settings.timeouts.connect_s + settings.timeouts.reconnect_max_s

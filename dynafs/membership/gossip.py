@@ -112,8 +112,12 @@ class Gossip:
         itself."""
         if len(msgspec.json.encode(info)) > INFO_SIZE_BYTES_MAX:
             info = msgspec.structs.replace(info, host="")  # peers get it from the ring
-        self._me, self._cluster, self._info, self._observer = me, cluster, info, observer
-        self._secrets, self._keys = tuple(secrets), _keys_of(secrets, salt)
+        self._me = me
+        self._cluster = cluster
+        self._info = info
+        self._observer = observer
+        self._secrets = tuple(secrets)
+        self._keys = _keys_of(secrets, salt)
         #: the key that encrypts: at first that of the oldest secret, which nodes without the new one have, too
         self._key = self._keys[-1]
         self._gossip: kinship.Cluster | None = None
@@ -168,7 +172,8 @@ class Gossip:
             )
         )
         events = (await gossip.start()).events()
-        self._gossip, self.address = gossip, gossip.local.addr
+        self._gossip = gossip
+        self.address = gossip.local.addr
         self._listening = supervised("gossip", partial(self._listen, events))
 
     def _can_serve(self, ip: str) -> bool:
@@ -228,7 +233,9 @@ class Gossip:
     async def _change_salt(self, salt: bytes) -> None:
         assert self._gossip is not None
         async with self._lock:
-            former, position, gossip = self._keys, self._keys.index(self._key), self._gossip
+            former = self._keys
+            position = self._keys.index(self._key)
+            gossip = self._gossip
             self._keys = _keys_of(self._secrets, salt)
             for key in self._keys:
                 await gossip.keyring.install(key)
@@ -265,7 +272,8 @@ class Gossip:
 
     def _refresh(self) -> None:
         assert self._gossip is not None
-        found, invalid = {}, set()
+        found = {}
+        invalid = set()
         for member in self._gossip.members():
             if not is_node_name(member.name):
                 invalid.add(member.name)

@@ -72,12 +72,15 @@ class LastRun:
 
     def __init__(self, clock: Clock, store: Store, jumps: ClockJumps, earlier_ms: int, max_clock_skew_ms: int) -> None:
         """earlier_ms: when the node last ran, for a disk on which that was not stored; 0 if it never has."""
-        self._clock, self._store, self._jumps = clock, store, jumps
+        self._clock = clock
+        self._store = store
+        self._jumps = jumps
         self._tolerance_ms = max_clock_skew_ms + CEILING_LEAD_MS
         #: Other nodes date by their own clocks, and a crash loses the latest look.
         self._margin_ms = max_clock_skew_ms + INHERITED_MS_MAX + 2 * STORED_EVERY_MS
         self._stored = _read(store) or _Stored(earlier_ms)
-        self._setback, self.early = self._stored.setback, self._stored.early
+        self._setback = self._stored.setback
+        self.early = self._stored.early
         #: the time reached at the last look, and that time minus the uptime
         self._looked_ms = self._stored.reached_ms
         self._offset_ms = self._looked_ms - self._uptime_ms()
@@ -91,7 +94,8 @@ class LastRun:
     def behind_ms(self) -> int:
         """Return how far the wall clock is behind the time reached, 0 without a setback."""
         reached_ms = self._offset_ms + self._uptime_ms()
-        behind_ms, before = reached_ms - self._clock.wall_ms(), self._setback
+        behind_ms = reached_ms - self._clock.wall_ms()
+        before = self._setback
         if 0 < behind_ms <= self._tolerance_ms:
             # Or the small steps of a time service would add up.
             self._offset_ms -= behind_ms
@@ -116,7 +120,8 @@ class LastRun:
             self._setback = _Setback(shown, before.earlier)
             return
         # One range for all would also cover the dates between them, which may be those of every other object.
-        earlier, margin_ms = union([*before.earlier, shown]), self._margin_ms
+        earlier = union([*before.earlier, shown])
+        margin_ms = self._margin_ms
         self._setback = _Setback(begun, earlier) if behind_ms else None
         self.learn(
             EarlyDates(one.first_ms - margin_ms, one.last_ms + margin_ms, one.early_ms - behind_ms)
@@ -140,7 +145,8 @@ class LastRun:
         self.behind_ms()
         if (agreed_ms := min(shown_ms, self._jumps.steady_ms())) > self._looked_ms:
             was_off = self._looked_ms >= EARLIEST_MS and agreed_ms - self._looked_ms > JUMP_MS_MAX
-            self._offset_ms, self._looked_ms = agreed_ms - self._uptime_ms(), agreed_ms
+            self._offset_ms = agreed_ms - self._uptime_ms()
+            self._looked_ms = agreed_ms
             if was_off:
                 self._put()  # or the nights of an idle node would add up to a jump
 
@@ -160,9 +166,12 @@ class LastRun:
         """Believe the wall clock from now on. Raises StoreError."""
         if not (behind_ms := self.behind_ms()):
             return
-        offset_ms, confirmed = self._offset_ms - behind_ms, _Stored(self._looked_ms - behind_ms, None, self.early)
+        offset_ms = self._offset_ms - behind_ms
+        confirmed = _Stored(self._looked_ms - behind_ms, None, self.early)
         await self._store.put_fact(LAST_RUN_FACT, msgspec.json.encode(confirmed))
-        self._offset_ms, self._looked_ms, self._setback = offset_ms, confirmed.reached_ms, None
+        self._offset_ms = offset_ms
+        self._looked_ms = confirmed.reached_ms
+        self._setback = None
         self._put()  # a write may have stored the setback again meanwhile
         log.info("clock.confirmed", behind_ms=behind_ms)
 

@@ -26,8 +26,11 @@ class Liveness:
     ) -> None:
         """is_peer_up: returns whether a peer has a connection for calls. wire_versions: returns {peer: the version of
         its last connection}, another object after each change. links: {peer: the path to it}, kept up to date."""
-        self.me, self._links = me, links
-        self._register, self._is_peer_up, self._wire_versions = register, is_peer_up, wire_versions
+        self.me = me
+        self._links = links
+        self._register = register
+        self._is_peer_up = is_peer_up
+        self._wire_versions = wire_versions
         #: the oldest version, and the ring and the versions that it is from
         self._oldest: tuple[int, RingView | None, Mapping[str, int]] = (0, None, {})
         self._avoided: frozenset[str] = frozenset()
@@ -53,7 +56,8 @@ class Liveness:
     @property
     def oldest_wire_version(self) -> int:
         """The lowest wire version of the ring's nodes; 0 while one has not been connected since this node started."""
-        view, versions = self._register.view, self._wire_versions()
+        view = self._register.view
+        versions = self._wire_versions()
         if self._oldest[1] is not view or self._oldest[2] is not versions:
             oldest = min(map(self.wire_version, view.required))
             self._oldest = oldest, view, versions
@@ -72,7 +76,9 @@ class Liveness:
     def nearest_first(self, nodes: Sequence[str]) -> list[str]:
         """Return the nodes in read order: this one, then live nodes, then nodes that are down. Among live nodes, those
         of this node's zone come first, far ones late and avoided ones last. Ties keep the given order."""
-        zones, avoided, far = self._register.view.zones, self._avoided, self.far_among(nodes)
+        zones = self._register.view.zones
+        avoided = self._avoided
+        far = self.far_among(nodes)
         zone = zones.get(self.me)
         return sorted(
             nodes, key=lambda n: (n != self.me, not self.is_up(n), n in avoided, n in far, zones.get(n) != zone)

@@ -19,7 +19,9 @@ class OwnAddress:
     def __init__(self, me: str, address: str, consensus: RingConsensus, location: Location) -> None:
         """address: empty to leave that of the ring."""
         self._location = location
-        self._me, self._address, self._consensus = me, address, consensus
+        self._me = me
+        self._address = address
+        self._consensus = consensus
         self._task = supervised("publication of the address", self._run)
 
     async def _run(self) -> None:

@@ -26,8 +26,12 @@ class PeerClocks:
     def __init__(
         self, cluster: Cluster, clock: Clock, jumps: ClockJumps, last_run: LastRun, max_clock_skew_ms: int
     ) -> None:
-        self._cluster, self._clock, self._jumps, self._skew_ms = cluster, clock, jumps, max_clock_skew_ms
-        self.me, self.last_run = cluster.me, last_run
+        self._cluster = cluster
+        self._clock = clock
+        self._jumps = jumps
+        self._skew_ms = max_clock_skew_ms
+        self.me = cluster.me
+        self.last_run = last_run
         #: monotonic seconds at which the members were asked by `is_behind` and by `steady_ms`
         self._compared_s = self._asked_s = -math.inf
         self._is_behind = self._has_majority = False
@@ -37,7 +41,8 @@ class PeerClocks:
         dispatcher.register(ReadClock, lambda _peer, _request, _body: self._serve())
 
     def _serve(self) -> Answer[ClockReply]:
-        is_steady, reached_ms = not self._jumps.doubted_ms(), self.last_run.reached_ms()
+        is_steady = not self._jumps.doubted_ms()
+        reached_ms = self.last_run.reached_ms()
         return Answer(ClockReply(self._clock.wall_ms(), is_steady, reached_ms, self.last_run.early))
 
     def note_run(self) -> None:
@@ -64,9 +69,11 @@ class PeerClocks:
         return median_high(await self._read_clocks())
 
     async def _read_clocks(self) -> list[int]:
-        cluster, own_ms = self._cluster, self._clock.wall_ms()
+        cluster = self._cluster
+        own_ms = self._clock.wall_ms()
         calls = [cluster.call(node, ReadClock()) for node in cluster.others if cluster.is_up(node)]
-        majority, began_s = (len(calls) + 1) // 2 + 1, cluster.loop.time()
+        majority = (len(calls) + 1) // 2 + 1
+        began_s = cluster.loop.time()
 
         def clocks_ms() -> list[int]:
             return [own_ms, *(call.result().message.wall_ms for call in calls if has_replied(call))]
@@ -112,7 +119,8 @@ class PeerClocks:
         calls = [cluster.call(node, ReadClock()) for node in cluster.required if cluster.is_up(node)]
 
         def is_confirmed() -> bool:
-            replies, now_ms = (call.result().message for call in calls if has_replied(call)), self._clock.wall_ms()
+            replies = (call.result().message for call in calls if has_replied(call))
+            now_ms = self._clock.wall_ms()
             agreeing = [one for one in replies if one.is_steady and abs(one.wall_ms - now_ms) <= self._skew_ms]
             return 2 * len(agreeing) > len(cluster.required)
 

@@ -28,7 +28,8 @@ class PeerKeys:
     """Judges the keys of one node's peers by the current ring state."""
 
     def __init__(self, state: RingState) -> None:
-        self._state, self._is_closed = state, state.keys.is_closed
+        self._state = state
+        self._is_closed = state.keys.is_closed
         #: {node: the key it presented last}
         self.accepted: dict[str, bytes] = {}
         self.refused: dict[str, bytes] = {}
@@ -41,7 +42,8 @@ class PeerKeys:
 
     def on_learned(self, before: RingState, state: RingState) -> None:
         """Judge by a new ring state."""
-        old, new = before.keys.pinned, state.keys.pinned
+        old = before.keys.pinned
+        new = state.keys.pinned
         self.provisional = {node: key for node, key in self.provisional.items() if old.get(node) == new.get(node)}
         self._state, self._is_closed = state, state.keys.is_closed
 

@@ -24,7 +24,9 @@ class PeerPositions:
     """The last known position of each peer, durable in this node's store."""
 
     def __init__(self, cluster: Cluster, store: Store, disk: DiskHistory, lost_writes: LostWrites) -> None:
-        self._cluster, self._store, self._disk = cluster, store, disk
+        self._cluster = cluster
+        self._store = store
+        self._disk = disk
         self._lost_writes = lost_writes
         #: peers that have reported their last known position since the start
         self._witnessed: set[str] = set()

@@ -21,7 +21,10 @@ class PeerWatch:
         note_missed: Callable[[list[str]], None] = lambda _: None,
     ) -> None:
         """note_missed: called after each check with the peers that are not up."""
-        self._cluster, self._on_up, self._on_down, self._note_missed = cluster, on_up, on_down, note_missed
+        self._cluster = cluster
+        self._on_up = on_up
+        self._on_down = on_down
+        self._note_missed = note_missed
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:

@@ -45,7 +45,10 @@ class RingConsensus:
     """The proposer of one node."""
 
     def __init__(self, me: str, register: RingRegister, call: CallFunction, clock: Clock) -> None:
-        self._me, self._register, self._call, self._clock = me, register, call, clock
+        self._me = me
+        self._register = register
+        self._call = call
+        self._clock = clock
         #: nodes whose ring state this node has fetched since its start
         self.heard_from: set[str] = set()
 
@@ -111,7 +114,8 @@ class RingConsensus:
         has_fork = False
         for node, answer in zip(nodes, await self._call_all(nodes, ReadRing(), b""), strict=True):
             if isinstance(answer, Answer):
-                state, mine = decode_ring_state(answer.body), self.state
+                state = decode_ring_state(answer.body)
+                mine = self.state
                 await self._register.learn(state, node)
                 has_fork |= self.state.version > max(state.version, mine.version) or self.is_split
                 if answer.message.is_reliable:
@@ -134,14 +138,17 @@ class RingConsensus:
             unmet = await self._ask_unmet()
             if self.state is not asked_under:
                 raise RingChanged(self.state.version)
-        before, seen, is_offered = self.state, NO_BALLOT, False
+        before = self.state
+        seen = NO_BALLOT
+        is_offered = False
         proposer = f"{self._me} {self._clock.random_bytes(PROPOSER_SIZE_BYTES).hex()}"
         if not can_follow(state, before.version):
             raise RingChanged(before.version)
         state = following(before, state, unmet)
         is_unanimous = is_recovery = starts_recovery(state, before.version)
         voters = [node for node in state.voters if node in before.nodes] if is_recovery else before.voters
-        value, others = encode_ring_state(state), [node for node in state.nodes if node != self._me]
+        value = encode_ring_state(state)
+        others = [node for node in state.nodes if node != self._me]
         for attempt in range(ATTEMPTS_MAX):
             ballot = next_ballot(proposer, max(seen, self._register.promised))
             proposal = Proposal(before.version + 1, ballot, voters, value, is_unanimous)
@@ -166,7 +173,8 @@ class RingConsensus:
 
         Raises RingUndecided while the cluster is being founded.
         """
-        register, state = self._register, self.state
+        register = self._register
+        state = self.state
         others = [node for node in state.nodes if node != self._me]
         replies = await self._fetch_states(others)
         if told := [one.unmet for one in replies.values() if one.unmet is not None]:

@@ -39,7 +39,9 @@ from dynafs.wire.ring import decode_ring_state, encode_ring_state
 
 log = get_logger()
 
-STATE_FACT, ACCEPTOR_FACT, HISTORY_FACT = "ring_state", "ring_acceptor", "ring_history"
+STATE_FACT = "ring_state"
+ACCEPTOR_FACT = "ring_acceptor"
+HISTORY_FACT = "ring_history"
 #: Last version on which a node that lost its disk does not vote, because its earlier promises are lost.
 SILENCE_FACT = "ring_silence"
 REFUSAL_FACT = "ring_refusal"
@@ -65,7 +67,9 @@ class RingRegister:
 
     def __init__(self, me: str, founded: RingState, store: Store, clock: Clock, disk: DiskHistory) -> None:
         """founded: the first state of the cluster, used until a later one is stored."""
-        self._store, self._clock, self._disk = store, clock, disk
+        self._store = store
+        self._clock = clock
+        self._disk = disk
         self._me = me
         #: whether this node has served under the first state, rather than just finished its first refill
         self._has_served_before = disk.is_first
@@ -160,7 +164,8 @@ class RingRegister:
         """The founders that the cluster was founded without, less those that this node is or has met. The next decision
         records them. Until then only a founder that serves from its first disk can tell, and others get None: after a
         loss, a member may have met its predecessor."""
-        state, disk = self.state, self._disk
+        state = self.state
+        disk = self._disk
         is_unrecorded = not state.descent and state.epoch_max == 1
         if is_unrecorded and not (disk.is_first and self._me in state.nodes):
             return None
@@ -210,7 +215,8 @@ class RingRegister:
             put_fact_soon(self._store, REFUSAL_FACT, msgspec.json.encode(KeyRefusal(by, 0, "")))
 
     def _shut_out(self, by: str, version: int, reason: str) -> None:
-        self.refusal, self.is_trusted = KeyRefusal(by, version, reason), False
+        self.refusal = KeyRefusal(by, version, reason)
+        self.is_trusted = False
         log.warning("node.shut_out", peer=by, reason=reason)
         # If the write is lost, the next attempt to connect after a restart is refused again.
         put_fact_soon(self._store, REFUSAL_FACT, msgspec.json.encode(self.refusal))
@@ -273,7 +279,8 @@ class RingRegister:
         return decode_ring_state(value) if value and self._acceptor.version > self.state.version else None
 
     async def _vote(self, request: PrepareRing | AcceptRing, value: bytes) -> Answer[RingVote]:
-        version, ballot = request.version, Ballot(request.round, request.proposer)
+        version = request.version
+        ballot = Ballot(request.round, request.proposer)
         self.check_admitted()
         if not request.is_unanimous:
             self.check_reliable()

@@ -60,8 +60,13 @@ class RollbackWatch:
     ) -> None:
         """highest_time: returns a hybrid time above all stamps that this node can have accepted. keep_old_data: sets
         the store aside."""
-        self._cluster, self._store, self._progress, self._disk = cluster, store, store.progress, disk
-        self._clock, self._highest_time, self._keep_old_data = clock, highest_time, keep_old_data
+        self._cluster = cluster
+        self._store = store
+        self._progress = store.progress
+        self._disk = disk
+        self._clock = clock
+        self._highest_time = highest_time
+        self._keep_old_data = keep_old_data
         #: False for an empty disk and its refill, whose peers remember the runs of its predecessor
         self._has_old_data = not disk.must_refill or disk.is_rolled_back
         self._lost_writes = lost_writes
@@ -76,7 +81,8 @@ class RollbackWatch:
         self._due: dict[str, None] = {}
         #: What peers are told. Not the latest position: storing theirs advances that, so reports would never end.
         self._announced: Position | None = None
-        self._announced_s, self._has_advance_failed = clock.monotonic_s(), False
+        self._announced_s = clock.monotonic_s()
+        self._has_advance_failed = False
         doubt = self._progress.doubt
         if doubt in (Doubt.BEHIND, Doubt.CHUNKS_BEHIND) or (doubt is Doubt.LIVE_COPY and cluster.others):
             self.note_loss(doubt.value)
@@ -155,9 +161,11 @@ class RollbackWatch:
     async def _advance(self) -> None:
         """Commit a small write. Its position also covers the chunks and references before it, and no earlier snapshot
         contains it."""
-        self._progress.has_changed, self._has_advance_failed = False, True
+        self._progress.has_changed = False
+        self._has_advance_failed = True
         await self._disk.note_used(self._clock.wall_ms())
-        self._announced, self._has_advance_failed = self._progress.position, False
+        self._announced = self._progress.position
+        self._has_advance_failed = False
 
     def _announce(self) -> None:
         self._due |= dict.fromkeys(self._cluster.others)

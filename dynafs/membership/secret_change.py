@@ -21,7 +21,8 @@ class SecretChange:
 
     def __init__(self, lacking: Callable[[], list[str]], take_over: Callable[[], Awaitable[None]]) -> None:
         """lacking: returns the members that have not proved the new secret. take_over: called once none is lacking."""
-        self.lacking, self._take_over = lacking, take_over
+        self.lacking = lacking
+        self._take_over = take_over
         self.is_done = False
         self._task: asyncio.Task[None] | None = None
 

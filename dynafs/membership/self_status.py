@@ -25,9 +25,12 @@ class SelfStatus:
         location: Location | None = None,
     ) -> None:
         """started_ms: milliseconds since 1970 by this node's clock."""
-        self.started_ms, self.restart, self.check_restart = started_ms, restart, check_restart
+        self.started_ms = started_ms
+        self.restart = restart
+        self.check_restart = check_restart
         self.location = location or Location()
-        self._http, self._is_draining = "", False
+        self._http = ""
+        self._is_draining = False
         #: the node listens, but is still creating its first key and buckets
         self.is_starting = False
         #: S3 serves nothing, because that key or those buckets may be missing

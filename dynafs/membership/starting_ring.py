@@ -31,7 +31,8 @@ async def store_founding(store: Store, introduction: Introduction, state: bytes)
 
 def load_founding(store: Store) -> tuple[ClusterParameters, Ring]:
     """Return the parameters of `store_founding`, and the latest stored ring."""
-    kept, state = store.fact(FOUNDING_FACT), store.fact(RING_FACT)
+    kept = store.fact(FOUNDING_FACT)
+    state = store.fact(RING_FACT)
     assert kept is not None
     assert state is not None
     founding = decode_stored("founding", msgspec.msgpack.Decoder(ClusterParameters).decode, kept)

@@ -26,7 +26,8 @@ from dynafs.wire.ring import decode_ring_state, encode_ring_state
 
 def write_ring_file(directory: Path, state: RingState) -> None:
     """Update the file if the disk allows it. A running node does not need it."""
-    path, data = directory / RING_FILE, encode_ring_state(state)
+    path = directory / RING_FILE
+    data = encode_ring_state(state)
     try:
         if not exists(path) or path.read_bytes() != data:
             write_durably(path, data)
@@ -70,7 +71,8 @@ def stored_ring(directory: Path, index: Index) -> RingState | None:
 
 def ring_on_disk(settings: Settings) -> RingState | None:
     """Return the latest ring in the index or in the file. Raises OSError."""
-    directory, path = Path(settings.node.data_dir), index_home_of(settings) / "index"
+    directory = Path(settings.node.data_dir)
+    path = index_home_of(settings) / "index"
     states = [read_ring_file(directory)]
     if data_files(path):
         with closing(ReadOnlyIndex(path, data=directory)) as index:
@@ -91,8 +93,10 @@ def is_single_copy(settings: Settings) -> bool:
 
 def _lost_part(settings: Settings) -> str:
     """Return what a node that has run before is missing, and what to do with a single copy; else empty."""
-    data, home = Path(settings.node.data_dir), index_home_of(settings)
-    identity, has_index = read_identity(data, settings.cluster.id, settings.node.name), data_files(home / "index")
+    data = Path(settings.node.data_dir)
+    home = index_home_of(settings)
+    identity = read_identity(data, settings.cluster.id, settings.node.name)
+    has_index = data_files(home / "index")
     if identity is None and has_index:
         return (
             f"{data} is empty although {home} has an index, and no other node has its chunks; mount its disk, or save "

@@ -27,7 +27,10 @@ _TAKEN_HINT = "; check the key's permissions, or if the bucket is someone else's
 
 def mirror_bucket(context: Context) -> None:
     """Mirror files and settings. Raises MirrorFailed for what concerns the whole bucket."""
-    source, target, options, report = context.source, context.target, context.options, context.report
+    source = context.source
+    target = context.target
+    options = context.options
+    report = context.report
     source.inspect()
     context = context._replace(access_before=access_before_listing(source))
     has_target = _exists(target)
@@ -52,7 +55,8 @@ def mirror_bucket(context: Context) -> None:
                 abort_uploads(target, key)
                 context.ledger.end_upload(target.bucket, key)
         report.add("files", totals.keys)
-        files, errors_before = _Files(context, settings, inventory), report.counts["errors"]
+        files = _Files(context, settings, inventory)
+        errors_before = report.counts["errors"]
         files.run()
         check_listed(context, settings, inventory)
         settings.has_surplus |= totals.surplus > 0 and not options.delete  # also counts files that failed
@@ -90,7 +94,9 @@ class _Files:
     """Runs keys in parallel, with a bounded number in flight."""
 
     def __init__(self, context: Context, settings: BucketSettings, inventory: Inventory) -> None:
-        self._context, self._settings, self._inventory = context, settings, inventory
+        self._context = context
+        self._settings = settings
+        self._inventory = inventory
         self._running: dict[Future[list[str]], tuple[str, int]] = {}
         self._done = SimpleQueue[Future[list[str]]]()
         self._versions = self._outages = 0
@@ -114,7 +120,8 @@ class _Files:
             raise
 
     def _collect(self) -> None:
-        future, report = self._done.get(), self._context.report
+        future = self._done.get()
+        report = self._context.report
         key, versions = self._running.pop(future)
         self._versions -= versions
         report.add("files_done")

@@ -16,7 +16,8 @@ from dynafs.mirror.settings import BucketSettings
 from dynafs.mirror.transfer import Transfer
 from dynafs.mirror.version import Version, differs
 
-_CONDITIONAL_DELETES, _FOLDER_VERSIONS = "conditional deletes", "versions of folder markers"
+_CONDITIONAL_DELETES = "conditional deletes"
+_FOLDER_VERSIONS = "versions of folder markers"
 _IDLE_MARKERS = "not carried: delete markers that hide nothing, which the target does not store"
 _FOLDER_HISTORY = "not carried: the history of folder markers, of which the target makes no versions"
 _HELD_MARKERS = "not carried: delete markers that could replace the target's only copy, which it has not versioned"
@@ -40,8 +41,11 @@ def mirror_file(
     is_deleted = context.has_history and len(originals) > 1 and originals[-1].is_marker
     if is_deleted and not copies and settings.has_target and context.target.has_marker(key):
         return [NULL_ID]  # the target hides it, and no condition would keep each pass from adding the history again
-    delays_s, deletable = iter(RETRY_DELAYS_S), set(_identities(copies)) if context.options.delete else None
-    expected, omissions, done = len(originals) + len(copies), Omissions(context), set[tuple[str, str]]()
+    delays_s = iter(RETRY_DELAYS_S)
+    deletable = set(_identities(copies)) if context.options.delete else None
+    expected = len(originals) + len(copies)
+    omissions = Omissions(context)
+    done: set[tuple[str, str]] = set()
     while True:
         is_taken = False
         try:
@@ -55,10 +59,12 @@ def mirror_file(
             context.target.endpoint.pause(delay_s if error.is_transient else 0)
             omissions.is_retry |= error.is_transient
             is_taken = error.status == 412 and not copies and context.target.has(key)
-        listed, originals = originals, context.source.history(key)
+        listed = originals
+        originals = context.source.history(key)
         if _identities(listed) != _identities(originals):
             deletable = None  # the bucket's guard saw only the first listing
-        before, copies = len(copies), context.target.history(key) if settings.has_target else []
+        before = len(copies)
+        copies = context.target.history(key) if settings.has_target else []
         if is_taken and not copies:
             return [NULL_ID]  # the target has a file there, and hides it
         if before < len(copies) <= expected:  # a long history may meet many failures, as long as it advances
@@ -85,13 +91,22 @@ class _Attempt:
     ) -> None:
         """deletable: identities of the target's versions when the pass listed them; None if nothing may be deleted.
         done: (identity of the original, id of the copy) for what earlier attempts have finished."""
-        self._context, self._settings, self._key, self._listed = context, settings, key, originals
-        self._source, self._target, self._options = context.source, context.target, context.options
-        self._name, self._deletable, self._omissions, self._done = context.target.name(key), deletable, omissions, done
+        self._context = context
+        self._settings = settings
+        self._key = key
+        self._listed = originals
+        self._source = context.source
+        self._target = context.target
+        self._options = context.options
+        self._name = context.target.name(key)
+        self._deletable = deletable
+        self._omissions = omissions
+        self._done = done
         self._top = copies[-1] if copies else None
         if not context.has_history:
             originals, copies = ([one for one in side[-1:] if not one.is_marker] for side in (originals, copies))
-        self._originals, self._copies = omissions.without(originals), copies
+        self._originals = omissions.without(originals)
+        self._copies = copies
         self._origins = context.ledger.origins(context.target.bucket, copies)
         #: The ids of the versions that this attempt has added.
         self._added: list[str] = []
@@ -103,7 +118,8 @@ class _Attempt:
             self._context.note(self._key, _FOLDER_HISTORY)
             self._originals = [one for one in self._originals[-1:] if not one.is_marker]
         pairs = self._pair()
-        originals, copies = self._originals, self._copies
+        originals = self._originals
+        copies = self._copies
         paired = set(pairs.values())
         extras = [copy for j, copy in enumerate(copies) if j not in paired]
         if originals and not self._context.has_history:
@@ -183,7 +199,8 @@ class _Attempt:
             others = pair(fewer)
             if (len(others), has_gaps(pairs)) > (len(pairs), has_gaps(others)):
                 self._context.note(self._key, _IDLE_MARKERS)
-                self._originals, pairs = fewer, others
+                self._originals = fewer
+                pairs = others
         if self._deletable is not None and has_gaps(pairs) and not self._settings.expires_versions(self._key):
             return pair(self._originals, allows_gaps=False)
         return pairs
@@ -234,7 +251,8 @@ class _Attempt:
         return self._top in at_risk and all(one.version_id != NULL_ID for one in self._listed)
 
     def _append(self, original: Entry) -> None:
-        context, plain_copies = self._context, self._settings.plain_copies
+        context = self._context
+        plain_copies = self._settings.plain_copies
         if not original.is_marker:
             plain_copies.before_copy(original)
         if self._options.dry_run:
@@ -313,7 +331,8 @@ class _Attempt:
     def _delete_replaceable(self, copy: Entry) -> None:
         """Delete the current file or the null version, either of which may be another one by now. The target is asked
         again first, since some stores ignore the condition of a delete."""
-        has_history, found = self._context.has_history, _identities(self._target.history(self._key))
+        has_history = self._context.has_history
+        found = _identities(self._target.history(self._key))
         if identity_of(copy) not in (found if has_history else found[-1:]):
             raise RequestFailed("target: the object was written or deleted meanwhile", 412)
         # Stores differ in whether a condition is about the named version or the current one.

@@ -23,8 +23,11 @@ class Fingerprints:
     def __init__(
         self, context: Context, origins: Mapping[Entry, Origin], on_failure: Callable[[Entry, RequestFailed], None]
     ) -> None:
-        self._context, self._origins, self._on_failure = context, origins, on_failure
-        self._source, self._target = context.source, context.target
+        self._context = context
+        self._origins = origins
+        self._on_failure = on_failure
+        self._source = context.source
+        self._target = context.target
         #: Both by (whether it is the source's, version).
         self._metadata: dict[tuple[bool, Entry], Metadata] = {}
         self._md5s: dict[tuple[bool, Entry], str] = {}
@@ -43,7 +46,8 @@ class Fingerprints:
         origin = self._origins.get(copy)
         if original.is_marker or (origin and origin.identity == identity_of(original)):
             return True
-        wanted, found = self._metadata_of(self._source, original), self._metadata_of(self._target, copy)
+        wanted = self._metadata_of(self._source, original)
+        found = self._metadata_of(self._target, copy)
         if meaning_of(wanted) == meaning_of(found):
             return True
         return not origin and is_later(copy, original) and may_be_stored_as(wanted, found)
@@ -53,7 +57,8 @@ class Fingerprints:
         origin = None if self._context.has_history else self._origins.get(copies[0])
         if origin and originals[0].etag not in (origin.etag, copies[0].etag):
             return ["changed"], ["outdated"]  # copying it costs no more than comparing it
-        ours, theirs = _etags_by_size(originals), _etags_by_size(copies)
+        ours = _etags_by_size(originals)
+        theirs = _etags_by_size(copies)
         # Different ETags prove nothing: they also depend on part sizes, encryption and the store.
         suffice = {size: ours[size] <= theirs[size] or theirs[size] <= ours[size] for size in ours if size in theirs}
 

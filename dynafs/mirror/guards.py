@@ -22,7 +22,8 @@ def check_distinct(source: Folder, target: Folder) -> None:
     """
     if source.bucket != target.bucket or not are_nested(source.prefix, target.prefix):
         return
-    inner, is_nested = max(source.prefix, target.prefix), source.prefix != target.prefix
+    inner = max(source.prefix, target.prefix)
+    is_nested = source.prefix != target.prefix
     source, target = (replace(side, prefix=inner, lists_metadata=False) for side in (source, target))
     ours, theirs = (set(next(side.pages(size=100))) for side in (source, target))
     if not is_nested and ours.isdisjoint(theirs):

@@ -47,7 +47,8 @@ class Omissions:
 
     def add_unreadable(self, versions: list[Entry], history: list[Entry]) -> bool:
         """Leave out those old versions that the source does not hand out; return whether there are any."""
-        before, newest = len(self._left_out), newest_file(history)
+        before = len(self._left_out)
+        newest = newest_file(history)
         for version in versions:
             try:
                 if version == history[-1] or (error := self._read_error(version)) is None:

@@ -28,9 +28,11 @@ def pair_up(
     allows_gaps: bool = True,
 ) -> Pairs:
     """Pair two histories. allows_gaps: also pair versions whose predecessors the target lacks."""
-    anchors, pairs = _anchors(originals, copies, origins), Pairs()
+    anchors = _anchors(originals, copies, origins)
+    pairs = Pairs()
     for (i, j), (next_i, next_j) in pairwise([(-1, -1), *anchors.items(), (len(originals), len(copies))]):
-        ours, theirs = originals[i + 1 : next_i], copies[j + 1 : next_j]
+        ours = originals[i + 1 : next_i]
+        theirs = copies[j + 1 : next_j]
         if ours and theirs:
             prints = fingerprint(ours, theirs)
             found = _leading(*prints)
@@ -40,7 +42,8 @@ def pair_up(
         if next_i in anchors:
             pairs[next_i] = next_j
     # A copy that was appended once more, to become current again, may not have reached the ledger.
-    last, top = len(originals) - 1, len(copies) - 1
+    last = len(originals) - 1
+    top = len(copies) - 1
     if last in anchors and anchors[last] != top and _leading(*fingerprint(originals[-1:], copies[-1:])):
         pairs[last] = top
     return pairs
@@ -63,7 +66,8 @@ def without_idle_markers(history: list[Entry]) -> list[Entry]:
 
 def _anchors(originals: list[Entry], copies: list[Entry], origins: Mapping[Entry, Origin]) -> Pairs:
     places = {origins[copy].identity: j for j, copy in enumerate(copies) if copy in origins}
-    anchors, last = Pairs(), -1
+    anchors = Pairs()
+    last = -1
     for i, original in enumerate(originals):
         if (j := places.get(identity_of(original), -1)) > last:
             anchors[i] = last = j
@@ -96,7 +100,8 @@ def _scattered(
     places = defaultdict[Hashable, list[int]](list)
     for i, value in enumerate(ours):
         places[value].append(i)
-    pairs, last = Pairs(), -1
+    pairs = Pairs()
+    last = -1
     for j, copy in enumerate(copies):
         candidates = places[theirs[j]]
         at = bisect_right(candidates, last)

@@ -32,7 +32,10 @@ class Mirror:
         if not target.bucket:
             bucket = options.bucket_names.get(source.bucket, source.bucket)
             target = target._replace(bucket=bucket, prefix=source.prefix)
-        self._source, self._target, self._options, self._now_s = source, target, options, now_s
+        self._source = source
+        self._target = target
+        self._options = options
+        self._now_s = now_s
         with ExitStack() as stack:
             stop = Event()
             self._from, self._to = (
@@ -77,7 +80,8 @@ class Mirror:
         if self._source.bucket:
             return {self._source.bucket: self._target.bucket}
         try:
-            buckets, names = self._from.buckets(), self._options.bucket_names
+            buckets = self._from.buckets()
+            names = self._options.bucket_names
         except MirrorFailed as error:
             report.error(self._from.url, str(error))
             return {}

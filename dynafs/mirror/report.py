@@ -7,7 +7,9 @@ from typing import Literal
 
 import msgspec
 
-ERRORS_MAX, NAMES_MAX, EXAMPLES_MAX = 1000, 1000, 5
+ERRORS_MAX = 1000
+NAMES_MAX = 1000
+EXAMPLES_MAX = 5
 NEVER_CARRIED = (
     "version ids and modification times: the target assigns its own, and the order of versions is kept",
     "owners of objects, and their ACLs unless the target is a bucket of dynafs that follows them",
@@ -40,7 +42,9 @@ class Report:
 
     def __init__(self, on_change: _Listener, on_warning: _Listener, on_error: _Listener) -> None:
         self._on_warning = on_warning
-        self._on_change, self._on_error, self._lock = on_change, on_error, Lock()
+        self._on_change = on_change
+        self._on_error = on_error
+        self._lock = Lock()
         self.counts = Counter[Count]()
         self.errors: list[dict[str, str]] = []
         self.notes: dict[str, Note] = {}

@@ -28,10 +28,14 @@ from dynafs.mirror.s3.folder import NULL_ID, Entry
 from dynafs.mirror.s3.uploads import abort_upload, abort_uploads
 from dynafs.mirror.updates import TAGS, with_default_retention
 
-PART_BYTES, PARTS_MAX, PUT_BYTES_MAX = 16 << 20, 10_000, 5 << 30
+PART_BYTES = 16 << 20
+PARTS_MAX = 10_000
+PUT_BYTES_MAX = 5 << 30
 #: Of every part but the last one.
 PART_BYTES_MIN = 5 << 20
-_CONDITIONS, _PART_ETAGS, _NON_ASCII = "conditions", "part ETags", "headers beyond ASCII"
+_CONDITIONS = "conditions"
+_PART_ETAGS = "part ETags"
+_NON_ASCII = "headers beyond ASCII"
 _Written = tuple[Response, Attributes]
 
 
@@ -47,8 +51,11 @@ class Transfer:
         self, context: Context, entry: Entry, top: Entry | None, before_write: Callable[[Headers], None]
     ) -> None:
         self._before_write = before_write
-        self._context, self._entry, self._top = context, entry, top
-        self._source, self._target = context.source, context.target
+        self._context = context
+        self._entry = entry
+        self._top = top
+        self._source = context.source
+        self._target = context.target
         self._checksum: Checksum | None = None
         self._dropped = set(context.target.unsupported)
         self._lost: list[str] = []
@@ -60,7 +67,8 @@ class Transfer:
 
         After RequestFailed the copy may exist or not.
         """
-        entry, same = self._entry, self._in_same_parts()
+        entry = self._entry
+        same = self._in_same_parts()
         response, attributes = same or self._by_ranges()
         # Some stores without versioning return an id too, which they never list.
         version_id = (self._target.versioning and response.get("VersionId")) or NULL_ID
@@ -141,14 +149,16 @@ class Transfer:
     def _describe(self, found: Headers, *, is_multipart: bool) -> tuple[dict[str, str], Attributes]:
         """Return the headers of the copy, and find out what it will lack."""
         self._before_write(found)
-        attributes, now_s = read_attributes(self._source, self._entry, found), self._context.now_s()
+        attributes = read_attributes(self._source, self._entry, found)
+        now_s = self._context.now_s()
         sent = with_default_retention(
             self._context, attributes._replace(tags=[]) if TAGS in self._dropped else attributes
         )
         headers = sent.headers(now_s, has_lock=self._target.has_lock)
         if acl := wanted_acl(self._context, self._entry):
             headers["x-amz-acl"] = acl
-        self._lost, self._checksum = list(left_behind(found)), None
+        self._lost = list(left_behind(found))
+        self._checksum = None
         self._used |= {TAGS} if attributes.tags else set()
         self._used |= headers.keys() & {REDIRECT}
         if REDIRECT in self._dropped:
@@ -189,7 +199,9 @@ class Transfer:
         return response, attributes
 
     def _multipart(self, pieces: list[dict[str, Any]]) -> _Written:
-        key, target, ledger = self._entry.key, self._target, self._context.ledger
+        key = self._entry.key
+        target = self._target
+        ledger = self._context.ledger
         found = headers_of(self._source.call("head_object", self._entry, Headers=WITH_CHECKSUM), self._entry)
         headers, attributes = self._describe(found, is_multipart=True)
         abort_uploads(target, key)  # left by a killed run, whose ledger may be gone

@@ -37,7 +37,8 @@ def updates(context: Context, wanted: Attributes, found: Attributes) -> Iterator
     if wanted.hold == "ON" != found.hold:
         yield Update("legal hold", "put_object_legal_hold", {"LegalHold": {"Status": "ON"}})
     now_s = context.now_s()
-    ours, theirs = wanted.retention_at(now_s), _in_force(found, now_s)
+    ours = wanted.retention_at(now_s)
+    theirs = _in_force(found, now_s)
     if ours and not _covers(theirs, ours) and not is_outranked(wanted, found, now_s):
         arguments: dict[str, Any] = {"Retention": {"Mode": ours.mode, "RetainUntilDate": ours.until}}
         if theirs and theirs.mode != ours.mode:  # even the step up to compliance takes the bypass
@@ -50,7 +51,8 @@ def is_outranked(wanted: Attributes, found: Attributes, now_s: float) -> bool:
 
     Combining them would make a compliance lock that is longer than anybody has asked for, and cannot be undone.
     """
-    ours, theirs = wanted.retention_at(now_s), _in_force(found, now_s)
+    ours = wanted.retention_at(now_s)
+    theirs = _in_force(found, now_s)
     return ours is not None and theirs is not None and not (_covers(ours, theirs) or _covers(theirs, ours))
 
 
@@ -64,7 +66,8 @@ def stricter_locks(wanted: Attributes, found: Attributes, now_s: float) -> Itera
 
 def with_default_retention(context: Context, attributes: Attributes) -> Attributes:
     """Return the attributes for a new copy. A lock in a PUT replaces the target's own default, so it must cover it."""
-    default, now_s = context.target.default_retention, context.now_s()
+    default = context.target.default_retention
+    now_s = context.now_s()
     ours = attributes.retention_at(now_s)
     if not default or default == context.source.default_retention or not (ours or attributes.hold):
         return attributes

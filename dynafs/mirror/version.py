@@ -39,8 +39,12 @@ class Version:
     """The attributes of one version on both sides. Its methods raise RequestFailed."""
 
     def __init__(self, context: Context, original: Entry, copy: Entry) -> None:
-        self._context, self._original, self._copy = context, original, copy
-        self._source, self._target, self._options = context.source, context.target, context.options
+        self._context = context
+        self._original = original
+        self._copy = copy
+        self._source = context.source
+        self._target = context.target
+        self._options = context.options
         self._name = context.target.name(copy.key)
         self._left_behind: tuple[str, ...] = ()
         self._acl: Acl | UnsetType | None = UNSET
@@ -54,7 +58,9 @@ class Version:
         """Read a new copy back, unless the target has kept the same attributes earlier in this pass."""
         self._left_behind = left_behind
         self._note(*left_behind)
-        seen, proven, kind = self._seen(wanted), self._target.proven, digest_of((wanted, "-" in self._copy.etag))
+        seen = self._seen(wanted)
+        proven = self._target.proven
+        kind = digest_of((wanted, "-" in self._copy.etag))
         if kind in proven and not (self._options.verify or self._context.carries_acls):
             self._record(seen, ())
             return
@@ -194,7 +200,8 @@ class Version:
 
     def _settle(self, wanted: Attributes, found: Attributes, seen: str, lost_before: tuple[str, ...] = ()) -> set[str]:
         """Update and verify the copy; record and return what it still lacks."""
-        context, lacking = self._context, set(map(_loss_of, differences(wanted.metadata, found.metadata)))
+        context = self._context
+        lacking = set(map(_loss_of, differences(wanted.metadata, found.metadata)))
         self._note(*stricter_locks(wanted, found, context.now_s()))
         if is_outranked(wanted, found, context.now_s()):
             lacking.add(OUTRANKED)

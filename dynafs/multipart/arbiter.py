@@ -81,8 +81,12 @@ class Arbiter:
         quorum_of: QuorumOf,
         clock: Clock,
     ) -> None:
-        self._cluster, self._uploads, self._files = cluster, uploads, files
-        self._outcomes, self._quorum_of, self._clock = outcomes, quorum_of, clock
+        self._cluster = cluster
+        self._uploads = uploads
+        self._files = files
+        self._outcomes = outcomes
+        self._quorum_of = quorum_of
+        self._clock = clock
         #: {revision with attempts: when this node first read it}, so that an abort that is retried does not wait anew
         self._seen_since_s: OrderedDict[bytes, float] = OrderedDict()
 
@@ -96,7 +100,8 @@ class Arbiter:
         self, stored: StoredUpload, before: Stamp | None, policy: QuorumPolicy, draft: Version, commit: Commit
     ) -> Receipt:
         """Raises NotFound if the upload has ended, RequestUnderWay, WriteQuorumLost, and what `commit` raises."""
-        upload_id, attempt = stored.id, CommitAttempt(draft.upload_id, self._cluster.view.version, before)
+        upload_id = stored.id
+        attempt = CommitAttempt(draft.upload_id, self._cluster.view.version, before)
         lasts_s = self._cluster.limits.completion_s
         lease = Lease(LeaseTerms(self._cluster.me, lasts_s, lasts_s), self._clock)
         try:
@@ -121,7 +126,8 @@ class Arbiter:
         """Apply an idempotent change to an upload that has not ended. known: saves the first read."""
         try:
             for _ in range(CHANGES_MAX):
-                stored, known = known or await self._read_open(upload_id), None
+                stored = known or await self._read_open(upload_id)
+                known = None
                 with suppress(PreconditionFailed, OutcomeUnknown):
                     if (changed := change(stored.session)) != stored.session:
                         await self._uploads.replace(stored, changed)
@@ -140,7 +146,9 @@ class Arbiter:
     async def wait_for_attempts(self, upload_id: str) -> StoredUpload:
         """Return an upload once its attempts can commit nothing any more. Raises NotFound if it has ended,
         RequestUnderWay if further attempts begin, and QuorumError."""
-        limits, began_s, pause_s = self._cluster.limits, self._clock.monotonic_s(), PAUSE_S_MIN
+        limits = self._cluster.limits
+        began_s = self._clock.monotonic_s()
+        pause_s = PAUSE_S_MIN
         while self._is_under_way(stored := await self._read_open(upload_id)):
             if self._clock.monotonic_s() - began_s > limits.completed_s + limits.request_s:
                 raise RequestUnderWay(COMPLETION)
@@ -186,7 +194,8 @@ class Arbiter:
         spreads a version from a single node."""
         if session.has_more_attempts or not session.attempts:
             return not session.has_more_attempts
-        view, key = self._cluster.view, session.name.key
+        view = self._cluster.view
+        key = session.name.key
         versions: list[Version] = []
         try:
             # Fallbacks come first, since they drop what they have handed to an owner.
@@ -194,7 +203,8 @@ class Arbiter:
                 versions += decode_record((await self._cluster.call(node, ReadRecord(key, whole=True))).body).versions
         except DynafsError:
             return False
-        newest, ids = max((one.stamp for one in versions), default=None), {one.upload_id for one in versions}
+        newest = max((one.stamp for one in versions), default=None)
+        ids = {one.upload_id for one in versions}
         return all(
             one.upload_id not in ids and one.before == newest and one.ring_version == self._cluster.view.version
             for one in session.attempts

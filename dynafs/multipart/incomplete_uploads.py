@@ -19,7 +19,10 @@ class IncompleteUploads:
     """Describes uploads of both APIs. Methods write nothing, and raise QuorumError."""
 
     def __init__(self, sessions: UploadSessions, listed: OpenUploads, unlisted: UnlistedUploads, clock: Clock) -> None:
-        self._sessions, self._listed, self._unlisted, self._clock = sessions, listed, unlisted, clock
+        self._sessions = sessions
+        self._listed = listed
+        self._unlisted = unlisted
+        self._clock = clock
 
     async def page(
         self, bucket: str, prefix: str, after: OpenUpload | None, limit: int
@@ -29,7 +32,8 @@ class IncompleteUploads:
         unlisted = await self._unlisted.of(bucket)
         names += [one for one in unlisted if one.path.startswith(prefix) and (after is None or one > after)]
         names.sort()
-        found, done = list[IncompleteUpload](), 0
+        found: list[IncompleteUpload] = []
+        done = 0
         while done < min(len(names), limit) and sum(one.parts for one in found) < PAGE_PARTS:
             some = names[done : min(done + UPLOADS_AT_ONCE, limit)]
             found += filter(None, await asyncio.gather(*(self._describe(one.upload_id) for one in some)))

@@ -39,8 +39,11 @@ class _ChunkIds:
     """The ids of all chunks, in pages as soon as they are too many for a manifest."""
 
     def __init__(self, assembly: Assembly) -> None:
-        self._assembly, self._hash = assembly, blake3()
-        self._last, self._pages, self.count = bytearray(), bytearray(), 0
+        self._assembly = assembly
+        self._hash = blake3()
+        self._last = bytearray()
+        self._pages = bytearray()
+        self.count = 0
 
     async def add(self, ids: bytes) -> None:
         """Add concatenated ids. Raises RequestInvalid for too many."""
@@ -65,7 +68,8 @@ class _ChunkIds:
         is_paged = bool(self._pages)
         if is_paged:
             await self._store_page()
-        listed, runs = bytes(self._pages or self._last), () if layout.is_even else layout.runs
+        listed = bytes(self._pages or self._last)
+        runs = () if layout.is_even else layout.runs
         return Manifest(layout.chunk_size_bytes, listed, is_paged, runs)
 
     def digest(self) -> str:
@@ -78,8 +82,11 @@ class Joiner:
 
     def __init__(self, services: AssemblyServices, assembly: Assembly, chunk_size_bytes: int) -> None:
         """chunk_size_bytes: of the chunks that are made of bytes."""
-        self._services, self._assembly, self._chunk_size_bytes = services, assembly, chunk_size_bytes
-        self._ids, self._layouts = _ChunkIds(assembly), list[Layout]()
+        self._services = services
+        self._assembly = assembly
+        self._chunk_size_bytes = chunk_size_bytes
+        self._ids = _ChunkIds(assembly)
+        self._layouts: list[Layout] = []
         #: bytes that are not stored yet, and the size of the row of bytes that they belong to
         self._rest, self._row_size_bytes = bytearray(), 0
         #: chunks that are not referred to yet
@@ -148,7 +155,8 @@ class Joiner:
             await self.add_bytes(await files.read_span(name, version, chunk_id, span))
 
     async def _refer(self) -> None:
-        ids, self._waiting = self._waiting, []
+        ids = self._waiting
+        self._waiting = []
         await self._assembly.add(ids, max(one.chunk_size_bytes for one in self._layouts))
 
     async def finish(self) -> Contents:

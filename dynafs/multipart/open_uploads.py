@@ -32,7 +32,8 @@ class OpenUploads:
 
     def __init__(self, lister: ListingReader, policy: QuorumPolicy) -> None:
         """policy: quorum of the records of uploads."""
-        self._lister, self._policy = lister, policy
+        self._lister = lister
+        self._policy = policy
 
     async def page(
         self, bucket: str, prefix: str, delimiter: str, after: OpenUpload | None, limit: int

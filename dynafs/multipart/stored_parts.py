@@ -27,7 +27,9 @@ class PartReader:
     """Reads parts. A listing has found out which versions are the newest, so that any copy of these will do."""
 
     def __init__(self, cluster: Cluster, files: FileReader, policy: QuorumPolicy, inline_limit_bytes: int) -> None:
-        self._cluster, self._files, self._policy = cluster, files, policy
+        self._cluster = cluster
+        self._files = files
+        self._policy = policy
         self._inline_limit_bytes = inline_limit_bytes
 
     async def read(self, upload_id: str, listed: Sequence[ListedPart]) -> list[tuple[FileName, Version]]:
@@ -71,7 +73,8 @@ class PartReader:
         }
 
     async def _read_one(self, upload_id: str, number: int, known: Version) -> Version:
-        name, cluster = FileName.of_part(upload_id, number), self._cluster
+        name = FileName.of_part(upload_id, number)
+        cluster = self._cluster
         if cluster.me in cluster.view.readers(file_hash(name.key)):
             with suppress(DynafsError):
                 own = decode_record((await cluster.call(cluster.me, ReadRecord(name.key, whole=True))).body).newest

@@ -24,7 +24,10 @@ class UnlistedUploads:
 
     def __init__(self, cluster: Cluster, lister: ListingReader, sessions: UploadSessions, policy: QuorumPolicy) -> None:
         """policy: quorum of the records of uploads."""
-        self._cluster, self._lister, self._sessions, self._policy = cluster, lister, sessions, policy
+        self._cluster = cluster
+        self._lister = lister
+        self._sessions = sessions
+        self._policy = policy
         self._found: dict[str, set[OpenUpload]] = {}
         #: None after the last pass. The next request continues a pass that outlasted its client's patience.
         self._position: bytes | None = b""

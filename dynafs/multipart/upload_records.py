@@ -122,7 +122,9 @@ class UploadRecords:
     """Reads and writes the records of uploads. Methods raise QuorumError."""
 
     def __init__(self, services: AssemblyServices, policy: QuorumPolicy, last_run: LastRun) -> None:
-        self._services, self._policy, self._last_run = services, policy, last_run
+        self._services = services
+        self._policy = policy
+        self._last_run = last_run
 
     async def read(self, upload_id: str) -> StoredUpload:
         """Return an upload. Raises NotFound, also for one that has expired."""
@@ -152,5 +154,6 @@ class UploadRecords:
         await self._services.files.delete_if(FileName.of_upload(stored.id), self._policy, stored.unchanged)
 
     def _draft(self, session: UploadSession) -> Version:
-        inline, revision = msgspec.msgpack.encode(session), self._services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
+        inline = msgspec.msgpack.encode(session)
+        revision = self._services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
         return Version(UNSTAMPED, VersionKind.FILE, revision, size_bytes=len(inline), inline=inline)

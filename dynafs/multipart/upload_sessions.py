@@ -76,8 +76,13 @@ class UploadSessions:
         arbiter: Arbiter,
     ) -> None:
         """policy: quorum of the records of uploads."""
-        self._services, self._uploader, self._lister, self._policy = assembly, uploader, lister, policy
-        self._keys, self._records, self._arbiter = keys, records, arbiter
+        self._services = assembly
+        self._uploader = uploader
+        self._lister = lister
+        self._policy = policy
+        self._keys = keys
+        self._records = records
+        self._arbiter = arbiter
         self._reader = PartReader(cluster, assembly.files, policy, assembly.inline_limit_bytes)
         self.cleanups = BoundedTasks("deletion of uploaded parts", CLEANUPS_MAX)
 
@@ -143,7 +148,8 @@ class UploadSessions:
         customer_key, source_key: of the upload and of the source. Raises QuotaExceeded, QuorumError, ChunkUnavailable,
         Overloaded, and like `FileKeys.of`.
         """
-        key, metadata = self._keys.of(version.envelope, source_key), (metadata or {}) | kept_private([version])
+        key = self._keys.of(version.envelope, source_key)
+        metadata = (metadata or {}) | kept_private([version])
         if self._keys.of(session.envelope, customer_key) is not None or key is not None:
             async with aclosing(self._services.files.stream(source, version, start, stop, key)) as pieces:
                 body = BodyInfo(stop - start, metadata=metadata)
@@ -247,7 +253,8 @@ class UploadSessions:
         raise RequestUnderWay(COMPLETION)
 
     async def _abort(self, stored: StoredUpload) -> None:
-        upload_id, session = stored.id, stored.session
+        upload_id = stored.id
+        session = stored.session
         numbers = [number for number, _ in await self.parts(upload_id)]
         if (found := await self._arbiter.committed(session)) is not None:
             version, policy = found
@@ -300,7 +307,8 @@ class UploadSessions:
                     await joiner.add_bytes(version.inline)
         contents = await joiner.finish()
         # S3 clients copy and rename large files in parts.
-        metadata, etag = kept_private(part for _, part in chosen) | session.metadata, contents.digest
+        metadata = kept_private(part for _, part in chosen) | session.metadata
+        etag = contents.digest
         envelope = (
             None
             if session.envelope is None
@@ -308,7 +316,8 @@ class UploadSessions:
         )
         if session.has_md5_etags:
             digest = "none" if envelope is not None and envelope.has_customer_key else "md5"
-            metadata, etag = {**metadata, ETAG_DIGEST: digest}, etag_of_parts([version for _, version in chosen])
+            metadata = {**metadata, ETAG_DIGEST: digest}
+            etag = etag_of_parts([version for _, version in chosen])
         elif not contents.is_even or envelope is not None:
             # Clients cannot compute it: they do not see the sizes of the chunks.
             etag = f"{etag}-{len(chosen)}"
@@ -329,7 +338,8 @@ class UploadSessions:
 
     async def _delete_records(self, names: Sequence[FileName]) -> None:
         """Try to delete all of them, in batches. Raises QuorumError if one stays."""
-        delete, policy = self._services.files.delete, self._policy
+        delete = self._services.files.delete
+        policy = self._policy
         outcomes = await self._services.committer.bulk.delete_records(
             [name.key for name in names], policy, lambda key: delete(FileName.from_key(key), policy)
         )

@@ -36,7 +36,8 @@ class ActivityLog:
     """The activity of this node."""
 
     def __init__(self, requests: HttpRequests, wall_ms: Callable[[], int]) -> None:
-        self._requests, self._wall_ms = requests, wall_ms
+        self._requests = requests
+        self._wall_ms = wall_ms
         self._before = requests.totals()
         self._intervals: deque[_Interval] = deque(maxlen=INTERVALS_MAX)
         self._task: asyncio.Task[None] | None = None
@@ -52,7 +53,8 @@ class ActivityLog:
 
     def sample(self) -> None:
         """End an interval, and begin the next one."""
-        before, now = self._before, self._requests.totals()
+        before = self._before
+        now = self._requests.totals()
         self._before = now
         times = [after - earlier for earlier, after in zip(before.times, now.times, strict=True)]
         self._intervals.append(

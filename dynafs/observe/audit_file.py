@@ -55,15 +55,19 @@ class AuditFile:
         """size_bytes_max: of one file. files_max: files kept, with the current one. witness: a file on the same disk.
         Nothing is written while it is missing, so that the mount point of an unmounted disk stays empty.
         room_bytes: called in a thread; returns how much of the disk's free space may be taken."""
-        self._witness, self._room_bytes = witness, room_bytes
-        self._path, self._size_bytes_max, self._files_max = path, size_bytes_max, files_max
+        self._witness = witness
+        self._room_bytes = room_bytes
+        self._path = path
+        self._size_bytes_max = size_bytes_max
+        self._files_max = files_max
         self.pending: list[bytes] = []
         self._pending_size_bytes = 0
         self._writer: asyncio.Task[None] | None = None
         self._is_closing = False
         #: set to end the writer's pause, and by the writer after each attempt
         self._hurry, self._attempted = asyncio.Event(), asyncio.Event()
-        self._written_count, self._has_failed = 0, False
+        self._written_count = 0
+        self._has_failed = False
         self._failures = EventPace(FAILURE_EVENT_INTERVAL_S)
 
     def add(self, line: bytes) -> bool:
@@ -105,7 +109,8 @@ class AuditFile:
 
     async def _flush(self) -> bool:
         """Write the pending lines, no more at a time than a file may have; return whether that succeeded."""
-        offsets, start = [0, *accumulate(map(len, self.pending))], 0
+        offsets = [0, *accumulate(map(len, self.pending))]
+        start = 0
         while start < len(offsets) - 1:
             end = max(bisect_right(offsets, offsets[start] + self._size_bytes_max) - 1, start + 1)
             if not await self._write_first(end - start):

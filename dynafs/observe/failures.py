@@ -115,7 +115,9 @@ class _Streak:
         return idle >= self.rule.quiet and (idle >= self.rule.unproven or self.has_succeeded)
 
     def report(self, work: str, now: float) -> Failing:
-        rule, error, cure = self.rule, sendable(self.error), sendable(self.cure)
+        rule = self.rule
+        error = sendable(self.error)
+        cure = sendable(self.cure)
         is_total = self.in_a_row >= rule.count_min and not self.has_succeeded and now - self.latest < rule.quiet
         level = "warning" if rule.level == "unavailable" and not is_total else rule.level
         return Failing(level, sendable(work), error, cure, self.count, self.since_unix_ms, rule.is_effect)
@@ -125,7 +127,8 @@ class Failures:
     """The streaks of one node. Any thread may use it."""
 
     def __init__(self, clock: Clock, request_s: float) -> None:
-        self._clock, self._request_s = clock, request_s
+        self._clock = clock
+        self._request_s = request_s
         self._lock = threading.Lock()
         #: {(work, whether it fails as an effect): its streak}
         self._streaks: dict[tuple[str, bool], _Streak] = {}
@@ -143,7 +146,9 @@ class Failures:
             if key not in self._streaks and len(self._streaks) >= STREAKS_MAX:
                 return
             streak = self._streaks.setdefault(key, _Streak(rule, self._clock.wall_ms(), now))
-            streak.rule, streak.error, streak.cure = rule, error, cure
+            streak.rule = rule
+            streak.error = error
+            streak.cure = cure
             streak.add(now)
             if rule.misses_writes and streak.is_problem:
                 self.note_missed()

@@ -20,7 +20,8 @@ class EventPace:
     """
 
     def __init__(self, interval_s: float = 1.0, keys_max: int = KEYS_MAX) -> None:
-        self._interval_s, self._keys_max = interval_s, keys_max
+        self._interval_s = interval_s
+        self._keys_max = keys_max
         self._paces: dict[str, _Pace] = {}
         self._shared = _Pace(float("-inf"))
 
@@ -36,7 +37,8 @@ class EventPace:
             pace.suppressed += 1
             return None
         pace.logged_at_s = now_s
-        suppressed, pace.suppressed = pace.suppressed, 0
+        suppressed = pace.suppressed
+        pace.suppressed = 0
         return suppressed
 
     def _new(self, key: str, now_s: float) -> _Pace:

@@ -37,7 +37,9 @@ class RecentLog:
     def keep(self, _logger: object, _method: str, event: EventDict) -> EventDict:
         """Keep an event, as a processor of structlog."""
         fields = {name: str(value) for name, value in event.items()}
-        level, name, time = fields.pop("level"), fields.pop("event"), datetime.fromisoformat(fields.pop("timestamp"))
+        level = fields.pop("level")
+        name = fields.pop("event")
+        time = datetime.fromisoformat(fields.pop("timestamp"))
         kept = self._levels[level]
         if len(kept) == LEVEL_EVENTS_MAX:
             self.dropped_ms[level] = kept[0].unix_ms

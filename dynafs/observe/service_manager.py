@@ -15,8 +15,11 @@ from contextlib import suppress
 
 #: Opening the store may have to index a whole disk again.
 START_S_MAX = 7 * 86_400
-STATUS_EVERY_S, REST_EVERY_S = 0.25, 1.0
-OPENING, SEEKING, UNSTAGED = "opening the data directory", "waiting for a seed", "waiting to be staged"
+STATUS_EVERY_S = 0.25
+REST_EVERY_S = 1.0
+OPENING = "opening the data directory"
+SEEKING = "waiting for a seed"
+UNSTAGED = "waiting to be staged"
 FOUNDING = "setting up the copies of a new machine"
 #: Set by a supervisor to the number of its nodes. Its socket is then the node's standard input.
 SUPERVISED_VARIABLE, SUPERVISOR_FD = "DYNAFS_SUPERVISED", 0
@@ -38,7 +41,8 @@ class StatusReporter:
 
     def __init__(self) -> None:
         _notify(f"EXTEND_TIMEOUT_USEC={START_S_MAX * 1_000_000}", f"STATUS={OPENING}")
-        self._is_started, self._reported = False, ""
+        self._is_started = False
+        self._reported = ""
 
     def report(self, status: str) -> None:
         """status: empty or FOUNDING during the start."""

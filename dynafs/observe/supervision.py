@@ -85,7 +85,8 @@ async def cancel_and_wait(*tasks: "asyncio.Task[Any] | None") -> None:
 
 
 async def _supervise(task: str, work: Callable[[], Awaitable[None]]) -> None:
-    pause_s, loop = RESTART_S_MIN, asyncio.get_running_loop()
+    pause_s = RESTART_S_MIN
+    loop = asyncio.get_running_loop()
     while True:
         started_s = loop.time()
         error = await outcome_of(work)

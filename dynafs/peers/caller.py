@@ -56,11 +56,16 @@ class CallerConnection(FramedConnection):
         """node: empty to connect to any. on_ended: called once, with the reason. idle_s: how long it may be without a
         call before it closes. link: shared by all connections to the peer."""
         super().__init__(link)
-        self.node, self._lane = node, lane
-        self._credentials, self._handshake = credentials, credentials.calling(node, lane)
+        self.node = node
+        self._lane = lane
+        self._credentials = credentials
+        self._handshake = credentials.calling(node, lane)
         self._calls_max = calls_max
-        self._sweeper, self._on_ended, self._idle_s = sweeper, on_ended, idle_s
-        self._limits, self._interval_s = LinkLimits.of(timeouts), timeouts.ping_interval_s
+        self._sweeper = sweeper
+        self._on_ended = on_ended
+        self._idle_s = idle_s
+        self._limits = LinkLimits.of(timeouts)
+        self._interval_s = timeouts.ping_interval_s
         self._waiting = PendingCalls()
         #: (loop time, what takes its round trip) of the pings without a reply yet
         self._pings: deque[tuple[float, Callable[[float], None]]] = deque()
@@ -221,7 +226,8 @@ class CallerConnection(FramedConnection):
             self._fail(request_id, RequestTooLarge(self.node, f"{type(message).__name__}: {error.message}"))
 
     def _send_held(self) -> None:
-        held, self._held = self._held, {}
+        held = self._held
+        self._held = {}
         for request_id, request in held.items():
             self._send_request(request_id, *request)
 
@@ -233,7 +239,8 @@ class CallerConnection(FramedConnection):
 
     def _on_dismissed(self) -> None:
         """Send no more calls, and close when those in flight have ended. Only this end knows when none is left."""
-        self._is_dismissed, self._problem = True, "the peer is stopping"
+        self._is_dismissed = True
+        self._problem = "the peer is stopping"
         self.on_dismissed(self._problem)
         if not self._waiting:
             self.close()
@@ -306,7 +313,8 @@ class CallerConnection(FramedConnection):
             self._check_life(now_s)
 
     def _check_life(self, now_s: float) -> None:
-        interval_s, closed_s = self._interval_s, self.heard_at + self._limits.closed_after_s
+        interval_s = self._interval_s
+        closed_s = self.heard_at + self._limits.closed_after_s
         if self._lane == "control":
             # A lost packet delays only its own connection, so the others can show that the peer is there.
             silent_from_s = max(self._link.heard_s, self._sweeper.waking.woke_s())
@@ -314,7 +322,8 @@ class CallerConnection(FramedConnection):
         if self._waiting:
             self._used_s = now_s
         if now_s >= closed_s:
-            self._problem, self.is_silent = f"silent for {now_s - self.heard_at:.1f} s", True
+            self._problem = f"silent for {now_s - self.heard_at:.1f} s"
+            self.is_silent = True
             self.abort()
         elif now_s - self._used_s >= self._idle_s:
             self._problem = "idle"
@@ -374,5 +383,6 @@ class CallerConnection(FramedConnection):
         # In a reference cycle, the connection would keep its unsent and unfinished bodies.
         self._held.clear()
         self._pings.clear()
-        on_ended, self._on_ended = self._on_ended, lambda _: None
+        on_ended = self._on_ended
+        self._on_ended = lambda _: None
         on_ended(self._problem)

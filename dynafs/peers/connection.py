@@ -178,7 +178,8 @@ class FramedConnection(FrameStream):
         """
         if self._transport is None or self._transport.is_closing() or self._is_closing:
             return
-        header, outbox = encode_frame(kind, request_id, head, len(body)), self._outbox
+        header = encode_frame(kind, request_id, head, len(body))
+        outbox = self._outbox
         if (
             not body
             or outbox is None
@@ -205,7 +206,8 @@ class FramedConnection(FrameStream):
 
     def set_window(self, *, on: bool) -> None:
         """Send within the window, or without it."""
-        had_window, self._has_window = self._has_window, on
+        had_window = self._has_window
+        self._has_window = on
         if had_window and not on:
             self._send_waiting()
             self._loop.call_soon(self.on_room)

@@ -37,7 +37,10 @@ class Credentials:
         """me: lane and path are filled in per connection, seal by the settings, key by the identity. secrets: of the
         cluster, the present one first; the others are accepted and tried, too, while they are replaced."""
         self.me = msgspec.structs.replace(me, seal=settings.seal, key=b"" if identity is None else identity.key)
-        self._secrets, self._clock, self._identity, self._judge = tuple(secrets), clock, identity, judge
+        self._secrets = tuple(secrets)
+        self._clock = clock
+        self._identity = identity
+        self._judge = judge
         #: returns the version of the ring by which the judge decides
         self.ring_version: Callable[[], int] = lambda: 0
         #: returns the oldest wire version whose nodes would not damage the cluster's data

@@ -33,6 +33,7 @@ class ReceiveGate:
         """Bytes were dealt with; let the stopped connections continue when there is room."""
         self.size_bytes -= size_bytes
         if self._stopped and self.size_bytes <= self._size_bytes_max:
-            stopped, self._stopped = self._stopped, {}
+            stopped = self._stopped
+            self._stopped = {}
             for connection in stopped:
                 connection.set_reading(on=True)

@@ -35,7 +35,8 @@ class Dialer:
 
     def __init__(self, credentials: Credentials, timeouts: TimeoutSettings, clock: Clock, calls_max: int) -> None:
         self._credentials = credentials
-        self._timeouts, self._calls_max = timeouts, calls_max
+        self._timeouts = timeouts
+        self._calls_max = calls_max
         self._jitter = random.Random(clock.random_bytes(8))  # noqa: S311  spreads retries, guards nothing
         self.waking = Waking()
         self._sweeper = Sweeper(self.waking)
@@ -52,7 +53,8 @@ class Dialer:
 
     async def open(self, connection: CallerConnection, address: str, *, is_bulk: bool = False) -> str:
         """Connect to HOST:PORT, and prove both sides; return why that failed, empty when the connection stands."""
-        problem, timeout_s = "given up", self._timeouts.connect_s
+        problem = "given up"
+        timeout_s = self._timeouts.connect_s
         if is_bulk:
             # It is opened when the link is busy, and its failure takes out a peer that is known to be there.
             timeout_s = max(timeout_s, LinkLimits.of(self._timeouts).closed_after_s)
@@ -81,7 +83,8 @@ class Pauses:
     """Pauses between attempts to connect: each twice as long as the one before, jittered."""
 
     def __init__(self, timeouts: TimeoutSettings, jitter: random.Random) -> None:
-        self._timeouts, self._jitter = timeouts, jitter
+        self._timeouts = timeouts
+        self._jitter = jitter
         self._next_s = timeouts.reconnect_min_s
 
     def reset(self) -> None:
@@ -108,7 +111,9 @@ class ControlLane:
 
     def __init__(self, node: str, whereabouts: Whereabouts, dialer: Dialer, on_change: Callable[[str], None]) -> None:
         """on_change: called when `is_ready` may have changed."""
-        self.node, self._dialer, self._on_change = node, dialer, on_change
+        self.node = node
+        self._dialer = dialer
+        self._on_change = on_change
         self._whereabouts = whereabouts
         #: where the peer is, or was looked for last
         self.address = whereabouts.all[0]
@@ -152,7 +157,8 @@ class ControlLane:
             self.hurry()
 
     async def _keep_connected(self) -> None:
-        pauses, loop = self._dialer.pauses(), asyncio.get_running_loop()
+        pauses = self._dialer.pauses()
+        loop = asyncio.get_running_loop()
         while True:
             self._hurry.clear()
             problems: dict[str, str] = {}
@@ -179,7 +185,9 @@ class ControlLane:
     async def _use(self, connection: CallerConnection, ended: "asyncio.Future[str]") -> None:
         """Offer the connection to calls until it ends. A bug met meanwhile ends it, too."""
         self.connection = connection
-        self.taken, self.failures, self._logged = [], {}, set()
+        self.taken = []
+        self.failures = {}
+        self._logged = set()
         try:
             self._on_change(self.node)
             if self.address not in self._whereabouts.stated:
@@ -268,7 +276,10 @@ class BulkLane:
 
     def __init__(self, control: ControlLane, dialer: Dialer, on_change: Callable[[str], None], idle_s: float) -> None:
         """on_change: called when `is_failing` may have changed. idle_s: after which an unused connection closes."""
-        self._control, self._dialer, self._on_change, self._idle_s = control, dialer, on_change, idle_s
+        self._control = control
+        self._dialer = dialer
+        self._on_change = on_change
+        self._idle_s = idle_s
         self._connections: list[CallerConnection] = []
         self._opening: set[asyncio.Task[None]] = set()
         self._hurry = asyncio.Event()
@@ -309,7 +320,8 @@ class BulkLane:
         """Return the connection for one more call; None when there can be none at present."""
         usable = [one for one in self._connections if one.is_usable]
         ready = [one for one in usable if one.is_proved]
-        link, most = self._control.link, NEAR_CONNECTIONS_MAX
+        link = self._control.link
+        most = NEAR_CONNECTIONS_MAX
         if link.is_distant:
             # Over a long way without loss, two would take turns to idle, and TCP would start slowly each time.
             most = link.width

@@ -67,7 +67,8 @@ class PeerLink:
         self.round_trip_s = min(self._round_trips_s)
         self._ping_count += 1
         if self._ping_count % UNLOADED_PINGS == 0:
-            self._quickest_before_s, self._quickest_s = self._quickest_s, math.inf
+            self._quickest_before_s = self._quickest_s
+            self._quickest_s = math.inf
         self._quickest_s = min(self._quickest_s, took_s)
 
     def add_body(self, size_bytes: int, took_s: float) -> None:

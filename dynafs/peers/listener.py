@@ -44,7 +44,8 @@ class ListenerConnection(FramedConnection):
         self._listener = listener
         #: begun by the caller's first message
         self._handshake: ListenerHandshake | None = None
-        self.peer, self.wire_version = "?", 0
+        self.peer = "?"
+        self.wire_version = 0
         #: there when the caller has proved itself
         self._requests: RequestServer | None = None
         #: loop time from which `sweep` has something to do: the caller has until then to prove itself
@@ -142,7 +143,8 @@ class ListenerConnection(FramedConnection):
                 self.send_handshake([await reply])
             self.close()
 
-        self._is_joining, self.due_s = True, math.inf
+        self._is_joining = True
+        self.due_s = math.inf
         task = self._loop.create_task(answer())
         self._listener.joins.add(task)
         task.add_done_callback(self._listener.joins.discard)
@@ -250,10 +252,13 @@ class PeerListener:
         """on_peer_seen: called with each proved caller and the IP address it called from. links: of the
         pool, which learns from them that a peer is alive."""
         self.links = links
-        self.credentials, self.on_join = credentials, on_join
+        self.credentials = credentials
+        self.on_join = on_join
         #: running answers to join requests; they finish even if the caller is gone
         self.joins: set[asyncio.Task[None]] = set()
-        self.timeouts, self.handler, self.on_peer_seen = timeouts, handler, on_peer_seen
+        self.timeouts = timeouts
+        self.handler = handler
+        self.on_peer_seen = on_peer_seen
         self.gate = ReceiveGate(receive_bytes_max)
         self.strangers: Strangers[ListenerConnection] = Strangers(PAUSE_SHARE * timeouts.connect_s)
         #: what peers that break the protocol may cause in the log

@@ -44,7 +44,8 @@ class Outbox:
     def __init__(self, target_s: float, sharers: Callable[[], int] = alone) -> None:
         """target_s, sharers: see SendWindow."""
         self._window = SendWindow(target_s, sharers=sharers)
-        self.decisions, self.transfers = _Queue(), _Queue()
+        self.decisions = _Queue()
+        self.transfers = _Queue()
         #: request ids of the frames of which a part has left
         self._begun: set[int] = set()
         self._sent_bytes = self._confirmed_bytes = 0
@@ -131,8 +132,11 @@ class Outbox:
         more_bytes = (total_bytes - self._confirmed_bytes) % RECEIPT_MODULUS
         if more_bytes > self._sent_bytes - self._confirmed_bytes:
             raise RemoteProtocolError("a receipt for bytes that were not sent")
-        moved, marks, newest = list[int](), self._marks, None
-        before_bytes, self._confirmed_bytes = self._confirmed_bytes, self._confirmed_bytes + more_bytes
+        moved: list[int] = []
+        marks = self._marks
+        newest = None
+        before_bytes = self._confirmed_bytes
+        self._confirmed_bytes = self._confirmed_bytes + more_bytes
         while marks and marks[0][0] <= self._confirmed_bytes:
             before_bytes, *_ = newest = marks.popleft()
             moved.append(newest[3])

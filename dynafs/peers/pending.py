@@ -51,7 +51,8 @@ class PendingCalls(dict[int, PendingCall]):
 
     def take_earliest_served_s(self) -> float:
         """Return when the earliest transfer was called whose reply has moved since the last time."""
-        called_s, self._earliest_served_s = self._earliest_served_s, math.inf
+        called_s = self._earliest_served_s
+        self._earliest_served_s = math.inf
         return called_s
 
     def renew_behind(self, called_s: float, served_s: float) -> None:

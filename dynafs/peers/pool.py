@@ -37,7 +37,8 @@ class PeerPool:
         bulk_idle_s: float = BULK_IDLE_S,
     ) -> None:
         """addresses: {peer: HOST:PORT}, without this node."""
-        self._me, self._bulk_idle_s = credentials.me.node, bulk_idle_s
+        self._me = credentials.me.node
+        self._bulk_idle_s = bulk_idle_s
         self._dialer = Dialer(credentials, timeouts, clock, calls_max)
         #: {peer: its lanes}
         self._lanes: dict[str, tuple[ControlLane, BulkLane]] = {}

@@ -16,7 +16,8 @@ from collections.abc import Callable
 
 #: An unknown path gets what a link of 5 Mbit/s carries in a sixth of a second.
 WINDOW_BYTES_FIRST = 96 << 10
-WINDOW_BYTES_MIN, WINDOW_BYTES_MAX = 16 << 10, 32 << 20
+WINDOW_BYTES_MIN = 16 << 10
+WINDOW_BYTES_MAX = 32 << 20
 #: The most that one sample can promise: a shaper lets the first bytes pass at full speed.
 GROWTH_MAX = 4
 #: After this time without a sample, others may have taken the link.
@@ -36,7 +37,9 @@ class SendWindow:
     def __init__(self, target_s: float, min_bytes: int = WINDOW_BYTES_MIN, sharers: Callable[[], int] = alone) -> None:
         """sharers: returns the number of windows that stand in for one."""
         self._sharers = sharers
-        self._target_s, self._min_bytes, self._sampled_s = target_s, min_bytes, 0.0
+        self._target_s = target_s
+        self._min_bytes = min_bytes
+        self._sampled_s = 0.0
         self.size_bytes = self._first_bytes
 
     @property
@@ -50,7 +53,8 @@ class SendWindow:
 
     def add_sample(self, flight_bytes: int, sent_s: float, now_s: float) -> None:
         """Adapt to bytes that have arrived. flight_bytes: in flight when they were sent, themselves included."""
-        took_s, self._sampled_s = now_s - sent_s, now_s
+        took_s = now_s - sent_s
+        self._sampled_s = now_s
         # The constant part evens out the windows of connections that share a link.
         fitting = int(flight_bytes * self._target_s / max(took_s, self._target_s / GROWTH_MAX)) + self.min_bytes
         self.size_bytes = min(fitting if took_s > self._target_s else max(fitting, self.size_bytes), WINDOW_BYTES_MAX)

@@ -84,7 +84,8 @@ class RequestServer:
     """
 
     def __init__(self, caller: ServedConnection, lane: str, service: Service) -> None:
-        self._caller, self._service = caller, service
+        self._caller = caller
+        self._service = service
         self._served_max = SERVED_MAX[lane]
         #: {request id: the answer in the making}
         self._serving: dict[int, asyncio.Future[Answer[Any]] | asyncio.Future[None]] = {}
@@ -140,7 +141,8 @@ class RequestServer:
 
     def _next_queue(self) -> deque[tuple[Frame, Request]]:
         """Return the queue with the earliest call that may be served: only earlier ones renew a call's deadline."""
-        held, fetches = self._held, self._fetches
+        held = self._held
+        fetches = self._fetches
         if not fetches or self._caller.waiting_bytes[1] >= WAITING_BYTES_MAX:
             return held
         return held if held and held[0][0].request_id < fetches[0][0].request_id else fetches

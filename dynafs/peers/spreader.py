@@ -70,7 +70,8 @@ class _Meter:
     """Sums of one period."""
 
     def __init__(self, now_s: float, total_bytes: int) -> None:
-        self.began_s, self.total_before_bytes = now_s, total_bytes
+        self.began_s = now_s
+        self.total_before_bytes = total_bytes
         self.moved_bytes = 0
         #: the time with a body, summed over the connections
         self.busy_s = 0.0
@@ -80,10 +81,14 @@ class Spreader:
     """Watches the transfers to one peer, and keeps `link.width` up to date."""
 
     def __init__(self, node: str, lane: Lane, link: PeerLink, uplink: SharedUplink) -> None:
-        self._node, self._lane, self._link, self._uplink = node, lane, link, uplink
+        self._node = node
+        self._lane = lane
+        self._link = link
+        self._uplink = uplink
         self._loop = asyncio.get_running_loop()
         self._task: asyncio.Task[None] | None = None
-        self._width, self._meter = Width(), _Meter(0.0, 0)
+        self._width = Width()
+        self._meter = _Meter(0.0, 0)
         #: {connection: its `moved_bytes` at the last tick}
         self._seen_bytes: dict[CallerConnection, int] = {}
         self._probes_s: deque[float] = deque(maxlen=PROBES)
@@ -110,7 +115,8 @@ class Spreader:
         is_needed = True
         while is_needed:
             await asyncio.sleep(TICK_S)
-            now_s, connections = self._loop.time(), self._lane.connections
+            now_s = self._loop.time()
+            connections = self._lane.connections
             self._renew(before_s)
             self._measure(before_s, now_s)
             if any(one.is_carrying for one in connections):
@@ -132,7 +138,8 @@ class Spreader:
                 connection.calls.renew_behind(called_s, served_s)
 
     def _measure(self, before_s: float, now_s: float) -> None:
-        seen, self._seen_bytes = self._seen_bytes, {one: one.moved_bytes for one in self._lane.connections}
+        seen = self._seen_bytes
+        self._seen_bytes = {one: one.moved_bytes for one in self._lane.connections}
         moved_bytes = sum(total - seen.get(one, 0) for one, total in self._seen_bytes.items())
         self._uplink.moved_bytes += moved_bytes
         busy = sum(one.is_carrying for one in self._lane.connections)
@@ -140,7 +147,8 @@ class Spreader:
         if not busy or not self._link.is_long:
             self._restart(now_s, is_warm=False)
             return
-        meter, period_s = self._meter, max(PERIOD_ROUND_TRIPS * unloaded_s, PERIOD_S_MIN)
+        meter = self._meter
+        period_s = max(PERIOD_ROUND_TRIPS * unloaded_s, PERIOD_S_MIN)
         meter.moved_bytes += moved_bytes
         meter.busy_s += busy * (now_s - before_s)
         took_s = now_s - meter.began_s
@@ -164,12 +172,14 @@ class Spreader:
 
     def _restart(self, now_s: float, *, is_warm: bool) -> None:
         self._meter = _Meter(now_s, self._uplink.moved_bytes)
-        self._probed_s, self._is_warm = now_s, is_warm
+        self._probed_s = now_s
+        self._is_warm = is_warm
         self._probes_s.clear()
 
     def _spread(self) -> None:
         """Give each connection within the width a transfer, and close those beyond it when their calls have ended."""
-        width, usable = self._link.width, [one for one in self._lane.connections if one.is_usable]
+        width = self._link.width
+        usable = [one for one in self._lane.connections if one.is_usable]
         usable.sort(key=lambda one: not one.is_proved)
         kept_count = width if self._link.is_distant else max(width, NEAR_CONNECTIONS_MAX)
         for connection in usable[kept_count:]:

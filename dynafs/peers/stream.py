@@ -173,8 +173,10 @@ class FrameStream(asyncio.BufferedProtocol):
         if self._lent_bytes:
             self.is_paused = self._lent_bytes + self._corked_bytes > WRITE_BUFFER_SIZE_BYTES
             return
-        corked, size_bytes = self._corked, self._corked_bytes
-        self._corked, self._corked_bytes = [], 0
+        corked = self._corked
+        size_bytes = self._corked_bytes
+        self._corked = []
+        self._corked_bytes = 0
         if not corked or self._transport is None or self._transport.is_closing():
             return
         if self._sealer is not None:
@@ -202,7 +204,8 @@ class FrameStream(asyncio.BufferedProtocol):
         return True
 
     def _on_written(self, job: "asyncio.Future[memoryview]") -> None:
-        self._lent_bytes, self.is_paused = 0, False
+        self._lent_bytes = 0
+        self.is_paused = False
         error = job.exception()
         if self._transport is None or self._transport.is_closing():
             return

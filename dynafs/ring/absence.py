@@ -22,7 +22,8 @@ from dynafs.ring.transition import Absence, RingState, Step
 def why_needed(state: RingState, node: str, needed_at: Callable[[int], int]) -> list[str]:
     """Return why a member cannot be out, nothing if it can. needed_at: the owners of n that default quorums need."""
     away = {*state.away, node}
-    staying, others = set(state.nodes) - away, [f"{one} is out" for one in sorted(away - {node})]
+    staying = set(state.nodes) - away
+    others = [f"{one} is out" for one in sorted(away - {node})]
     reasons = []
     if 2 * len(staying.intersection(state.voters)) <= len(state.voters):
         reasons.append("a majority of the members must stay in")
@@ -69,7 +70,8 @@ def can_vacate(ring: Ring, nodes: Collection[str]) -> bool:
 
 def plan_vacating(state: RingState, nodes: Collection[str]) -> Plan:
     """Return the plan of a stable ring in which exactly these members own nothing. Raises RingError."""
-    ring, home = state.ring, state.home
+    ring = state.ring
+    home = state.home
     # Only the table from before its absence gives a member back the partitions whose data it has.
     if home is not None and not set(nodes).issuperset(ring.vacated):
         ring = replace(ring, owners=home.owners, holders=ring.holders and (home.holders or ring.holders))
@@ -85,7 +87,8 @@ def healing_to(state: RingState, ring: Ring) -> RingState:
 
 def is_healing_change(state: RingState) -> bool:
     """Return whether the ring is changing by itself. An operator's change vacates the same members as before."""
-    ring, after = state.ring, state.newest
+    ring = state.ring
+    after = state.newest
     return ring.vacated != after.vacated and ring.zones.keys() == after.zones.keys()
 
 

@@ -94,7 +94,8 @@ def key_sets_seen(state: RingState) -> set[bytes]:
 
 def mark_of(state: RingState) -> bytes:
     """Return what identifies a state."""
-    keys, store_keys = state.keys, state.store_keys
+    keys = state.keys
+    store_keys = state.store_keys
     return _hashed(
         state.version,
         state.step.value,

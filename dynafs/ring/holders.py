@@ -38,7 +38,9 @@ def has_few_zones(ring: Ring) -> bool:
 
 def check_code(ring: Ring, changes: Sequence[Change]) -> None:
     """Raise ChangeRefused if the ring after these changes could not keep the promise of its code or its fragments."""
-    code, members, n = code_after(ring.code, changes), changed(ring.members, changes), copies_after(ring.n, changes)
+    code = code_after(ring.code, changes)
+    members = changed(ring.members, changes)
+    n = copies_after(ring.n, changes)
     disks = disk_count(members)
     if disks < DOMAINS_MIN and ((code and not ring.code) or (ring.holders and disks < disk_count(ring.members))):
         remedy = "add a disk or a machine first; directories on one file system count as one disk"
@@ -99,7 +101,9 @@ def _units(members: tuple[Member, ...]) -> tuple[Member, ...]:
 
 def _as_owners(table: Table, units: tuple[Member, ...]) -> Ring:
     """Return a table as a ring of units, with a node's slots spread evenly over its halves."""
-    disks, loads, rows = {one.node: one.disk_id for one in units}, Counter[str](), []
+    disks = {one.node: one.disk_id for one in units}
+    loads = Counter[str]()
+    rows = []
     for nodes in table:
         row: list[str] = []
         for slot, node in enumerate(nodes):
@@ -112,7 +116,8 @@ def _as_owners(table: Table, units: tuple[Member, ...]) -> Ring:
 
 
 def _in_former_slots(nodes: tuple[str, ...], former: tuple[str, ...]) -> tuple[str, ...]:
-    unplaced, row = list(nodes), [""] * SLOTS
+    unplaced = list(nodes)
+    row = [""] * SLOTS
     for slot, node in enumerate(former):
         if node in unplaced:
             unplaced.remove(node)

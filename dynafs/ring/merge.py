@@ -43,7 +43,8 @@ def prevailing(one: RingState, other: RingState) -> RingState | None:
 
 def _has_passed(state: RingState, rival: RingState) -> bool:
     """Return whether a state or one of its ancestors has the layout of its rival."""
-    layout, first = layout_of(rival), lineage(rival)[0]
+    layout = layout_of(rival)
+    first = lineage(rival)[0]
     # Every state comes from the layout of the founding, whether or not it lists that.
     is_as_founded = rival.epoch_max == 1 or (first.version == 1 and first.layout == layout)
     return is_as_founded or any(one.layout == layout for one in lineage(state))
@@ -103,7 +104,8 @@ def _with_holders(ring: Ring, other: Ring) -> Ring:
 
 def _joined_store_keys(winner: RingState, loser: RingState) -> StoreKeys:
     """Return every set that neither side has ended. New files use that of the winner, if it has one in use."""
-    ours, theirs = winner.store_keys, loser.store_keys
+    ours = winner.store_keys
+    theirs = loser.store_keys
     ended = _ended_key_sets(winner) | _ended_key_sets(loser)
     in_use: dict[KeySet, int] = {}
     for keys in (ours, theirs):
@@ -135,7 +137,8 @@ def _ended_key_sets(state: RingState) -> set[bytes]:
 
 
 def _joined_node_keys(winner: RingState, loser: RingState) -> NodeKeys:
-    ours, theirs = winner.keys, loser.keys
+    ours = winner.keys
+    theirs = loser.keys
     expelled = {node: key for node, key in theirs.pinned.items() if key == NO_KEY}
     if _has_recovered(loser, winner):
         # It has given up the very members with which an operator chooses to go on.
@@ -152,7 +155,8 @@ def _joined_node_keys(winner: RingState, loser: RingState) -> NodeKeys:
 
 
 def _joined_descent(winner: RingState, loser: RingState) -> tuple[Ancestor, ...]:
-    ours, theirs = lineage(winner), lineage(loser)
+    ours = lineage(winner)
+    theirs = lineage(loser)
     # A list must have every ancestor from its first version on, or one that it lacks would seem to be a fork.
     since = max(ours[0].version, theirs[0].version)
     return tuple(sorted(one for one in {*ours, *theirs} if one.version >= since))[-ANCESTORS_MAX:]

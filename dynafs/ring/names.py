@@ -9,10 +9,13 @@ import re
 
 from dynafs.errors import RequestInvalid
 
-NODE_LENGTH_MAX, LABEL_LENGTH_MAX, HOST_LENGTH_MAX = 63, 64, 253
+NODE_LENGTH_MAX = 63
+LABEL_LENGTH_MAX = 64
+HOST_LENGTH_MAX = 253
 PORT_MAX = 65_535
 COPIES_MAX = 255
-WEIGHT_MIN, WEIGHT_MAX = 0.001, 1e6
+WEIGHT_MIN = 0.001
+WEIGHT_MAX = 1e6
 #: Highest rate limit of a job: 1 TiB per second, in effect unlimited.
 BYTES_PER_S_MAX = 1 << 40
 MIB_PER_S_MAX = BYTES_PER_S_MAX >> 20

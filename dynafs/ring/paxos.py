@@ -84,7 +84,8 @@ class Proposal:
         if not self.is_promised:
             self._promised.add(node)
             if acceptor.accepted > self._highest:
-                self._highest, self.value = acceptor.accepted, acceptor.value
+                self._highest = acceptor.accepted
+                self.value = acceptor.value
 
     def add_agreement(self, node: str, acceptor: Acceptor) -> None:
         """Add a voter's state after an accept request."""

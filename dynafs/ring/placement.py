@@ -71,7 +71,8 @@ class _Layout:
     """A placement under construction. Invariant: `held` mirrors `owners`, and every partition obeys rule 1."""
 
     def __init__(self, members: tuple[Member, ...], partition_count: int, n: int) -> None:
-        self.members, self.n = members, n
+        self.members = members
+        self.n = n
         self.zone_of = {m.node: m.zone for m in members}
         self.disk_of = {m.node: m.disk_id for m in members}
         self.zone_limit = zone_copies_max(members, n)
@@ -117,7 +118,9 @@ class _Layout:
         """Return whether rule 1 allows `node` in the partition after `leaving` has left it."""
         if partition in self.held[node] or (node in self.confined and partition not in self.confined[node]):
             return False
-        zone, disk, inside = self.zone_of[node], self.disk_of[node], 0
+        zone = self.zone_of[node]
+        disk = self.disk_of[node]
+        inside = 0
         for other in self.owners[partition]:
             if other != leaving:
                 if self.disk_of[other] == disk:

@@ -71,7 +71,8 @@ class Plan:
     @property
     def moves_min(self) -> int:
         """Lower bound for the copies to make: the sum of the nodes' load increases."""
-        before, after = self.before.loads, self.after.loads
+        before = self.before.loads
+        after = self.after.loads
         return sum(max(count - before.get(node, 0), 0) for node, count in after.items())
 
     @property
@@ -84,15 +85,18 @@ class Plan:
     @cached_property
     def warnings(self) -> tuple[str, ...]:
         """Risks to show before the plan is committed."""
-        ring, found = self.after, []
-        crowded, zones = _crowded(ring), len(set(ring.zones.values()))
+        ring = self.after
+        found = []
+        crowded = _crowded(ring)
+        zones = len(set(ring.zones.values()))
         # With a single zone, what its loss costs says more.
         if crowded and zones > 1:
             found.append(
                 f"{crowded} of {ring.partition_count} partitions have two replicas in one zone: {ring.n} replicas need "
                 f"{ring.n} zones with room, and the ring has {counted(zones, 'zone')}"
             )
-        sizes, members = Counter(ring.zones.values()), len(ring.members)
+        sizes = Counter(ring.zones.values())
+        members = len(ring.members)
         large = sorted(zone for zone, count in sizes.items() if zones > 1 and 2 * count >= members)
         if large:
             who, it = ("zone {} has", "it") if len(large) == 1 else ("zones {} and {} each have", "one")
@@ -117,7 +121,8 @@ def make_plan(ring: Ring, changes: Sequence[Change], epoch: int) -> Plan:
         holders=tuple(tuple(successors.get(node, node) for node in nodes) for nodes in ring.holders),
     )
     vacated = tuple(one.node for one in members if one.node in ring.vacated)
-    placed, n = tuple(one for one in members if one.node not in vacated), copies_after(ring.n, changes)
+    placed = tuple(one for one in members if one.node not in vacated)
+    n = copies_after(ring.n, changes)
     code = code_after(ring.code, changes)
     if vacated and changes and not has_disks_for(placed, members, n, has_holders=bool(code or ring.holders)):
         reason = f"too few disks would be left without {', '.join(vacated)}; bring back or replace what is out first"
@@ -150,7 +155,8 @@ def copies_without(ring: Ring, lost: Sequence[str]) -> dict[int, int]:
 def _overloaded_zones(ring: Ring) -> Iterator[str]:
     # Nodes that share a disk count as one.
     members = in_domains(ring.members)
-    disks, kind = {one.disk_id: one for one in members}.values(), "zone" if members is ring.members else "machine"
+    disks = {one.disk_id: one for one in members}.values()
+    kind = "zone" if members is ring.members else "machine"
     for zone in sorted({one.zone for one in members}):
         due = sum(one.weight for one in disks if one.zone == zone) / sum(one.weight for one in disks)
         slots = sum(ring.slot_loads[one.node] for one in members if one.zone == zone)

@@ -10,10 +10,12 @@ from dynafs.ring.ring import Ring, Table
 
 def domains_of(labels: Mapping[str, Iterable[str]]) -> dict[str, str]:
     """Return {node: its failure domain}. Nodes that share any label fail together; empty labels say nothing."""
-    domains, first_with = {node: node for node in labels}, dict[str, str]()
+    domains = {node: node for node in labels}
+    first_with: dict[str, str] = {}
     for node, own in labels.items():
         for label in filter(None, own):
-            mine, theirs = domains[node], domains[first_with.setdefault(label, node)]
+            mine = domains[node]
+            theirs = domains[first_with.setdefault(label, node)]
             if mine != theirs:
                 domains = {name: theirs if domain == mine else domain for name, domain in domains.items()}
     return domains

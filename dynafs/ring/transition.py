@@ -230,7 +230,8 @@ class RingState:
 
     def writers(self, partition: int) -> tuple[tuple[str, ...], ...]:
         """Return one or two sets of owners; a write needs w acks in each."""
-        old, new = self.ring.owners[partition], self.newest.owners[partition]
+        old = self.ring.owners[partition]
+        new = self.newest.owners[partition]
         return (old,) if set(old) == set(new) else (old, new)
 
     def pulls(self, node: str) -> list[int]:
@@ -284,7 +285,8 @@ class RingState:
             raise StagedUnusable(error.message) from None
 
     def _check(self, changes: tuple[Change, ...]) -> None:
-        members, n = changed(self.newest.members, changes), copies_after(self.newest.n, changes)
+        members = changed(self.newest.members, changes)
+        n = copies_after(self.newest.n, changes)
         if len(members) < n:
             more = "a node" if n - len(members) == 1 else f"{n - len(members)} more nodes"
             needed = f"{counted(n, 'replica needs', 'replicas need')} {counted(n, 'node')}"

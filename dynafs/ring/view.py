@@ -11,7 +11,8 @@ class RingView:
     """Cached look-ups in one `RingState`, so that the cost of routing does not depend on the number of nodes."""
 
     def __init__(self, state: RingState) -> None:
-        self.state, self.version = state, state.version
+        self.state = state
+        self.version = state.version
         self.is_stable = state.next_ring is None
         self.partition_count = state.ring.partition_count
         #: copies that all data has; while the number is being raised, `ring.n` is higher
@@ -92,7 +93,8 @@ class RingView:
 
     def slots(self, some_id: bytes) -> list[Place]:
         """Return the places of a chunk's fragments in the current and the next ring; a write needs all of them."""
-        partition, ids = self.partition_of(some_id), [fragment_id(some_id, slot) for slot in range(SLOTS)]
+        partition = self.partition_of(some_id)
+        ids = [fragment_id(some_id, slot) for slot in range(SLOTS)]
         return list(dict.fromkeys(place for table in self._holders for place in map(Place, table[partition], ids)))
 
     def readers(self, hash_bytes: bytes) -> tuple[str, ...]:
@@ -130,7 +132,8 @@ class RingView:
     def fallbacks_of(self, partition: int) -> tuple[str, ...]:
         """Return the `fallbacks` of a partition's records and whole chunks."""
         owners = self.owners_of(partition)
-        taken, found = {self.disks[node] for node in owners}, []
+        taken = {self.disks[node] for node in owners}
+        found = []
         for node in self.owners_and_fallbacks_of(partition)[len(owners) :]:
             if self.disks[node] not in taken:
                 taken.add(self.disks[node])

@@ -142,7 +142,9 @@ class GroundServices:
         self._serve(self.register, self.chunk_service, self._hints, self.rollbacks.positions, self._cluster_throttle)
 
     def _compose_clocks(self) -> None:
-        store, clock, skew_ms = self._store, self.clock, self.settings.cluster.max_clock_skew_ms
+        store = self._store
+        clock = self.clock
+        skew_ms = self.settings.cluster.max_clock_skew_ms
         ran_ms = last_shown_ms(store) or self._latest_date_ms()
         self.jumps = ClockJumps(clock, store, ran_ms)
         self.last_run = LastRun(clock, store, self.jumps, ran_ms, skew_ms)
@@ -167,5 +169,6 @@ class GroundServices:
     @property
     def addresses(self) -> dict[str, str]:
         """{node: HOST:PORT for its peers}, from the settings, else from the ring."""
-        node, listed = self.settings.node, {member.node: member.address for member in self.settings.cluster.members}
+        node = self.settings.node
+        listed = {member.node: member.address for member in self.settings.cluster.members}
         return self.cluster.view.addresses | listed | ({node.name: node.advertise} if node.advertise else {})

@@ -76,7 +76,10 @@ class HealingServices(GatewayServices):
 
     def _compose_replica(self) -> None:
         """Create what answers peers."""
-        store, clock, healing, fence = self._store, self.clock, self.settings.healing, self.fence
+        store = self._store
+        clock = self.clock
+        healing = self.settings.healing
+        fence = self.fence
         former = FormerRecords(store, self.disk, fence, self.records, self.own_quorum, clock, self.settings)
         self.forked_heads = ForkedHeads(store, self.disk, clock.wall_ms, healing.tombstone_grace_s)
         self.record_service = RecordService(
@@ -105,7 +108,10 @@ class HealingServices(GatewayServices):
 
     def _compose_refill(self) -> None:
         """Create what brings a lost or outdated disk up to date."""
-        store, clock, healing, fence = self._store, self.clock, self.settings.healing, self.fence
+        store = self._store
+        clock = self.clock
+        healing = self.settings.healing
+        fence = self.fence
         founding = Founding(self.cluster, self.register, self.settings)
         merge = partial(self._merge, origin=Origin.REFILL)
         review = self._review_services = ReviewServices(
@@ -164,7 +170,10 @@ class HealingServices(GatewayServices):
         await self.histories.request()
 
     def _compose_expiry(self) -> None:
-        cluster, store, jobs, policy = self.cluster, self._store, self.jobs, self.own_quorum
+        cluster = self.cluster
+        store = self._store
+        jobs = self.jobs
+        policy = self.own_quorum
         audit = OwnDeletes(self.audit_logs.expiry, self.clock, EXPIRY_KEY)
         pauses = self.pauses = Pauses(cluster, store, jobs, self.clock)
         self.expiry = LeftoverKeeper(
@@ -189,7 +198,10 @@ class HealingServices(GatewayServices):
 
     def _compose_healing(self) -> None:
         """Create the jobs that repair and expire records."""
-        healing, clock, store, jobs = self.settings.healing, self.clock, self._store, self.jobs
+        healing = self.settings.healing
+        clock = self.clock
+        store = self._store
+        jobs = self.jobs
         strays = StraySpace(store, clock, jobs.status("handoff"), self._free_soon)
         self.handoff = Handoff(
             self.cluster, store, self._hints, self._rescue, self._transfers, clock, jobs, healing, strays
@@ -198,7 +210,8 @@ class HealingServices(GatewayServices):
         self.reaper = TombstoneReaper(
             self.cluster, store, self.disk, self._promises, self.jumps, self.last_run, healing.tombstone_grace_s
         )
-        transfers, is_refilling = self._transfers, self._bulk_refill.is_fetching
+        transfers = self._transfers
+        is_refilling = self._bulk_refill.is_fetching
         self.anti_entropy = AntiEntropy(
             self.cluster, store, self.disk, self._merge, transfers, self._rescue, is_refilling, clock, jobs, healing
         )
@@ -228,7 +241,10 @@ class HealingServices(GatewayServices):
 
     def _compose_cleaning(self) -> None:
         """Create the jobs that verify chunks and free their space."""
-        healing, clock, store, jobs = self.settings.healing, self.clock, self._store, self.jobs
+        healing = self.settings.healing
+        clock = self.clock
+        store = self._store
+        jobs = self.jobs
         self.scrubber = Scrubber(store, self.chunks, jobs, healing.scrub_period_s)
         reader = UseReader(self.cluster, store, self.chunks)
         schedule = self._scan_schedule = ScanSchedule(self.cluster, store, clock, partial(jobs.run_soon, "collection"))
@@ -255,7 +271,10 @@ class HealingServices(GatewayServices):
 
     def _compose_fragments(self) -> None:
         """Create what lists, rebuilds and converts the fragments of an erasure code."""
-        cluster, healing, store, jobs = self.cluster, self.settings.healing, self._store, self.jobs
+        cluster = self.cluster
+        healing = self.settings.healing
+        store = self._store
+        jobs = self.jobs
         self.fragment_refill = FragmentRefill(cluster, store, self.disk, self._transfers, self.scrubber, jobs, healing)
         self.lost_writes.lacks_chunks = lambda: self._bulk_refill.is_unfinished or self.fragment_refill.is_refilling
         self._fragments = FragmentService(store, self.fence, self.disk, self.fragment_refill.is_refilling_between)

@@ -104,7 +104,8 @@ class OperationServices(PlacementServices):
 
     def _compose_reports(self) -> None:
         """Create what reports requests, jobs and clocks."""
-        clock, jobs = self.clock, self.jobs
+        clock = self.clock
+        jobs = self.jobs
         self.request_tap = RequestTap()
         self.activity = ActivitySurvey(self.cluster, ActivityLog(metrics.http, clock.wall_ms))
         self.audit, self.key_usage = AuditSurvey(self.cluster, RecentEntries()), KeyUsage(self.cluster, clock)
@@ -184,12 +185,16 @@ class OperationServices(PlacementServices):
         self._serve(self.settings_survey, self.log_survey)
 
     def _waiting(self) -> Waiting:
-        backlog, has_losses = self.collector.backlog, self._losses.has_losses
+        backlog = self.collector.backlog
+        has_losses = self._losses.has_losses
         return Waiting(backlog.size_bytes, backlog.left_s, sorted(backlog.awaited), backlog.is_reclaiming, has_losses)
 
     def _compose_reclaim(self) -> None:
         """Create what frees deleted data without its grace."""
-        cluster, store, collector, compactor = self.cluster, self._store, self.collector, self.compactor
+        cluster = self.cluster
+        store = self._store
+        collector = self.collector
+        compactor = self.compactor
         confirmation = Confirmation(cluster, self.files.pins, self.references, self.commit_service.drain)
         self.reclaimer = Reclaimer(cluster, store, confirmation, collector, compactor, self.jobs)
         self.reclaims = ReclaimControl(cluster, self.reclaimer, collector.backstop)
@@ -249,7 +254,8 @@ class OperationServices(PlacementServices):
 
     async def verdict(self, *, with_space: bool = False) -> ClusterStatus:
         """Survey all nodes, and return whether the data is safe. with_space: also what takes space unseen."""
-        survey, refusal = await self.survey(), self.register.refusal
+        survey = await self.survey()
+        refusal = self.register.refusal
         more = await self.access_problems(with_roles=True) if has_quorum(survey, self.own_quorum) else []
         if former := [one for health in survey.healths.values() for one in health.former_keys]:
             with suppress(QuorumError):

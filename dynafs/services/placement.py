@@ -41,7 +41,9 @@ class PlacementServices(HealingServices):
 
     def _compose_surveys(self) -> None:
         """Create what counts the replicas, and what moves them after a ring change."""
-        store, clock, jobs = self._store, self.clock, self.jobs
+        store = self._store
+        clock = self.clock
+        jobs = self.jobs
         self.inspector = CopyInspector(self.cluster)
         self.explainer = Explainer(self.cluster, self.buckets, self.files, self.inspector)
         self._range_counter = RangeCounter(self.cluster, self.files, self.throttle, self._store)
@@ -80,7 +82,10 @@ class PlacementServices(HealingServices):
 
     def _compose_absences(self) -> None:
         """Create what puts members out, rebuilds their data, and brings this node back."""
-        cluster, consensus, clock, healing = self.cluster, self.consensus, self.clock, self.settings.healing
+        cluster = self.cluster
+        consensus = self.consensus
+        clock = self.clock
+        healing = self.settings.healing
         self.rebuilds = Rebuilds(
             cluster, consensus, self.surveyor, self.maintenance, clock, healing, self._ground.run_apart
         )
@@ -93,7 +98,10 @@ class PlacementServices(HealingServices):
 
     def _compose_ring_changes(self) -> None:
         """Create what admits, trusts and replaces members."""
-        store, clock, jobs, keys = self._store, self.clock, self.jobs, self._ground.keys
+        store = self._store
+        clock = self.clock
+        jobs = self.jobs
+        keys = self._ground.keys
         self.trust = NodeTrust(self.cluster, self.consensus, keys, store, clock, jobs, self.settings.timeouts)
         self.secret_change = SecretChange(
             lambda: [node for node in self.cluster.others if node not in keys.with_secret], self._use_new_secret

@@ -91,8 +91,11 @@ class RequestServices(GroundServices):
 
     def _compose_records(self) -> None:
         """Create what reads and writes records, chunks and buckets at a quorum."""
-        settings, cluster, limits = self.settings, self.settings.cluster, self.settings.limits
-        store, clock = self._store, self.clock
+        settings = self.settings
+        cluster = self.settings.cluster
+        limits = self.settings.limits
+        store = self._store
+        clock = self.clock
         hedge_min_s = settings.timeouts.hedge_min_ms / 1000
         self._promises = PromiseBook(store, self.disk)
         self.late_writes = LateWrites(self.cluster, clock, self.waking)
@@ -116,8 +119,11 @@ class RequestServices(GroundServices):
 
     def _compose_contents(self) -> None:
         """Create what turns the bodies of requests into files, and back."""
-        cluster, limits = self.settings.cluster, self.settings.limits
-        store, clock, wait_s = self._store, self.clock, limits.admission_timeout_s
+        cluster = self.settings.cluster
+        limits = self.settings.limits
+        store = self._store
+        clock = self.clock
+        wait_s = limits.admission_timeout_s
         self.seats = ByteBudget("upload seat", limits.upload_seat_bytes, wait_s)
         self.sending = ByteBudget("upload send", limits.upload_send_bytes, math.inf)  # only peers hold it
         self.downloads = ByteBudget("download", limits.download_bytes, wait_s)
@@ -216,7 +222,8 @@ class RequestServices(GroundServices):
 
     def _compose_events(self) -> None:
         """Create what produces, stores and delivers events."""
-        clock, quorum = self.clock, self.own_quorum
+        clock = self.clock
+        quorum = self.own_quorum
         self.event_feed = EventFeed()
         self.courier = Courier(self.targets, self._ground.webhooks, clock)
         self.event_queues = Queues(
@@ -234,7 +241,9 @@ class RequestServices(GroundServices):
 
     def _compose_access(self) -> None:
         """Create what stores keys, ACLs and policies."""
-        clock, buckets, settings = self.clock, self.buckets, self.bucket_settings
+        clock = self.clock
+        buckets = self.buckets
+        settings = self.bucket_settings
         support = PolicySupport(self.cluster, self.consensus)
         self.access_keys = AccessKeys(
             self.records,
@@ -261,7 +270,10 @@ class RequestServices(GroundServices):
         return self.disk.first_start_ms if is_founder else 0
 
     def _make_committer(self) -> Committer:
-        settings, cluster, store, decider = self.settings, self.cluster, self._store, self._decider
+        settings = self.settings
+        cluster = self.cluster
+        store = self._store
+        decider = self._decider
         blind = BlindWriter(cluster, store, self.stamps, decider, may_skip_read=settings.node.one_round_writes)
         clocks = OwnerClocks(cluster, self.clocks, settings.cluster.max_clock_skew_ms)
         rows = Rows(self.records, decider, self.lister.next_row)
@@ -270,7 +282,9 @@ class RequestServices(GroundServices):
 
     def _compose_switch(self) -> None:
         """Create what changes how buckets keep history."""
-        cluster, buckets, settings = self.cluster, self.buckets, self.bucket_settings
+        cluster = self.cluster
+        buckets = self.buckets
+        settings = self.bucket_settings
         modes = CommitModes(cluster, buckets, settings, self.committer.gate, self.stamps, self.register, self.disk)
         modes.register(self.dispatcher)
         self._modes = modes

@@ -88,7 +88,8 @@ async def copy(client: SimClient, node: str, target: Target, source_path: str, v
         return Attributes(metadata={"value": value, "origin": origin})
 
     async def work(services: Services) -> Receipt:
-        source, write = CopySource(FileName(target.bucket, source_path)), Write(target.file, quorum=target.quorum)
+        source = CopySource(FileName(target.bucket, source_path))
+        write = Write(target.file, quorum=target.quorum)
         try:
             return (await services.gateway.copy(source, write, attributes)).receipt
         except NotFound:

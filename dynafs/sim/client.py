@@ -108,7 +108,10 @@ class SimClient:
 
     def __init__(self, world: World, history: History, name: str = "client", patience_s: float = PATIENCE_S) -> None:
         """patience_s: timeout of each request."""
-        self._world, self._history, self._name, self._patience_s = world, history, name, patience_s
+        self._world = world
+        self._history = history
+        self._name = name
+        self._patience_s = patience_s
         #: {file: context token of the last read, and the values that it returned}
         self._seen: dict[str, tuple[str | None, frozenset[str]]] = {}
         #: {file: its value and ETag as of the last read, None for no file}, for conditional writes
@@ -136,7 +139,8 @@ class SimClient:
         pause_s: between two pieces of the body. token: context to send instead of the one from the last read. request:
         key of the request. is_swap: only if the file still is as this client last read it.
         """
-        body, condition = self._history.new_body(value, size_bytes), self._condition(target) if is_swap else None
+        body = self._history.new_body(value, size_bytes)
+        condition = self._condition(target) if is_swap else None
 
         async def work(services: Services) -> Receipt:
             text = token or self._seen.get(target.name, (None,))[0]
@@ -206,7 +210,8 @@ class SimClient:
         is_swap: bool = False,
     ) -> bool:
         """Like `write`, for a request that `send` makes itself."""
-        history, called = self._history, self._world.loop.time()
+        history = self._history
+        called = self._world.loop.time()
         kind = ("swap " if is_swap else "") + ("delete" if value is None else "put")
         expected = self.last_value(target)
         what = "swap" if is_swap else "write"
@@ -256,7 +261,8 @@ class SimClient:
 
     async def get(self, node: str, target: Target, start: int = 0, stop: int | None = None) -> bool:
         """Read a file, or its bytes from start to stop, and compare them with the contents of its version."""
-        history, called = self._history, self._world.loop.time()
+        history = self._history
+        called = self._world.loop.time()
 
         async def work(services: Services) -> tuple[Version, bytes]:
             name = target.file
@@ -287,7 +293,8 @@ class SimClient:
         value = version.metadata["value"]
         end = version.size_bytes if stop is None else min(stop, version.size_bytes)
         # A copy has the contents of another write.
-        origin, length = version.metadata.get("origin", value), max(end - start, 0)
+        origin = version.metadata.get("origin", value)
+        length = max(end - start, 0)
         if len(body) != length or not history.is_part(body, start, origin, version.size_bytes):
             raise PromiseBroken("bytes", f"{node} returned {len(body)} wrong bytes of {target.name}, {value}")
         self._known[target.name] = (value, version.etag)
@@ -301,7 +308,8 @@ class SimClient:
         called = self._world.loop.time()
 
         async def work(services: Services) -> tuple[list[str], list[str]]:
-            paths, prefixes = [], []
+            paths = []
+            prefixes = []
             after: bytes | None = b""
             while after is not None:
                 page = await services.gateway.list(bucket, prefix, delimiter, after, limit)
@@ -313,7 +321,8 @@ class SimClient:
         try:
             paths, prefixes = await self.ask(node, work)
         except NotFound:
-            paths, prefixes = [], []
+            paths = []
+            prefixes = []
         except (DynafsError, TimeoutError) as error:
             code = error.code if isinstance(error, DynafsError) else "timeout"
             self._history.count(f"list {code}")

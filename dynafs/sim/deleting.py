@@ -21,7 +21,8 @@ class _Entry:
     version_id = None
 
     def __init__(self, target: Target) -> None:
-        self._name, self.path = target.file, target.path
+        self._name = target.file
+        self.path = target.path
 
     async def admit(self) -> Write:
         return Write(self._name)
@@ -36,7 +37,9 @@ class PurgeEntry:
     outcome: Version | DynafsError
 
     def __init__(self, name: FileName, version_id: str) -> None:
-        self._name, self.path, self.version_id = name, name.path, version_id
+        self._name = name
+        self.path = name.path
+        self.version_id = version_id
 
     async def admit(self) -> Removal:
         """Allow it."""

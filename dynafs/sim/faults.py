@@ -21,7 +21,8 @@ class FaultInjector:
 
     def __init__(self, world: World, seed: int, r_min: int = 1) -> None:
         """r_min: the least R of any bucket."""
-        self._world, self._r_min = world, min(r_min, world.options.r)
+        self._world = world
+        self._r_min = min(r_min, world.options.r)
         self._rng = random.Random(f"{seed} faults")  # noqa: S311
 
     async def run(self, faults: tuple[Fault, ...]) -> None:
@@ -67,9 +68,11 @@ class FaultInjector:
         world.start(*[name for name in stopped if not world.nodes[name].is_running])
 
     async def _roll_back(self, fault: Fault) -> None:
-        world, name = self._world, fault.nodes[0]
+        world = self._world
+        name = fault.nodes[0]
         node = world.nodes[name]
-        platter, snapshot = node.platter, node.platter.snapshot()
+        platter = node.platter
+        snapshot = node.platter.snapshot()
         await asyncio.sleep(fault.duration_s)
         was_running = node.is_running
         world.kill(name)
@@ -132,7 +135,8 @@ class FaultInjector:
 
     def _set(self, fault: Fault, *, is_on: bool) -> None:
         """Start or end a degradation."""
-        node, network = self._world.nodes[fault.nodes[0]], self._world.network
+        node = self._world.nodes[fault.nodes[0]]
+        network = self._world.network
         match fault.kind:
             case "slow_link":
                 network.slow[fault.nodes[0], fault.nodes[1]] = fault.amount if is_on else 1.0

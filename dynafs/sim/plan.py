@@ -177,7 +177,8 @@ def _draw_raises(
 ) -> tuple[WorldOptions, tuple[RingChange, ...]]:
     """Add the raises to the other changes, early enough to meet clients and faults. Some are cancelled."""
     rng = random.Random(f"{options.seed} raises")  # noqa: S311
-    changes, at_s = list(others), 0.5
+    changes = list(others)
+    at_s = 0.5
     for copies in raises:
         at_s += rng.uniform(0, duration_s / 2)
         changes.append(RingChange(round(at_s, 3), "copies", rng.choice(names), copies))
@@ -252,7 +253,8 @@ def _draw_guests(seed: int, names: list[str], duration_s: float) -> tuple[dict[s
     steps = []
     for at_s in sorted(rng.uniform(0, duration_s) for _ in range(40)):
         kind = rng.choices(kinds, (2, 2, 2, 3, 1, 1))[0]
-        size, part_size = rng.choice(SIZES_BYTES), rng.choice(PART_SIZES_BYTES) if kind == "upload" else 0
+        size = rng.choice(SIZES_BYTES)
+        part_size = rng.choice(PART_SIZES_BYTES) if kind == "upload" else 0
         steps.append(
             Step(
                 round(at_s, 3),
@@ -291,7 +293,8 @@ def _draw_changes(
 def _draw_client(
     rng: random.Random, options: WorldOptions, names: list[str], buckets: dict[str, tuple[int, int]], duration_s: float
 ) -> tuple[Step, ...]:
-    think_s, home = rng.choice([0.05, 0.3, 1.0]), rng.choice([*names, None])
+    think_s = rng.choice([0.05, 0.3, 1.0])
+    home = rng.choice([*names, None])
     weights = [rng.choice([2, 6]), rng.choice([2, 6]), 1, rng.choice([0, 1, 2]), rng.choice([0, 1])]
     steps: list[Step] = []
     at_s = 0.0
@@ -328,7 +331,8 @@ def _draw_numbers(rng: random.Random, policy: QuorumPolicy) -> tuple[int | None,
     """Draw quorum numbers for one request that the bucket's policy allows; mostly none."""
     if rng.random() < 0.8:
         return None, None
-    r, w = rng.choice([None, 1, 2, 3]), rng.choice([None, 1, 2, 3])
+    r = rng.choice([None, 1, 2, 3])
+    w = rng.choice([None, 1, 2, 3])
     try:
         policy.override(r, w)
     except PolicyRefused:

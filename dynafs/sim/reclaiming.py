@@ -60,7 +60,8 @@ async def download_slowly(
     """Download a file with a wait after the first piece; return whether all of it arrived."""
 
     async def work(services: Services) -> tuple[Version, bytes]:
-        version, body = await services.gateway.newest(target.file), b""
+        version = await services.gateway.newest(target.file)
+        body = b""
         download = await services.gateway.open(target.file, version, [(0, version.size_bytes)])
         with closing(download), keeps_its_chunks("download"):
             async for piece in download.pieces():

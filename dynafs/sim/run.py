@@ -179,18 +179,21 @@ def run_world(options: WorldOptions, script: Script, show: Callable[[str], None]
     async def main() -> None:
         trace = Trace(asyncio.get_running_loop().time, show)
         trace.capture_logs()
-        world, history = World(options, trace), History(bodies=options.bodies, has_text=options.has_text)
+        world = World(options, trace)
+        history = History(bodies=options.bodies, has_text=options.has_text)
         try:
             await script(world, history)
         except SimulationError as error:
-            outcome.checker, outcome.failure = str(error.evidence.get("checker", error.code)), error.message
+            outcome.checker = str(error.evidence.get("checker", error.code))
+            outcome.failure = error.message
             if bug := bug_in(world):
                 outcome.checker, outcome.failure = "errors", f"{bug}; {error.message}"
         finally:
             for name in world.running:
                 world.nodes[name].stop(is_dark=True)
             outcome.digest, outcome.events = trace.digest, trace.count
-            outcome.virtual_s, outcome.counts = world.loop.time(), history.counts
+            outcome.virtual_s = world.loop.time()
+            outcome.counts = history.counts
 
     caps = NO_ORPHAN_GRACE | options.caps | (SMALL_STRIPES if options.zones else {})
     with isolated(), capped(caps), capped({} if options.has_busy_files else NEVER_BUSY):
@@ -434,8 +437,12 @@ async def wait_quiet(world: World) -> None:
 
 
 async def _watch_limits(world: World, history: History, *, is_intact: bool) -> None:
-    decisions, chunks, copies, revived = Decisions(), ChunksInUseKept(world), CopiesMade(world), NothingRevived(world)
-    survival, absences = ChunksSurvive(world, history), EnoughStayIn(world, history)
+    decisions = Decisions()
+    chunks = ChunksInUseKept(world)
+    copies = CopiesMade(world)
+    revived = NothingRevived(world)
+    survival = ChunksSurvive(world, history)
+    absences = EnoughStayIn(world, history)
     if world.zones:
         world.after_fault = partial(survival.check, after_fault=True)
     for turn in count():

@@ -90,7 +90,8 @@ class Shrinker:
         def moved(steps: Sequence[Step]) -> tuple[Step, ...]:
             return tuple(msgspec.structs.replace(step, node=other(step.node)) for step in steps)
 
-        clients, prelude = tuple(map(moved, plan.clients)), moved(plan.prelude)
+        clients = tuple(map(moved, plan.clients))
+        prelude = moved(plan.prelude)
         faults = tuple(
             msgspec.structs.replace(fault, nodes=nodes)
             for fault in plan.faults

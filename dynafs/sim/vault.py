@@ -26,7 +26,8 @@ from dynafs.sim.environment.world import World
 from dynafs.sim.errors import SimulationStuck
 from dynafs.sim.plan import Fault, Plan, Step
 
-BUCKET, PATHS = "vault", ("a", "b", "c")
+BUCKET = "vault"
+PATHS = ("a", "b", "c")
 #: Far more than any clock is ahead in these plans, and than the days that pass in them.
 RETENTION_DAYS = 1000
 #: Requests around each end of a loss.
@@ -43,7 +44,8 @@ def with_vault(plan: Plan) -> Plan:
     rng = random.Random(f"{plan.options.seed} vault")  # noqa: S311
     if not (losses := _losses(plan)):
         return plan
-    plan, idle = replace(plan, has_vault=rng.random() < 0.7), losses[0].nodes[0]
+    plan = replace(plan, has_vault=rng.random() < 0.7)
+    idle = losses[0].nodes[0]
     if rng.random() < 0.5:
         return plan
     others = [name for number in range(plan.options.nodes) if (name := f"n{number + 1}") != idle]
@@ -60,17 +62,21 @@ class VaultClient:
     """Writes locked versions and tries to end them, through the nodes that keep their disks."""
 
     def __init__(self, world: World, history: History, plan: Plan) -> None:
-        self._world, self._history, self._client = world, history, SimClient(world, history, BUCKET)
+        self._world = world
+        self._history = history
+        self._client = SimClient(world, history, BUCKET)
         self._rng = random.Random(f"{plan.options.seed} vault client")  # noqa: S311
         self._nodes = [name for name in world.names if all(name not in one.nodes for one in _losses(plan))]
         self._nodes = self._nodes or list(world.names)
-        self._default_days, self._writes = self._rng.choice([0, 0, RETENTION_DAYS]), 0
+        self._default_days = self._rng.choice([0, 0, RETENTION_DAYS])
+        self._writes = 0
         self.locks = LocksHold(world, history)
 
     async def fill(self) -> None:
         """Create the bucket with Object Lock, and write to it, over a reliable network. Raises SimulationStuck."""
         network = self._world.network
-        conditions, network.conditions = network.conditions, NetworkConditions()
+        conditions = network.conditions
+        network.conditions = NetworkConditions()
         await self._world.wait_connected()
         try:
             await self._client.ask(self._nodes[0], self._create)
@@ -88,7 +94,8 @@ class VaultClient:
 
     async def run(self, plan: Plan) -> None:
         """Send requests while a snapshot ages or a node is down, and while it refills."""
-        rng, ends = self._rng, [at_s for one in _losses(plan) for at_s in (one.at_s, one.at_s + one.duration_s)]
+        rng = self._rng
+        ends = [at_s for one in _losses(plan) for at_s in (one.at_s, one.at_s + one.duration_s)]
         for at_s in sorted(at_s + rng.uniform(-0.1, rng.choice([0.5, 12.0])) for at_s in ends * REQUESTS):
             await asyncio.sleep(at_s - self._world.loop.time())
             match rng.choice(["put", "put", "delete", "purge"]):
@@ -106,7 +113,8 @@ class VaultClient:
 
     async def _put(self, path: str, lock: Lock) -> None:
         self._writes += 1
-        node, size_bytes = self._rng.choice(self._nodes), self._rng.choice([30, 1500])
+        node = self._rng.choice(self._nodes)
+        size_bytes = self._rng.choice([30, 1500])
         await self.locks.put(node, FileName(BUCKET, path), f"v{self._writes}", lock, self._default_days, size_bytes)
 
 

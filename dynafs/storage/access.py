@@ -116,7 +116,8 @@ def ownership_warning(home: Path) -> str:
     # Files of root would have stopped a node of any other user already.
     if not (others := owners - {os.geteuid(), 0}):
         return ""
-    owner, me = user_name(min(others)), user_name(os.geteuid())
+    owner = user_name(min(others))
+    me = user_name(os.geteuid())
     return (
         f"{home} belongs to user {owner}, who cannot open the files that {me} creates in it; run dynafs as {owner}, "
         f"or afterwards: chown -R {owner} {shlex.quote(str(home.absolute()))}/"

@@ -16,7 +16,8 @@ class DiskActivity:
     """Follows the threads of one store. A read counts only if it fails or hangs: idle jobs scan cached rows."""
 
     def __init__(self, monotonic_s: Callable[[], float]) -> None:
-        self._monotonic_s, self._used_s = monotonic_s, monotonic_s()
+        self._monotonic_s = monotonic_s
+        self._used_s = monotonic_s()
         #: {thread: start of its read}
         self._reads: dict[int, float] = {}
         #: set before each commit, which may fail or hang
@@ -38,5 +39,6 @@ class DiskActivity:
         """Return whether the disk has not been used lately. Call it regularly."""
         now_s = self._monotonic_s()
         if self.is_used:
-            self.is_used, self._used_s = False, now_s
+            self.is_used = False
+            self._used_s = now_s
         return self._used_s < now_s - LINGER_S < min(self._reads.copy().values(), default=now_s)

@@ -84,7 +84,8 @@ class Ballast:
             yield
         finally:
             with self._lock:
-                self._loans, self._grow_at_s = self._loans - 1, 0.0
+                self._loans = self._loans - 1
+                self._grow_at_s = 0.0
                 self.make_room()
 
     def lent_if_needed(self, *, was_refused: bool = False) -> AbstractContextManager[None]:
@@ -99,7 +100,8 @@ class Ballast:
     @contextmanager
     def flushing(self) -> Iterator[None]:
         """Note that RocksDB's log is being emptied. Writes in the meantime still count."""
-        before_bytes, self.unflushed_bytes = self.unflushed_bytes, 0
+        before_bytes = self.unflushed_bytes
+        self.unflushed_bytes = 0
         try:
             yield
         except BaseException:
@@ -126,12 +128,15 @@ class Ballast:
 
     def _grow(self, spare_bytes: int) -> None:
         """Allocate one step too many and release it again, which proves that a quota leaves headroom as well."""
-        step_bytes, before = self._headroom_bytes, self._size_bytes()
+        step_bytes = self._headroom_bytes
+        before = self._size_bytes()
         wanted = self._base_bytes + self.unflushed_bytes // step_bytes * step_bytes
         self.is_short = self.is_short and before < wanted
         if before >= wanted:
             return
-        reached, limit, can_allocate = before, min(wanted + step_bytes, before + spare_bytes), True
+        reached = before
+        limit = min(wanted + step_bytes, before + spare_bytes)
+        can_allocate = True
         try:
             while reached < limit:
                 size_bytes = min(step_bytes, limit - reached)

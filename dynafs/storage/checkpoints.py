@@ -100,10 +100,13 @@ class CheckpointWriter:
 
     def __init__(self, directory: DataDirectory, snapshot: Callable[[Path], None], settings: StorageSettings) -> None:
         """snapshot: links the index into a new folder."""
-        self._directory, self._snapshot, self._settings = directory, snapshot, settings
+        self._directory = directory
+        self._snapshot = snapshot
+        self._settings = settings
         #: whether shared tables are being copied, which should neither pause nor stop
         self.is_separating = False
-        self._data, self._links = directory.pin(), directory.pin(directory.index_home) / SNAPSHOT_FOLDER
+        self._data = directory.pin()
+        self._links = directory.pin(directory.index_home) / SNAPSHOT_FOLDER
         self._draft = self._data / CHECKPOINTS_FOLDER / "draft"
         self._remove_drafts()
 
@@ -124,7 +127,8 @@ class CheckpointWriter:
 
     def take(self, now_ms: int, *, is_urgent: bool = False) -> Generator[int, None, None]:
         """Take a checkpoint, yielding the bytes of each step. Raises StoreError."""
-        generation, previous = self._directory.identity.generation, self.latest()
+        generation = self._directory.identity.generation
+        previous = self.latest()
         try:
             if previous is not None:
                 # Expired checkpoints must not take the room of the new one.
@@ -181,7 +185,8 @@ class CheckpointWriter:
 
     def _check_room(self, new: list[Path], previous: Checkpoint | None, *, is_urgent: bool) -> bool:
         """Return whether new files fit only instead of the previous checkpoint's. Raises StoreFull if not even so."""
-        settings, sizes = self._settings, {file: file.stat().st_size for file in new}
+        settings = self._settings
+        sizes = {file: file.stat().st_size for file in new}
         growth_bytes = sum(sizes[file] for file in new if file.suffix == ".sst") - sum(
             map(_own_bytes, _tables(previous))
         )
@@ -281,7 +286,8 @@ def _reuse(file: Path, previous: Checkpoint, target: Path) -> bool:
     """Link the previous checkpoint's copy of a table, if it has one."""
     known = previous.path / "index" / file.name
     with suppress(OSError):
-        ours, theirs = file.stat(), known.stat()
+        ours = file.stat()
+        theirs = known.stat()
         if file.suffix == ".sst" and (ours.st_size, ours.st_mtime_ns) == (theirs.st_size, theirs.st_mtime_ns):
             os.link(known, target / file.name)
             return True

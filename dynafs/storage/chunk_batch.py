@@ -217,7 +217,8 @@ class ChunkBatch:
     """
 
     def __init__(self, index: Index, wall_ms: Callable[[], int], sums: CachedRows[int]) -> None:
-        self._index, self._wall_ms = index, wall_ms
+        self._index = index
+        self._wall_ms = wall_ms
         self.writes = index.batch()
         self.entries: dict[bytes, PendingAppend] = {}
         self.places: dict[bytes, ChunkPlace] = {}
@@ -330,7 +331,8 @@ class ChunkBatch:
         for found in adopted.values():
             self._adopt(found)
         for chunk_id in self.places.keys() | self._gone:
-            before, entry = self._stored_place(chunk_id), self.entries.get(chunk_id) or adopted.get(chunk_id)
+            before = self._stored_place(chunk_id)
+            entry = self.entries.get(chunk_id) or adopted.get(chunk_id)
             if (before is None) != (entry is None):
                 self.trees.toggle_chunk(chunk_id)
             if entry is not None and entry.sums is not None:
@@ -340,7 +342,8 @@ class ChunkBatch:
         self.trees.write_to(self.writes)
 
     def _adopt(self, found: FoundEntry) -> None:
-        chunk_id, upload_id = found.header.chunk_id, found.header.upload_id
+        chunk_id = found.header.chunk_id
+        upload_id = found.header.upload_id
         self.place(chunk_id, found.place)
         if self._reference(chunk_id, upload_id) is None:
             # Collection finds out whether it is still in use.
@@ -414,7 +417,8 @@ class ChunkBatch:
         self.writes.put("references", chunk_id + upload_id, value)
 
     def _reference(self, chunk_id: bytes, upload_id: bytes) -> Reference | None:
-        row, changed = chunk_id + upload_id, self._references.get(chunk_id, {})
+        row = chunk_id + upload_id
+        changed = self._references.get(chunk_id, {})
         value = changed[upload_id] if upload_id in changed else self._index.get("references", row)
         return reference_in(row, value)
 
@@ -442,7 +446,8 @@ class ChunkBatch:
             self.released.add(write.chunk_id)
 
     def _drop(self, write: DropReference) -> None:
-        chunk_id, upload_id = write.chunk_id, write.upload_id
+        chunk_id = write.chunk_id
+        upload_id = write.upload_id
         row = chunk_id + upload_id
         if self._reference(chunk_id, upload_id) != (dropped := decode_reference(row, write.value)):
             return

@@ -28,7 +28,8 @@ KNOWN_MAX = 16_384
 BLOCK_COUNT = 32
 #: In `node`, before the id of a chunk.
 BLOCKS = b"blocks:"
-_SIZES, _SUM = struct.Struct(">II"), struct.Struct(">I")
+_SIZES = struct.Struct(">II")
+_SUM = struct.Struct(">I")
 
 #: Returns the plain bytes of a chunk from start to stop (exclusive), unverified; None if they are not at hand.
 ReadBlocks = Callable[[int, int], bytearray | None]
@@ -44,7 +45,8 @@ class BlockSums(NamedTuple):
     @classmethod
     def of(cls, body: Body, block_bytes: int) -> Self:
         """Return the checksums of a body."""
-        view, sums = memoryview(body), [0]
+        view = memoryview(body)
+        sums = [0]
         for start in range(0, len(body), block_bytes):
             # Getting the interpreter lock back can take longer than a block.
             sums.append(crc32c(view[start : start + block_bytes], sums[-1], gil_release_mode=0))
@@ -65,9 +67,12 @@ class BlockSums(NamedTuple):
         size_bytes, block_bytes, sums = self
         if not 0 <= start < stop <= size_bytes:
             return None
-        first, after = start // block_bytes, -(-stop // block_bytes)
-        begin, end = first * block_bytes, min(after * block_bytes, size_bytes)
-        (before,), (expected,) = _SUM.unpack_from(sums, first * _SUM.size), _SUM.unpack_from(sums, after * _SUM.size)
+        first = start // block_bytes
+        after = -(-stop // block_bytes)
+        begin = first * block_bytes
+        end = min(after * block_bytes, size_bytes)
+        (before,) = _SUM.unpack_from(sums, first * _SUM.size)
+        (expected,) = _SUM.unpack_from(sums, after * _SUM.size)
         blocks = read(begin, end)
         if blocks is None or len(blocks) != end - begin or crc32c(blocks, before, gil_release_mode=0) != expected:
             return None
@@ -108,7 +113,8 @@ def stored_sums(index: Index, chunk_id: bytes, *, cached_only: bool = False) -> 
         return None
     if row is None or len(row) < _SIZES.size:
         return None
-    (size_bytes, block_bytes), sums = _SIZES.unpack_from(row), row[_SIZES.size :]
+    size_bytes, block_bytes = _SIZES.unpack_from(row)
+    sums = row[_SIZES.size :]
     is_whole = block_bytes and len(sums) == _SUM.size * (1 + -(-size_bytes // block_bytes))
     return BlockSums(size_bytes, block_bytes, sums) if is_whole else None
 

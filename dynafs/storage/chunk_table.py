@@ -68,8 +68,11 @@ class ChunkTable:
         is_synced: bool,
         is_compressing: bool,
     ) -> None:
-        self._disk, self._index, self._marks = disk, disk.index, marks
-        self._wall_ms, self._is_synced = wall_ms, is_synced
+        self._disk = disk
+        self._index = disk.index
+        self._marks = marks
+        self._wall_ms = wall_ms
+        self._is_synced = is_synced
         self._progress = progress
         self._loop = asyncio.get_running_loop()
         self._segments = SegmentFiles(

@@ -54,14 +54,18 @@ class DeadRecords:
     """Counts and frees the replaced records of one store. Use it from the event loop."""
 
     def __init__(self, disk: Disk, marks: Watermarks, put_fact: Callable[[str, bytes], asyncio.Future[None]]) -> None:
-        self._disk, self._index, self._marks, self._put_fact = disk, disk.index, marks, put_fact
+        self._disk = disk
+        self._index = disk.index
+        self._marks = marks
+        self._put_fact = put_fact
         self._slices = disk.index.slices("records")
         #: {slice: its dead range}, and the ranges that are being compacted
         self._ranges: dict[int, DeadRange] = {}
         self._taken: list[DeadRange] = []
         #: {key: replaced bytes} that are in no range yet
         self._recent = defaultdict[bytes, int](int)
-        self._unsaved_bytes, self._unsaved_bytes_max = 0, UNSAVED_BYTES_MAX
+        self._unsaved_bytes = 0
+        self._unsaved_bytes_max = UNSAVED_BYTES_MAX
         #: replaced since the store was opened
         self.replaced_bytes = 0
         #: called when there is more to free
@@ -110,7 +114,9 @@ class DeadRecords:
         """Follow the tables, and add the recent records."""
         with suppress(StoreError):
             if (slices := self._index.slices("records")) is not self._slices:
-                self._slices, former, self._ranges = slices, self._ranges, {}
+                self._slices = slices
+                former = self._ranges
+                self._ranges = {}
                 self._add(former.values())
         keys = defaultdict[int, list[bytes]](list)
         for key in self._recent:
@@ -118,7 +124,8 @@ class DeadRecords:
         self._add(DeadRange(min(some), max(some), sum(map(self._recent.pop, some))) for some in keys.values())
 
     def _add(self, ranges: Iterable[DeadRange]) -> None:
-        slices, unflushed_bytes = self._slices, self._index.unflushed_bytes()
+        slices = self._slices
+        unflushed_bytes = self._index.unflushed_bytes()
         for whole in ranges:
             parts = slices.cut(whole.first, whole.last)
             for first, last in parts:

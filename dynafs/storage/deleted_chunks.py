@@ -17,14 +17,16 @@ from dynafs.storage.disk import Index
 from dynafs.storage.index.reference_queue import scan_queue
 from dynafs.storage.index.row_codecs import CHUNK_ID_SIZE_BYTES, decode_reference
 
-_LAST_CHUNK, _LAST_UPLOAD = b"\xff" * CHUNK_ID_SIZE_BYTES, b"\xff" * UPLOAD_ID_SIZE_BYTES
+_LAST_CHUNK = b"\xff" * CHUNK_ID_SIZE_BYTES
+_LAST_UPLOAD = b"\xff" * UPLOAD_ID_SIZE_BYTES
 
 
 class DeletedChunks:
     """Counts on the thread of the chunk lane; any thread may read the result."""
 
     def __init__(self, index: Index) -> None:
-        self._index, self._opening = index, index.opening
+        self._index = index
+        self._opening = index.opening
         self.sizes = ChunkSizes()
         #: the chunks up to this id are counted
         self._counted_to = b"" if scan_queue(index, b"", 1) else _LAST_CHUNK

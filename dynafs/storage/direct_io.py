@@ -57,7 +57,9 @@ class DirectWriter:
 
     def close(self) -> None:
         """Close the descriptor and free the buffer. Can be called repeatedly."""
-        fd, self._fd, self._buffer = self._fd, -1, None
+        fd = self._fd
+        self._fd = -1
+        self._buffer = None
         if fd >= 0:
             os.close(fd)
 

@@ -50,18 +50,26 @@ from dynafs.storage.position_file import PositionFile
 
 log = get_logger()
 
-IDENTITY_FILE, LOCK_FILE, KEY_FILE = "dynafs.json", "LOCK", "node.key"
-BALLAST_FILE, RING_FILE = "ballast", "ring"
-POSITION_FILE, ASIDE_PREFIX = "position", "aside-"
+IDENTITY_FILE = "dynafs.json"
+LOCK_FILE = "LOCK"
+KEY_FILE = "node.key"
+BALLAST_FILE = "ballast"
+RING_FILE = "ring"
+POSITION_FILE = "position"
+ASIDE_PREFIX = "aside-"
 #: Of the folders with what a node held when it found itself out of the ring.
 FORMER_PREFIX = ASIDE_PREFIX + "former-"
 SETTINGS_FILE = "settings.toml"
-CA_KEY_FILE, CERTIFICATE_FILE = "ca-key.pem", "tls.pem"
-CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, INDEX_DRAFT = "checkpoints", "index.snapshot", "index.new"
+CA_KEY_FILE = "ca-key.pem"
+CERTIFICATE_FILE = "tls.pem"
+CHECKPOINTS_FOLDER = "checkpoints"
+SNAPSHOT_FOLDER = "index.snapshot"
+INDEX_DRAFT = "index.new"
 MOVING_FILE = "moving"
 #: Beside an index that has a directory of its own; see `index_home`.
 OWNER_FILE = "owner.json"
-NODE_FOLDER_PREFIX, INIT_FILE = "node-", "init-disk"
+NODE_FOLDER_PREFIX = "node-"
+INIT_FILE = "init-disk"
 #: An empty file, so that it fits on a full disk. Not in the index, which is what has lost writes.
 LOSS_FILE = "lost-writes"
 REVOCATIONS_FILE = "revoked-keys"
@@ -83,7 +91,8 @@ WIRE_10_SETTINGS_FORMAT = 8
 #: The format of a new directory, and the highest one that this version reads.
 FIRST_FORMAT, DIRECTORY_FORMAT = 1, WIRE_10_SETTINGS_FORMAT
 GENERATION_SIZE_BYTES = 4
-PRIVATE_DIRECTORY, OTHERS = 0o700, 0o077
+PRIVATE_DIRECTORY = 0o700
+OTHERS = 0o077
 #: Entries that a data directory can contain, besides old indexes; lost+found appears on a file system of its own.
 OUR_ENTRIES = frozenset(
     {LOCK_FILE, IDENTITY_FILE, KEY_FILE, "audit.log", "dynafs.new", "attach.sock", "index", "segments", "lost+found"}
@@ -200,7 +209,8 @@ class DataDirectory:
         self, path: Path, cluster: str, node: str, new_generation: str, index_home: Path | None = None
     ) -> None:
         """Open or create the directory. Raises StoreRefused if it cannot be used."""
-        self.path, self.index_home = path, index_home or path
+        self.path = path
+        self.index_home = index_home or path
         self._opened = ExitStack()
         self._identity_lock = threading.Lock()
         try:

@@ -38,7 +38,10 @@ class DuplicateChecks:
         quarantine: Callable[[bytes, ChunkPlace], ChunkCorrupt],
     ) -> None:
         """submit: queues a write in the lane. quarantine: reports a damaged copy."""
-        self._disk, self._files, self._submit, self._quarantine = disk, files, submit, quarantine
+        self._disk = disk
+        self._files = files
+        self._submit = submit
+        self._quarantine = quarantine
         self._loop = asyncio.get_running_loop()
         self._running: set[asyncio.Task[None]] = set()
 

@@ -120,7 +120,8 @@ def _owner_cure(home: Path, cluster: str, node: str) -> str:
 
 def _former_home(settings: Settings) -> Path | None:
     """Return where the index is, if that is not where the settings say. Raises StoreRefused for wrong disks."""
-    data, home = Path(settings.node.data_dir), index_home_of(settings)
+    data = Path(settings.node.data_dir)
+    home = index_home_of(settings)
     check_mounts(data, settings.storage, may_be_nested=bool(settings.node.machine))
     identity = read_identity(data, settings.cluster.id, settings.node.name)
     if home != data:
@@ -199,7 +200,8 @@ def open_directory(settings: Settings, new_generation: str) -> DataDirectory:
 
 
 def _open_unchecked(settings: Settings, new_generation: str) -> DataDirectory:
-    data, home = Path(settings.node.data_dir), index_home_of(settings)
+    data = Path(settings.node.data_dir)
+    home = index_home_of(settings)
     kind = DataDirectory if home == data else SplitDirectory
     directory = kind(data, settings.cluster.id, settings.node.name, new_generation, home)
     with suppress(OSError):
@@ -230,7 +232,9 @@ def move_index(settings: Settings, new_generation: str) -> Path | None:
 
     The original is deleted last, so an interruption loses nothing. Raises StoreRefused, OSError.
     """
-    data, home, former = Path(settings.node.data_dir), index_home_of(settings), _former_home(settings)
+    data = Path(settings.node.data_dir)
+    home = index_home_of(settings)
+    former = _former_home(settings)
     identity = read_identity(data, settings.cluster.id, settings.node.name)
     if former is None or identity is None:
         if not has_index_of(home, data, identity):

@@ -29,7 +29,8 @@ _LAYOUT = struct.Struct(f"<{RUN_SIZE_BYTES}sQ20s?")
 _CRC_SIZE_BYTES = 4
 #: Run, number and size of the manifest. A CRC-32 follows.
 _MANIFEST_LAYOUT, _MANIFEST_OFFSET = struct.Struct(f"<{RUN_SIZE_BYTES}sQQ"), 64
-_SEGMENT_LAYOUT, _SEGMENT_OFFSET = struct.Struct("<Q"), 128
+_SEGMENT_LAYOUT = struct.Struct("<Q")
+_SEGMENT_OFFSET = 128
 #: Noted in place of the real number, to keep the evidence of a loss.
 UNREACHABLE_COMMITS = 1 << 62
 #: From statx(2).
@@ -47,7 +48,8 @@ class PositionFile:
         self._written: Position | None = None
         #: the position at the last sync, and the number and size of the manifest then
         self._synced: tuple[Position | None, int, int] | None = None
-        self._fd, self._file_id = -1, b""
+        self._fd = -1
+        self._file_id = b""
         with suppress(OSError):
             self._fd = os.open(path, (os.O_RDONLY if is_read_only else os.O_CREAT | os.O_RDWR) | os.O_CLOEXEC, 0o600)
             self._file_id = _file_id(self._fd)
@@ -67,7 +69,8 @@ class PositionFile:
             self.doubt = Doubt.COLD_COPY if was_closed else Doubt.LIVE_COPY
 
     def _is_manifest_truncated(self, last_run: bytes) -> bool:
-        data, now = self._read(_MANIFEST_LAYOUT.size, _MANIFEST_OFFSET), manifest_position(self._index)
+        data = self._read(_MANIFEST_LAYOUT.size, _MANIFEST_OFFSET)
+        now = manifest_position(self._index)
         if data is None or now is None:
             return False
         run, number, size_bytes = _MANIFEST_LAYOUT.unpack(data)
@@ -113,7 +116,8 @@ class PositionFile:
         """Make the position durable. If neither it nor the manifest has changed, the disk is left alone."""
         if self._is_synced():
             return
-        written, manifest = self._written, manifest_position(self._index)
+        written = self._written
+        manifest = manifest_position(self._index)
         self._note_manifest()
         with suppress(OSError):
             os.fdatasync(self._fd)
@@ -132,7 +136,8 @@ class PositionFile:
         if self._written is not None:
             self.note(self._written, is_closed=True)
         self._note_manifest()
-        fd, self._fd = self._fd, -1
+        fd = self._fd
+        self._fd = -1
         with suppress(OSError):
             os.close(fd)
 

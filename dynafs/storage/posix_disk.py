@@ -99,7 +99,8 @@ class PosixFile:
     def evict(self, offset: int, size_bytes: int) -> None:
         """Remove this range from the page cache, except for its last page."""
         # At the end of a file Linux drops a partial page too, and the next append would have to read it back.
-        begin, end = offset & -PAGE_SIZE_BYTES, (offset + size_bytes) & -PAGE_SIZE_BYTES
+        begin = offset & -PAGE_SIZE_BYTES
+        end = (offset + size_bytes) & -PAGE_SIZE_BYTES
         if begin < end and hasattr(os, "posix_fadvise"):
             os.posix_fadvise(self._fd, begin, end - begin, os.POSIX_FADV_DONTNEED)
 
@@ -124,7 +125,8 @@ class PosixFile:
         """Close the file. Can be called repeatedly."""
         if self._fd >= 0:
             # Linux frees the descriptor even if close fails; a second close could hit an unrelated file.
-            fd, self._fd = self._fd, -1
+            fd = self._fd
+            self._fd = -1
             os.close(fd)
 
     def __del__(self) -> None:
@@ -167,7 +169,8 @@ class PosixSegments:
 
     def __init__(self, path: Path, *, is_direct: bool = False) -> None:
         """is_direct: large writes bypass the page cache, and so wait for the device."""
-        self._path, self._writer = path, DirectFile if is_direct else PosixFile
+        self._path = path
+        self._writer = DirectFile if is_direct else PosixFile
         self._has_nowait = mount_of(path).kind not in KINDS_WITHOUT_NOWAIT
         self.open_files_max = open_segments_max()
 
@@ -227,7 +230,8 @@ class ThreadWorker:
 
     def __init__(self, name: str) -> None:
         self.lock = threading.Lock()
-        self._bell, self._is_waiting = threading.Lock(), False
+        self._bell = threading.Lock()
+        self._is_waiting = False
         self._bell.acquire()
         self._name = name
         self._loop = asyncio.get_running_loop()

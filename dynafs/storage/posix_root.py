@@ -33,9 +33,12 @@ class PosixRoot:
 
     def __init__(self, directory: DataDirectory, position: PositionFile, checkpoint: Callable[[Path], None]) -> None:
         """checkpoint: writes a copy of the index to a new directory. Raises StoreError."""
-        self._directory, self._checkpoint, self._file = directory, checkpoint, position
+        self._directory = directory
+        self._checkpoint = checkpoint
+        self._file = position
         self.run = os.urandom(RUN_SIZE_BYTES).hex()
-        self.noted, self.doubt = self._file.noted, self._file.doubt
+        self.noted = self._file.noted
+        self.doubt = self._file.doubt
         try:
             # For the entries of a new index and position file.
             for path in {directory.path, directory.index_home}:
@@ -113,7 +116,8 @@ class PosixRoot:
     def set_aside(self, *, is_former: bool) -> str:
         """Create a second data directory inside this one, from hard links where possible; return its path. Raises
         StoreError."""
-        directory, aside = self._directory, None
+        directory = self._directory
+        aside = None
         try:
             aside = new_aside(directory.path)
             self._checkpoint(aside / directory.index_path.name)

@@ -34,8 +34,11 @@ class ChunkLoader:
     """The prefetching of one store."""
 
     def __init__(self, disk: Disk, segments: SegmentFiles, rows: RowLoader) -> None:
-        self._disk, self._segments, self._rows = disk, segments, rows
-        self._loop, self._turn = asyncio.get_running_loop(), asyncio.Lock()
+        self._disk = disk
+        self._segments = segments
+        self._rows = rows
+        self._loop = asyncio.get_running_loop()
+        self._turn = asyncio.Lock()
         #: {piece id: what is to be loaded of it}, and the loads that have begun
         self._waiting: dict[bytes, ChunkPlace] = {}
         self._loading: dict[bytes, asyncio.Task[None]] = {}
@@ -72,7 +75,8 @@ class ChunkLoader:
                 self._waiting.pop(piece_id, None)
 
     async def _cold_parts(self, ranges: Sequence[PieceRange]) -> dict[bytes, ChunkPlace]:
-        parts, cold = {}, [one for one in ranges if self.is_cold(one)]
+        parts = {}
+        cold = [one for one in ranges if self.is_cold(one)]
         if (loading := self._rows.load(("chunks", one.piece_id) for one in cold)) is not None:
             await loading
         for wanted in cold:
@@ -107,7 +111,8 @@ class ChunkLoader:
 
 def _stored_part(place: ChunkPlace, wanted: PieceRange) -> ChunkPlace:
     """Return where a range is stored. Only the frames of a compressed chunk could tell, so it is all of that."""
-    start, stop = wanted.start, min(wanted.stop, place.size_bytes)
+    start = wanted.start
+    stop = min(wanted.stop, place.size_bytes)
     if place.is_compressed or start >= stop:
         return place
     return ChunkPlace(place.segment, place.offset + start, stop - start)

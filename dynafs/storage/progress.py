@@ -21,10 +21,13 @@ class DiskProgress:
     """The Progress port of a store."""
 
     def __init__(self, disk: Disk) -> None:
-        self._disk, self._root = disk, disk.root
-        self._commits, self._run_key = 0, run_key(disk.root.run)
+        self._disk = disk
+        self._root = disk.root
+        self._commits = 0
+        self._run_key = run_key(disk.root.run)
         self.position: Position | None = None
-        self.has_changed, self.failure = True, ""
+        self.has_changed = True
+        self.failure = ""
         #: whether an obstacle has failed the last check, so that the next batch would be written but not confirmed
         self._is_unchecked = False
         noted = self._root.noted
@@ -53,7 +56,8 @@ class DiskProgress:
 
     def clear_doubt(self) -> None:
         """Let the next commit overwrite the evidence."""
-        self.doubt, self.has_changed = None, True
+        self.doubt = None
+        self.has_changed = True
 
     def check_in_place(self) -> None:
         """Raise StoreFailed, now and from now on, if the data directory was removed, replaced or unmounted.

@@ -12,7 +12,8 @@ class RecentRows:
     """A few rows of one kind. A row must be dropped here before it changes in the index."""
 
     def __init__(self, index: Index) -> None:
-        self._index, self._opening = index, index.opening
+        self._index = index
+        self._opening = index.opening
         self._rows: dict[bytes, bytes] = {}
         self._large_key = b""
 
@@ -23,7 +24,8 @@ class RecentRows:
     def keep(self, key: bytes, data: bytes) -> None:
         """Keep a row, instead of the oldest one if there are too many."""
         if self._opening != self._index.opening:
-            self._rows, self._opening = {}, self._index.opening
+            self._rows = {}
+            self._opening = self._index.opening
         if len(data) > ROW_SIZE_BYTES_MAX:
             self._rows.pop(self._large_key, None)
             self._large_key = key

@@ -83,7 +83,8 @@ def recover(index: Index, segments: SegmentMedium) -> int:
     """Index the entries that the index lacks at the end of each segment. Return their number."""
     added = 0
     for number in segments.numbers():
-        start, end = indexed_end(index, number), segments.size_bytes(number)
+        start = indexed_end(index, number)
+        end = segments.size_bytes(number)
         if start < end:
             found = _index_entries(index, number, unindexed_entries(index, segments, number), end)
             if found:
@@ -95,7 +96,8 @@ def recover(index: Index, segments: SegmentMedium) -> int:
 def unindexed_entries(index: Index, segments: SegmentMedium, number: int) -> Iterator[FoundEntry]:
     """Return the valid entries of a segment after its indexed end. If that is not the end of an entry, the file was
     incomplete or another one when it was indexed: then return all."""
-    file, start = _synced(segments, number), indexed_end(index, number)
+    file = _synced(segments, number)
+    start = indexed_end(index, number)
     return scan_segment(file, number, start if _is_between_entries(file, number, start) else 0)
 
 
@@ -123,7 +125,8 @@ def forget_places(index: Index, last_number: int = 0) -> None:
     }
     for family, rows in stale.items():
         while page := list(islice(rows, _RECOVERY_BATCH)):
-            batch, trees = index.batch(), TreeWrites(index)
+            batch = index.batch()
+            trees = TreeWrites(index)
             for key, _ in page:
                 batch.delete(family, key)
                 if family == "chunks":
@@ -162,7 +165,9 @@ def _is_known(index: Index, segments: SegmentMedium, number: int) -> bool:
 
 def _index_entries(index: Index, number: int, entries: Iterator[FoundEntry], end: int, known_end: int = 0) -> int:
     """known_end: the offset up to which the index has seen these entries before."""
-    batch, trees, count = index.batch(), TreeWrites(index), 0
+    batch = index.batch()
+    trees = TreeWrites(index)
+    count = 0
     if not has_commits(index):
         # The index is younger than the segment, so the records that went with these entries are elsewhere.
         batch.put("node", GAP_FACT.encode(), Gap.OPEN.encode())
@@ -181,7 +186,8 @@ def _index_entries(index: Index, number: int, entries: Iterator[FoundEntry], end
         if count % _RECOVERY_BATCH == 0:
             trees.write_to(batch)
             index.apply(batch)
-            batch, trees = index.batch(), TreeWrites(index)
+            batch = index.batch()
+            trees = TreeWrites(index)
     trees.write_to(batch)
     batch.put("node", indexed_key(number), b"%d" % end)
     index.apply(batch)
@@ -231,7 +237,8 @@ def unverified_entry_at(file: SegmentFile, number: int, offset: int) -> FoundEnt
     except RemoteProtocolError:
         return None
     rest = _read(file, header.key_size_bytes + FRAME_HEADER_SIZE_BYTES_MAX, offset + ENTRY_HEADER_SIZE_BYTES)
-    key, frame_header = rest[: header.key_size_bytes], rest[header.key_size_bytes :]
+    key = rest[: header.key_size_bytes]
+    frame_header = rest[header.key_size_bytes :]
     if not is_intact(header, key) or header.body_size_bytes > BODY_SIZE_BYTES_MAX:
         return None
     plain_size_bytes = stated_size_bytes(frame_header) if header.is_compressed else None
@@ -265,7 +272,8 @@ def _read(file: SegmentFile, size_bytes: int, offset: int) -> bytes:
     """Return `size_bytes` from an offset, fewer at the end of the file. Bad sectors are read as zeros, so that a scan
     goes on behind them."""
     data = bytearray(size_bytes)
-    view, filled = memoryview(data), 0
+    view = memoryview(data)
+    filled = 0
     while filled < size_bytes:
         got = _read_once(file, view[filled:], offset + filled)
         if got is None:

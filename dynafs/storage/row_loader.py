@@ -31,7 +31,9 @@ class RowLoader:
     slower disk."""
 
     def __init__(self, index: Index, worker: Worker, activity: DiskActivity) -> None:
-        self._index, self._worker, self._activity = index, worker, activity
+        self._index = index
+        self._worker = worker
+        self._activity = activity
         self._loop = asyncio.get_running_loop()
         self._queue: list[_Load] = []
         self._waiting_rows = 0
@@ -74,7 +76,8 @@ class RowLoader:
         with self._worker.lock:
             while not self._queue and not self._is_closed:
                 self._worker.wait()
-            loads, self._queue = self._queue, []
+            loads = self._queue
+            self._queue = []
         return loads
 
     def _resume(self, loads: list[_Load]) -> None:

@@ -56,9 +56,11 @@ class SegmentLedger:
         #: a reopened index may have lost or regained rows
         self._opening = self._index.opening
         self._live: dict[int, Live] = {}
-        self._after, self._saved_bytes = b"", 0
+        self._after = b""
+        self._saved_bytes = 0
         self._forms = ChunkForms()
-        self._chunks, self._key_bytes = 0, 0.0
+        self._chunks = 0
+        self._key_bytes = 0.0
         #: {segment whose headers were read: mean size of header and key}
         self._overheads: dict[int, float] = {}
 
@@ -128,7 +130,8 @@ class SegmentLedger:
             metrics.fragment_bytes.set(self._forms.fragment_bytes)
 
     def _add_form(self, chunk_id: bytes, place: ChunkPlace, sign: int) -> None:
-        forms, plain_bytes = self._forms, place.chunk_size_bytes
+        forms = self._forms
+        plain_bytes = place.chunk_size_bytes
         stored_bytes = forms.stored_bytes + sign * place.size_bytes
         if is_fragment(chunk_id):
             self._forms = ChunkForms(forms.fragment_bytes + sign * plain_bytes, forms.codable_bytes, stored_bytes)
@@ -138,7 +141,8 @@ class SegmentLedger:
     def _add(self, chunk_id: bytes, place: ChunkPlace, sign: int) -> None:
         self._add_form(chunk_id, place, sign)
         chunks, stored_bytes, uncompressed_bytes, saved_bytes = self._live.get(place.segment, NOTHING)
-        size_bytes, saving_bytes = sign * place.size_bytes, sign * (place.chunk_size_bytes - place.size_bytes)
+        size_bytes = sign * place.size_bytes
+        saving_bytes = sign * (place.chunk_size_bytes - place.size_bytes)
         uncompressed_bytes += 0 if place.is_compressed else size_bytes
         self._chunks += sign
         self._saved_bytes += saving_bytes

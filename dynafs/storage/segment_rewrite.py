@@ -24,7 +24,9 @@ Damaged = list[tuple[bytes, ChunkPlace]]
 def follow_headers(index: Index, medium: SegmentMedium, segment: int) -> LiveChunks | None:
     """Return the entries of a closed segment that the index refers to. None if a damaged header or a torn end may hide
     some. Raises StoreError."""
-    chunks, size_bytes, offset = [], 0, 0
+    chunks = []
+    size_bytes = 0
+    offset = 0
     try:
         end = medium.size_bytes(segment)
         with closing(medium.open(segment)) as file:
@@ -61,7 +63,8 @@ def prepare_moves(
     index: Index, files: SegmentFiles, segment: int, chunk_ids: Sequence[bytes], *, is_compressing: bool
 ) -> tuple[list[Move], Damaged]:
     """Read and verify those of the chunks that are still in a segment. Raises StoreError."""
-    moves, damaged = [], []
+    moves = []
+    damaged = []
     index.load("chunks", chunk_ids)
     for chunk_id in chunk_ids:
         place = index.chunk(chunk_id)

@@ -51,8 +51,13 @@ class SegmentTable:
         is_compressing: bool,
     ) -> None:
         """submit: queues a write in the lane. quarantine: reports a damaged copy, and returns the error to raise."""
-        self._disk, self._index, self._files, self._progress = disk, disk.index, files, progress
-        self._submit, self._quarantine, self.is_compressing = submit, quarantine, is_compressing
+        self._disk = disk
+        self._index = disk.index
+        self._files = files
+        self._progress = progress
+        self._submit = submit
+        self._quarantine = quarantine
+        self.is_compressing = is_compressing
         self._loop = asyncio.get_running_loop()
         self._ledger = SegmentLedger(disk.index)
         self.quarantine = QuarantineCounts(disk.index)
@@ -74,7 +79,8 @@ class SegmentTable:
 
     def watch_segments(self, callback: Callable[[], None], size_bytes_min: int) -> None:
         """Call a function soon after new chunks have begun a segment, or added this much before a pause."""
-        self._watcher, self._watched_bytes_min = callback, size_bytes_min
+        self._watcher = callback
+        self._watched_bytes_min = size_bytes_min
 
     def note_put(self) -> None:
         """Note that the node is not quiet."""
@@ -83,7 +89,8 @@ class SegmentTable:
         self._has_puts = True
 
     def _check_quiet(self) -> None:
-        writer, is_quiet = self._files.new, not self._has_puts
+        writer = self._files.new
+        is_quiet = not self._has_puts
         self._has_puts = False
         self._timer = None if is_quiet else self._loop.call_later(QUIET_S, self._check_quiet)
         if is_quiet:

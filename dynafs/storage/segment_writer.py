@@ -27,8 +27,10 @@ class SegmentWriter:
         preallocated_size_bytes: int = 0,
     ) -> None:
         """on_closed: called with each number that this writer is done with, whether or not its file exists."""
-        self._medium, self._size_bytes_max = medium, size_bytes_max
-        self._next_number, self._on_closed = next_number, on_closed
+        self._medium = medium
+        self._size_bytes_max = size_bytes_max
+        self._next_number = next_number
+        self._on_closed = on_closed
         self._preallocated_size_bytes = preallocated_size_bytes
         self._file: SegmentFile | None = None
         self.number = self.offset = self._entries = 0
@@ -56,11 +58,13 @@ class SegmentWriter:
         more: asked after each write for entries that have arrived meanwhile. After a failure, none of the entries
         count, and the next append starts a new segment.
         """
-        file, places = self._writable(), list[ChunkPlace]()
+        file = self._writable()
+        places: list[ChunkPlace] = []
         self._appended = end = self.offset
         try:
             while entries:
-                start, buffers = end, list[Body]()
+                start = end
+                buffers: list[Body] = []
                 for header, body in entries:
                     places.append(ChunkPlace(self.number, end + len(header), len(body)))
                     buffers += [header, body]
@@ -97,13 +101,15 @@ class SegmentWriter:
         if self._is_large:
             with suppress(OSError):
                 self._file.evict(self._synced, self.offset - self._synced)
-        self._synced, self._is_large = self.offset, False
+        self._synced = self.offset
+        self._is_large = False
 
     def release_preallocated(self) -> None:
         """Give back the space after the last entry. The next append preallocates again."""
         # Zeros would fill a short file, and hide its loss.
         if self._file is not None and self._is_whole():
-            self._is_granted, self._preallocated = False, self.offset
+            self._is_granted = False
+            self._preallocated = self.offset
             with suppress(OSError):
                 # Failing to release preallocated space is harmless, because the next start does not depend on it.
                 self._file.release_preallocated(self.offset)
@@ -113,7 +119,8 @@ class SegmentWriter:
         if (file := self._file) is not None:
             self.release_preallocated()
             self._on_closed(self.number)
-            self._file, self._is_granted = None, False
+            self._file = None
+            self._is_granted = False
             file.close()
 
     def _is_whole(self) -> bool:
@@ -131,7 +138,8 @@ class SegmentWriter:
             self.on_changed()
         self.close()
         self.offset = self._entries = self._preallocated = self._synced = 0
-        self.number, self._is_large = self._next_number(), False
+        self.number = self._next_number()
+        self._is_large = False
         try:
             self._file = self._medium.create(self.number)
         except OSError as error:
@@ -144,7 +152,8 @@ class SegmentWriter:
 
     def _preallocate(self, file: SegmentFile, start: int, end: int) -> None:
         if self._preallocated_size_bytes and end > self._preallocated:
-            self._is_granted, self._preallocated = False, end + self._preallocated_size_bytes
+            self._is_granted = False
+            self._preallocated = end + self._preallocated_size_bytes
             with suppress(OSError):
                 self._is_granted = file.preallocate(start, self._preallocated - start)
 

@@ -28,7 +28,9 @@ class DiskSorter:
     """The port Sorter."""
 
     def __init__(self, disk: Disk, marks: Watermarks, run_rows: int) -> None:
-        self._disk, self._marks, self._run_rows = disk, marks, run_rows
+        self._disk = disk
+        self._marks = marks
+        self._run_rows = run_rows
         self._rows: list[bytes] = []
         self._pieces: list[list[bytes]] = []
         self._runs: list[Iterator[bytes]] = []
@@ -58,7 +60,8 @@ class DiskSorter:
 
     def _take_pieces(self) -> list[list[bytes]]:
         pieces = [*self._pieces, sorted(self._rows)]
-        self._pieces, self._rows = [], []
+        self._pieces = []
+        self._rows = []
         return pieces
 
     def _write(self, pieces: list[list[bytes]]) -> None:
@@ -102,7 +105,8 @@ class DiskSorter:
         """Free the disk space. If a thread still waits for the disk, that is left to it."""
         self._is_closed = True
         if self._lock.acquire(blocking=False):
-            file, self._file = self._file, None
+            file = self._file
+            self._file = None
             self._lock.release()
             if file is not None:
                 with suppress(OSError):

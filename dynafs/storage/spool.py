@@ -24,11 +24,13 @@ class DiskSpool:
     """The port Spool."""
 
     def __init__(self, disk: Disk, marks: Watermarks) -> None:
-        self._disk, self._marks = disk, marks
+        self._disk = disk
+        self._marks = marks
         self._file: RawIOBase | BytesIO | None = None
         #: guards the file and its position
         self._lock = threading.Lock()
-        self._slot_count, self._free = 0, list[int]()
+        self._slot_count = 0
+        self._free: list[int] = []
         #: {slot: the write into it that is under way}
         self._writes: dict[int, asyncio.Future[None]] = {}
         self._gauge = metrics.bytes_in_flight.labels("upload spool")
@@ -103,7 +105,10 @@ class DiskSpool:
         self._gauge.set(self.held_bytes)
         # A cancelled read may still wait for the disk. The event loop must not, so the next upload closes the file.
         if not self.held_bytes and self._lock.acquire(blocking=False):
-            file, self._file, self._slot_count, self._free = self._file, None, 0, []
+            file = self._file
+            self._file = None
+            self._slot_count = 0
+            self._free = []
             self._lock.release()
             if file is not None:
                 with suppress(OSError):

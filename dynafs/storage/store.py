@@ -39,7 +39,8 @@ class LocalStore:
     def __init__(self, disk: Disk, settings: StorageSettings, wall_ms: Callable[[], int]) -> None:
         """Open the store and index entries that a crash left out. Takes over the disk. Raises StoreError."""
         is_synced = settings.durability == "fsync"
-        self._disk, self._index = disk, disk.index
+        self._disk = disk
+        self._index = disk.index
         self.snapshot_index = disk.index.checkpoint
         self.is_resting = disk.activity.is_resting
         self.obstacle = disk.obstacle
@@ -92,7 +93,8 @@ class LocalStore:
         self.promise = records.promise
         self.put_promise = records.put_promise
         self.scan_promises = records.scan_promises
-        self.list_records, self.list_ranges = records.queries.list_records, records.queries.list_ranges
+        self.list_records = records.queries.list_records
+        self.list_ranges = records.queries.list_ranges
         self.scan_records = records.queries.scan_records
         self.sift_records = records.queries.sift_records
         self.row_of_upload = records.queries.row_of_upload
@@ -111,10 +113,12 @@ class LocalStore:
     def _bind_chunks(self, chunks: ChunkTable) -> None:
         """Bind the table's methods for the ports Chunks and References."""
         self.put_chunk = chunks.put_chunk
-        self.read_chunk_now, self.read_range_now = chunks.reader.read_chunk_now, chunks.reader.read_range_now
+        self.read_chunk_now = chunks.reader.read_chunk_now
+        self.read_range_now = chunks.reader.read_range_now
         self.cached_range = chunks.reader.cached_range
         self._reader = chunks.reader
-        self.prefetch, self.is_cold = chunks.loader.prefetch, chunks.loader.is_cold
+        self.prefetch = chunks.loader.prefetch
+        self.is_cold = chunks.loader.is_cold
         self.is_disk_slow = chunks.loader.is_disk_slow
         self.chunk_state = chunks.chunk_state
         self.chunk_size_bytes = chunks.chunk_size_bytes
@@ -126,9 +130,11 @@ class LocalStore:
         self.confirm_reference = chunks.confirm_reference
         self.release_reference = chunks.release_reference
         self.drop_reference = chunks.drop_reference
-        self.queue_references, self.update_queue = chunks.queue_references, chunks.update_queue
+        self.queue_references = chunks.queue_references
+        self.update_queue = chunks.update_queue
         self.scan_queue = chunks.scan_queue
-        self.deleted_bytes, self.count_deleted = chunks.deleted_bytes, chunks.count_deleted
+        self.deleted_bytes = chunks.deleted_bytes
+        self.count_deleted = chunks.count_deleted
         self.deleted_sizes = chunks.deleted_sizes
         self.scan_quarantine = chunks.scan_quarantine
         self.watch_damage = chunks.watch_damage
@@ -140,12 +146,14 @@ class LocalStore:
         self.segment_sizes = segments.segment_sizes
         self.count_chunks = segments.count_chunks
         self.segment_usage = segments.segment_usage
-        self.saved_bytes, self.chunk_forms = segments.saved_bytes, segments.chunk_forms
+        self.saved_bytes = segments.saved_bytes
+        self.chunk_forms = segments.chunk_forms
         self.dead_segments = segments.dead_segments
         self.watch_segments = segments.watch_segments
         self.sample_segment = segments.sample_segment
         self.live_chunks = segments.live_chunks
-        self.locate_chunks, self.check_chunks = segments.locate_chunks, segments.check_chunks
+        self.locate_chunks = segments.locate_chunks
+        self.check_chunks = segments.check_chunks
         self.pinned_segments = segments.pinned_segments
         self.is_segment_shared = segments.is_segment_shared
         self.close_segment = segments.close_segment

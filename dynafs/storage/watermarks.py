@@ -38,7 +38,8 @@ class Watermarks:
         self._loop = asyncio.get_running_loop()
         self._asked_s = self._refused_s = float("-inf")
         self._total_bytes = self._free_bytes = 1
-        self._level, self._index_used = "", 0.0
+        self._level = ""
+        self._index_used = 0.0
         #: the level cannot have changed while more than this is free
         self._enough_bytes = float("inf")
         #: returns the space that is set aside for the next chunks
@@ -110,7 +111,8 @@ class Watermarks:
             level = self.level
         except OSError:
             return None
-        soft, hard = 0 if level else soft, 0 if level in ("hard", "reserve") else hard
+        soft = 0 if level else soft
+        hard = 0 if level in ("hard", "reserve") else hard
         if self._disk.obstacle() is not None:
             soft = hard = 0
         return DiskSpace(total_bytes, free_bytes, hard, self._disk.file_system(), index_free_bytes, soft)

@@ -37,12 +37,14 @@ class Pool:
     """Runs the jobs of each `OWNER` in order, and owners in turn. Threads start when they are needed."""
 
     def __init__(self, name: str, threads_max: int) -> None:
-        self._name, self._threads_max = name, threads_max
+        self._name = name
+        self._threads_max = threads_max
         self._reset()
         os.register_at_fork(after_in_child=self._reset)
 
     def _reset(self) -> None:
-        self._lock, self._count = threading.Lock(), 0
+        self._lock = threading.Lock()
+        self._count = 0
         #: {owner: its jobs that wait}, the next owner first
         self._jobs: dict[Hashable, deque[_Job]] = {}
         #: a held lock for each idle thread; the last one is woken first, since its caches are warm

@@ -19,7 +19,8 @@ class Ages:
     def age_ms(self, event: Hashable, since_ms: int) -> float:
         """Return how long ago something happened at least. event: tells it from others, which may have the same
         time. since_ms: its wall-clock time."""
-        age_ms, now_s = self._clock.wall_ms() - since_ms, self._clock.monotonic_s()
+        age_ms = self._clock.wall_ms() - since_ms
+        now_s = self._clock.monotonic_s()
         if age_ms < 0 and event not in self._seen_s:
             if len(self._seen_s) >= TIMES_MAX:
                 del self._seen_s[next(iter(self._seen_s))]

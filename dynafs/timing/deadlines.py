@@ -26,7 +26,8 @@ class Deadlines:
     """Expires operations after one common timeout. Invariant: a timer runs while any operation is pending."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, timeout_s: float) -> None:
-        self._loop, self._timeout_s = loop, timeout_s
+        self._loop = loop
+        self._timeout_s = timeout_s
         #: (deadline, operation), earliest first
         self._pending: deque[tuple[float, Expiring]] = deque()
 
@@ -37,7 +38,8 @@ class Deadlines:
         self._pending.append((self._loop.time() + self._timeout_s, operation))
 
     def _sweep(self) -> None:
-        now_s, pending = self._loop.time(), self._pending
+        now_s = self._loop.time()
+        pending = self._pending
         try:
             while pending and (pending[0][1].is_settled or pending[0][0] <= now_s):
                 _, operation = pending.popleft()

@@ -13,10 +13,13 @@ class DiskDeadline(Generic[T]):
     write is pending."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, timeout_s: float, error: Callable[[], Exception]) -> None:
-        self._loop, self._timeout_s, self._error = loop, timeout_s, error
+        self._loop = loop
+        self._timeout_s = timeout_s
+        self._error = error
         #: {outcome of a write: loop time of its start}, oldest first
         self._pending: dict[asyncio.Future[T], float] = {}
-        self._ended_s, self._is_armed = 0.0, False
+        self._ended_s = 0.0
+        self._is_armed = False
 
     def guard(self, write: "asyncio.Future[T]") -> "asyncio.Future[T]":
         """Return the outcome of a write, or the error. The write itself goes on in any case."""

@@ -43,7 +43,8 @@ class Hedges:
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
-        self._left, self._earned_s = BURST, loop.time()
+        self._left = BURST
+        self._earned_s = loop.time()
         #: (loop time at which it is late, read), roughly earliest first
         self._watched: deque[tuple[float, Waiting]] = deque()
         self._due_s: float | None = None
@@ -92,7 +93,9 @@ class Hedges:
             self._loop.call_at(self._due_s, self._on_timer)
 
     def _on_timer(self) -> None:
-        due_s, now_s, watched = self._due_s or 0.0, self._loop.time(), self._watched
+        due_s = self._due_s or 0.0
+        now_s = self._loop.time()
+        watched = self._watched
         try:
             while watched and (watched[0][0] <= now_s or watched[0][1].is_decided):
                 _, read = watched.popleft()

@@ -39,7 +39,9 @@ class PeakLatency:
     only after a burst, and is set by the many slices that were cached."""
 
     def __init__(self, monotonic_s: Callable[[], float]) -> None:
-        self._monotonic_s, self._peak_s, self._added_s = monotonic_s, 0.0, monotonic_s()
+        self._monotonic_s = monotonic_s
+        self._peak_s = 0.0
+        self._added_s = monotonic_s()
 
     def add(self, latency_s: float) -> None:
         """Add the latency of one finished read."""

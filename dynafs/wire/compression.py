@@ -67,7 +67,8 @@ def estimated_size_bytes(body: bytes | bytearray | memoryview) -> int:
 
 
 def _frames_with_table(body: bytes | bytearray) -> bytes:
-    view, step = memoryview(body), SLICE_SIZE_BYTES // FRAMES_PER_SLICE
+    view = memoryview(body)
+    step = SLICE_SIZE_BYTES // FRAMES_PER_SLICE
     frames = [zstd.compress(view[start : start + step], LEVEL) for start in range(0, len(body), step)]
     offsets = struct.Struct(f"<{len(frames) + 1}I")
     table_bytes = _TABLE.size + offsets.size
@@ -105,12 +106,14 @@ def decompress_range(read: ReadStored, size_bytes: int, start: int, stop: int) -
     _, _, stated_bytes, step = _TABLE.unpack_from(table)
     if stated_bytes != size_bytes or not step:
         return bytearray()
-    first, after = start // step, -(-stop // step)
+    first = start // step
+    after = -(-stop // step)
     try:
         offsets = struct.unpack_from(f"<{after + 1}I", table, _TABLE.size)[first:]
     except struct.error:
         return bytearray()
-    frames, body = memoryview(read(offsets[0], offsets[-1])), bytearray()
+    frames = memoryview(read(offsets[0], offsets[-1]))
+    body = bytearray()
     for number, (begin, end) in enumerate(pairwise(offset - offsets[0] for offset in offsets), first):
         at = number * step
         plain = _decompress_frame(frames[begin:end], min(step, size_bytes - at))
@@ -119,7 +122,8 @@ def decompress_range(read: ReadStored, size_bytes: int, start: int, stop: int) -
 
 
 def _decompress_frame(frame: bytes | bytearray | memoryview, size_bytes: int) -> bytearray:
-    body, filled = bytearray(min(size_bytes, BODY_SIZE_BYTES_MAX)), 0
+    body = bytearray(min(size_bytes, BODY_SIZE_BYTES_MAX))
+    filled = 0
     decoder = zstd.ZstdDecompressor()
     try:
         while not decoder.eof:

@@ -69,7 +69,8 @@ class ContextTokens:
             token = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
         except ValueError:
             return None
-        mac, packed = token[_MAC_START:_CONTEXT_START], token[_CONTEXT_START:]
+        mac = token[_MAC_START:_CONTEXT_START]
+        packed = token[_CONTEXT_START:]
         if token[:_MAC_START] != TOKEN_FORMAT or not hmac.compare_digest(mac, self._mac(file_key, packed)):
             return None
         return _decoder.decode(packed)

@@ -24,7 +24,8 @@ def _power_of_x(exponent: int, polynomial: int) -> int:
 
 
 def _product(left: int, right: int, polynomial: int) -> int:
-    product, one = 0, 1 << (polynomial.bit_length() - 1)
+    product = 0
+    one = 1 << (polynomial.bit_length() - 1)
     while left:
         if left & one:
             product ^= right

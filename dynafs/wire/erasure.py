@@ -98,10 +98,12 @@ def make_stripe(chunk_id: bytes, body: Buffer, checksum: int | None = None) -> l
 
     checksum: a `transfer_checksum` of the body, which saves hashing it.
     """
-    origin, bodies = FragmentOrigin(chunk_id, len(body)), _without_trailers(body)
+    origin = FragmentOrigin(chunk_id, len(body))
+    bodies = _without_trailers(body)
     # The fragments are checked instead of the body, so that nothing can change between the check and their CRCs.
     parts = _unpadded([payload_of(one) for one in bodies], len(body))
-    fragments, chunk_crc = [], 0
+    fragments = []
+    chunk_crc = 0
     for slot, fragment in enumerate(bodies):
         part = parts[slot] if slot < DATA_SLOTS else b""
         crc = crc32c(part)
@@ -125,7 +127,8 @@ def _without_trailers(body: Buffer) -> list[bytearray]:
             payload_of(fragment)[:] = memoryview(coded)[-step:]
         return fragments
     for slot in range(DATA_SLOTS):
-        quarter, payload = memoryview(body)[slot * step : (slot + 1) * step], payload_of(fragments[slot])
+        quarter = memoryview(body)[slot * step : (slot + 1) * step]
+        payload = payload_of(fragments[slot])
         copy_into(payload, (quarter, bytes(step - len(quarter))))
     coder.fill(fragments, step)
     return fragments

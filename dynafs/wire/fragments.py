@@ -15,7 +15,8 @@ from crc32c import crc32c
 from dynafs.ring.fragments import DATA_SLOTS, fragment_id, is_fragment, stripe_of
 from dynafs.wire.segments import chunk_id_of
 
-_ORIGIN, _CRC = struct.Struct(">32sI"), struct.Struct(">I")
+_ORIGIN = struct.Struct(">32sI")
+_CRC = struct.Struct(">I")
 TRAILER_SIZE_BYTES = _ORIGIN.size + _CRC.size
 
 Buffer = bytes | bytearray | memoryview

@@ -118,7 +118,8 @@ class FrameDecoder:
     def allow_full_frames(self) -> None:
         """Lift the limits of the handshake: the peer has proved itself. What is here already is decoded by the next
         `buffer_updated`."""
-        self.head_size_bytes_max, self.body_size_bytes_max = HEAD_SIZE_BYTES_MAX, BODY_SIZE_BYTES_MAX
+        self.head_size_bytes_max = HEAD_SIZE_BYTES_MAX
+        self.body_size_bytes_max = BODY_SIZE_BYTES_MAX
         self._is_proved = True
         self._move_to(RECEIVE_BUFFER_SIZE_BYTES_MIN)
 
@@ -194,7 +195,9 @@ class FrameDecoder:
     def _finish(self, body: bytearray | bytes) -> Frame:
         assert self._pending is not None
         kind, request_id, head = self._pending
-        self._pending, self._body, self._body_filled = None, None, 0
+        self._pending = None
+        self._body = None
+        self._body_filled = 0
         return Frame(kind, request_id, head, body)
 
     def _next(self) -> Frame | None:
@@ -219,7 +222,8 @@ class FrameDecoder:
         if head_end + body_size > self._end:
             self._head = head
             return None
-        self._head, self._start = None, head_end + body_size
+        self._head = None
+        self._start = head_end + body_size
         return Frame(known, request_id, head, bytes(self._view[head_end : self._start]) if body_size else b"")
 
     def _checked_head(self, head_end: int) -> bytes:
@@ -237,5 +241,6 @@ class FrameDecoder:
         self._start = head_end + here
         if here == body_size:
             return self._finish(body)
-        self._body, self._body_filled = body, here
+        self._body = body
+        self._body_filled = here
         return None

@@ -118,8 +118,11 @@ class CallerHandshake:
     ) -> None:
         """private_key: 32 random bytes for this connection only. expected_node: empty to accept any. identity: the key
         of the hello is its."""
-        self._noise, self._hello, self._expected_node = Noise(shared_key(secret), private_key), hello, expected_node
-        self.secret, self._identity = secret, identity
+        self._noise = Noise(shared_key(secret), private_key)
+        self._hello = hello
+        self._expected_node = expected_node
+        self.secret = secret
+        self._identity = identity
         #: what the listener says of itself, and the version of the messages that both sides have
         self.theirs: Hello | None = None
         self.wire_version = hello.wire_version
@@ -177,7 +180,8 @@ class ListenerHandshake:
         self._exchanges = [(secret, Noise(shared_key(secret), private_key)) for secret in secrets]
         #: the one that the caller has proved
         self.secret = b""
-        self._hello, self._identity = hello, identity
+        self._hello = hello
+        self._identity = identity
         self._digest = b""
         self._session: SessionCiphers | None = None
         self.theirs: Hello | None = None
@@ -203,7 +207,8 @@ class ListenerHandshake:
                 if self._session.receiving.decrypt(message.mac):
                     raise RemoteProtocolError("a malformed proof")
                 _check_key(self.theirs, b"caller", self._digest, message.signature)
-                self.session, self.is_done = self._session, True
+                self.session = self._session
+                self.is_done = True
                 return [Welcome(_signature(self._identity, b"listener", self._digest))]
             case PlainHello():
                 raise RemoteProtocolError(f"wire version {message.wire_version} {_FULL_STOP}")

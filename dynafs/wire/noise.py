@@ -19,7 +19,8 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from dynafs.errors import RemoteProtocolError
 
 PROTOCOL = b"Noise_NNpsk0_25519_AESGCM_SHA256"
-KEY_SIZE_BYTES, TAG_SIZE_BYTES = 32, 16
+KEY_SIZE_BYTES = 32
+TAG_SIZE_BYTES = 16
 #: After so many messages a key is replaced by one that is computed from it: a stolen key opens nothing older.
 MESSAGES_PER_KEY_MAX = 1 << 20
 _NONCE = Struct(">4xQ")
@@ -37,8 +38,10 @@ class Cipher:
     __slots__ = ("_aead", "_count", "_key", "_messages_per_key")
 
     def __init__(self, key: bytes, messages_per_key: int = MESSAGES_PER_KEY_MAX) -> None:
-        self._key, self._messages_per_key = key, messages_per_key
-        self._aead, self._count = AESGCM(key), 0
+        self._key = key
+        self._messages_per_key = messages_per_key
+        self._aead = AESGCM(key)
+        self._count = 0
 
     def encrypt(self, data: Data, associated: Data = b"") -> bytes:
         """Return the next message, encrypted, with its tag behind it. associated: authenticated, but not sent."""
@@ -71,7 +74,8 @@ class Cipher:
         count = self._count
         if count == self._messages_per_key:
             self._key = self._aead.encrypt(_REKEY_NONCE, bytes(KEY_SIZE_BYTES), b"")[:KEY_SIZE_BYTES]
-            self._aead, count = AESGCM(self._key), 0
+            self._aead = AESGCM(self._key)
+            count = 0
         self._count = count + 1
         return self._aead, _NONCE.pack(count)
 
@@ -109,7 +113,8 @@ class Noise:
         saw the same messages."""
         if len(message) < KEY_SIZE_BYTES + TAG_SIZE_BYTES:
             raise RemoteProtocolError("a handshake message is too short")
-        public_key, sealed = message[:KEY_SIZE_BYTES], message[KEY_SIZE_BYTES:]
+        public_key = message[:KEY_SIZE_BYTES]
+        sealed = message[KEY_SIZE_BYTES:]
         self._theirs = X25519PublicKey.from_public_bytes(public_key)
         self._mix_public_key(public_key)
         if self._has_written:
@@ -151,7 +156,8 @@ class Noise:
 def _derive(chaining_key: bytes, data: bytes, count: int) -> list[bytes]:
     """Return `count` keys: HKDF-SHA256 (RFC 5869) with the chaining key as salt."""
     secret = hmac.digest(chaining_key, data, "sha256")
-    keys, last = [], b""
+    keys = []
+    last = b""
     for number in range(1, count + 1):
         last = hmac.digest(secret, last + bytes([number]), "sha256")
         keys.append(last)

@@ -91,7 +91,8 @@ _CONTENTS = tuple(Version.__struct_fields__.index(name) for name in ("inline", "
 _INLINE, _MANIFEST = _CONTENTS
 _ENVELOPE = Version.__struct_fields__.index("envelope")
 _fields_decoder = msgspec.msgpack.Decoder(list[msgspec.Raw] | None)
-_kind_of, _FILE = itemgetter(Version.__struct_fields__.index("kind")), _encoder.encode(VersionKind.FILE)
+_kind_of = itemgetter(Version.__struct_fields__.index("kind"))
+_FILE = _encoder.encode(VersionKind.FILE)
 _manifest_of = attrgetter("manifest")
 _NIL = msgspec.Raw(_encoder.encode(None))
 

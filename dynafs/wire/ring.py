@@ -237,7 +237,8 @@ def _unpack(packed: _PackedRing) -> Ring:
     members = tuple(Member(*msgspec.structs.astuple(member)) for member in packed.members)
     if not all(0 < member.weight < math.inf for member in members):
         raise RingError("a member without a weight above 0")
-    owners, holders = _unpack_table(packed.owners, packed.n, members), _unpack_table(packed.holders, SLOTS, members)
+    owners = _unpack_table(packed.owners, packed.n, members)
+    holders = _unpack_table(packed.holders, SLOTS, members)
     return Ring(packed.epoch, packed.n, members, owners, holders, packed.code, packed.vacated)
 
 

@@ -59,13 +59,15 @@ class Sealer:
         return self._take_batch(size_bytes_max) if self._waiting else b""
 
     def _take_batch(self, size_bytes_max: int) -> bytearray:
-        taken, size_bytes = [], 0
+        taken = []
+        size_bytes = 0
         while self._waiting and size_bytes + len(self._waiting[0]) <= size_bytes_max:
             content = self._waiting.popleft()
             taken.append(content)
             size_bytes += len(content)
         sealed = uncleared_buffer(size_bytes + OVERHEAD_SIZE_BYTES * len(taken))
-        view, start = memoryview(sealed), 0
+        view = memoryview(sealed)
+        start = 0
         for content in taken:
             length = _LENGTH.pack(len(content))
             end = start + len(content) + OVERHEAD_SIZE_BYTES
@@ -83,7 +85,8 @@ def _contents(pieces: Sequence[Data], record_bytes: int) -> Iterator[Data]:
         if len(piece) > JOINED_SIZE_BYTES_MAX or size_bytes + len(piece) > RECORD_SIZE_BYTES_MAX:
             if small:
                 yield b"".join(small)
-            small, size_bytes = [], 0
+            small = []
+            size_bytes = 0
         if len(piece) > JOINED_SIZE_BYTES_MAX:
             view = memoryview(piece)
             for start in range(0, len(view), record_bytes):
@@ -103,7 +106,8 @@ class SealedDecoder:
 
     def __init__(self, cipher: Cipher, received: bytes) -> None:
         """received: what came behind the handshake already; decoded by the next `buffer_updated`."""
-        self._cipher, self._frames = cipher, FrameDecoder()
+        self._cipher = cipher
+        self._frames = FrameDecoder()
         self._frames.allow_full_frames()
         #: whether the last bytes completed a record. Others are no sign of life: with a changed length a record might
         #: swallow whatever follows it.
@@ -111,7 +115,8 @@ class SealedDecoder:
         self._buffer = bytearray(RECEIVE_BUFFER_SIZE_BYTES_MIN)
         self._buffer[: len(received)] = received
         self._view = memoryview(self._buffer)
-        self._start, self._end = 0, len(received)
+        self._start = 0
+        self._end = len(received)
 
     @property
     def unfinished(self) -> tuple[int, int] | None:
@@ -156,7 +161,8 @@ class SealedDecoder:
             if end > self._end:
                 break
             frames += self._open(self._view[content:end], self._view[start:content], content_size_bytes)
-            self._start, self.has_progressed = end, True
+            self._start = end
+            self.has_progressed = True
             start = end
         return frames
 

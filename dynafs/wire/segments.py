@@ -20,7 +20,8 @@ from dynafs.errors import RemoteProtocolError
 from dynafs.wire.hashing import feed
 
 MAGIC = b"DFSc"
-PLAIN_FORMAT, COMPRESSED_FORMAT = 1, 2
+PLAIN_FORMAT = 1
+COMPRESSED_FORMAT = 2
 #: The highest format that this version reads.
 SEGMENT_FORMAT = COMPRESSED_FORMAT
 _HEADER = struct.Struct(">4sHHI32s16s")

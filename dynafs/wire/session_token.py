@@ -22,7 +22,9 @@ from dynafs.files.version import Record
 TOKEN_FORMAT = b"\x01"
 #: Writes in a token. Older ones are left out.
 WRITES_MAX = 32
-_FILE_SIZE_BYTES, _TIME_SIZE_BYTES, _ACTOR_SIZE_BYTES = 8, 8, 4
+_FILE_SIZE_BYTES = 8
+_TIME_SIZE_BYTES = 8
+_ACTOR_SIZE_BYTES = 4
 _WRITE_SIZE_BYTES = _FILE_SIZE_BYTES + _TIME_SIZE_BYTES + _ACTOR_SIZE_BYTES
 #: Longer texts are rejected without decoding.
 TOKEN_LENGTH_MAX = -(-(1 + WRITES_MAX * _WRITE_SIZE_BYTES) * 4 // 3)

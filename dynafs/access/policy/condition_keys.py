@@ -17,16 +17,20 @@ Kind = Literal["String", "Numeric", "Date", "Bool", "Ip"]
 ANONYMOUS_USER_ID = "anonymous"
 #: Claims of a web identity that have one value, and so can be variables.
 SINGLE_CLAIMS = ("sub", "iss", "preferred_username", "email", "upn", "name", "given_name", "family_name")
-JWT, GROUPS = "jwt:", "jwt:groups"
+JWT = "jwt:"
+GROUPS = "jwt:groups"
 JWT_KEYS = (*(JWT + name for name in SINGLE_CLAIMS), "jwt:aud", GROUPS)
 #: Among the claims of a session that has no room for all of its user's groups.
 SOME_GROUPS = "some_groups"
 #: Their values follow from the caller's key.
 CALLER_KEYS = ("aws:username", "aws:userid", "aws:principaltype")
-EXISTING_TAG, REQUEST_TAG = "s3:existingobjecttag/", "s3:requestobjecttag/"
+EXISTING_TAG = "s3:existingobjecttag/"
+REQUEST_TAG = "s3:requestobjecttag/"
 #: {start of a tag's key: the key that has the names of all such tags}. Policies can name only the second of these.
 TAG_NAMES = {EXISTING_TAG: "s3:existingobjecttagkeys", REQUEST_TAG: "s3:requestobjecttagkeys"}
-CREATES_FILE, SIGNATURE_AGE, TLS_VERSION = "s3:objectcreationoperation", "s3:signatureage", "s3:tlsversion"
+CREATES_FILE = "s3:objectcreationoperation"
+SIGNATURE_AGE = "s3:signatureage"
+TLS_VERSION = "s3:tlsversion"
 #: Followed by a name that the client chooses. Their values may be of any type.
 _FAMILIES = (EXISTING_TAG, REQUEST_TAG, "s3:x-amz-meta-")
 _HEADERS = (

@@ -106,7 +106,9 @@ class Condition:
         kind, compiler = _COMPILERS[operator.base]
         if not has_kind(key, kind):
             raise ValueError(f"{kind} operators do not apply to {key}")
-        self.operator, self.key, self.texts = operator, key, texts
+        self.operator = operator
+        self.key = key
+        self.texts = texts
         self.is_on_tag = key.startswith(tuple(TAG_NAMES))
         self._test_for = per_user(texts, compiler)
         self._test_for("")  # a variable where a number belongs must fail now

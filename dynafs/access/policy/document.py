@@ -90,7 +90,8 @@ def is_reformatted(current: str, wanted: str) -> bool:
 
 def _cause_of(error: json.JSONDecodeError) -> str:
     """Name the usual mistakes of editing and pasting, for which the decoder only says what it expected."""
-    before, rest = error.doc[: error.pos].rstrip(), error.doc[error.pos :]
+    before = error.doc[: error.pos].rstrip()
+    rest = error.doc[error.pos :]
     if not (before or rest):
         return "the policy is empty"
     if before.endswith(",") and rest.startswith(("}", "]")):

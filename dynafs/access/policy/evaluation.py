@@ -17,7 +17,8 @@ from dynafs.access.session import SessionKey, is_owner
 _ON_POLICIES = (Action.GET_POLICY, Action.PUT_POLICY, Action.DELETE_POLICY)
 #: Clients ask these of a bucket before they use a folder in it.
 _PROBES = (Action.HEAD_BUCKET, Action.GET_LOCATION, Action.GET_VERSIONING)
-_OPERATOR, _OWNER = Decision(is_allowed=True, source="operator"), Decision(is_allowed=True, source="owner")
+_OPERATOR = Decision(is_allowed=True, source="operator")
+_OWNER = Decision(is_allowed=True, source="owner")
 UNMATCHED = Decision(is_allowed=False, source="default")
 _BEYOND_SESSION = Decision(is_allowed=False, source="session")
 
@@ -26,7 +27,8 @@ def evaluate(
     key: AccessKey, request: Request, rules: BucketRules = NO_RULES, everyone: AccessKey | None = None, maker: str = ""
 ) -> Decision:
     """Decide a request. everyone: the anonymous key, whose grants are the ACLs. maker: id of the bucket's creator."""
-    action, own = request.action, key.parsed_policy
+    action = request.action
+    own = key.parsed_policy
     if action in _ON_POLICIES and key.allows(Right.OPERATE):
         return _OPERATOR
     if own is None and rules.policy is None and not isinstance(key, SessionKey):
@@ -92,7 +94,8 @@ def _granted(key: AccessKey, request: Request, everyone: AccessKey | None, maker
 
 
 def _scope(key: AccessKey, request: Request) -> str | None:
-    action, bucket = request.action, request.bucket
+    action = request.action
+    bucket = request.bucket
     if scope := key.granting(action.right, bucket, None if action.target == "bucket" else request.path):
         return scope
     for folder, rights in key.folders_in(bucket).items():
@@ -102,7 +105,8 @@ def _scope(key: AccessKey, request: Request) -> str | None:
 
 
 def _allowed(facts: ConditionFacts, own: Policy | None, rules: BucketRules) -> Decision:
-    action, policy = facts.request.action, rules.policy
+    action = facts.request.action
+    policy = rules.policy
     if own and (found := own.allowing(facts)):
         return decided_by("key_policy", found)
     if policy is None or (not facts.user and is_reserved(action)):

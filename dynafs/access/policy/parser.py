@@ -26,7 +26,8 @@ STATEMENTS_MAX = 100
 WILDCARDS_MAX = 256
 #: Characters of all patterns that have both wildcards. Only these cost their length times that of the text.
 MIXED_PATTERNS_SIZE_MAX = 1024
-VERSION, OLD_VERSION = "2012-10-17", "2008-10-17"
+VERSION = "2012-10-17"
+OLD_VERSION = "2008-10-17"
 ARN_START = "arn:aws:s3:::"
 _FIELDS = ("Sid", "Effect", "Principal", "NotPrincipal", "Action", "NotAction", "Resource", "NotResource", "Condition")
 #: Twelve digits alone are an account of Amazon.
@@ -94,7 +95,9 @@ class _Parser:
     """Compiles the statements of one policy."""
 
     def __init__(self, bucket: str | None, *, has_variables: bool, is_stored: bool) -> None:
-        self._bucket, self._has_variables, self._is_stored = bucket, has_variables, is_stored
+        self._bucket = bucket
+        self._has_variables = has_variables
+        self._is_stored = is_stored
         self._wildcards = self._mixed_size = 0
         self.new_feature = ""
 
@@ -103,7 +106,8 @@ class _Parser:
         effect = fields.get("Effect") or element.refuse("Effect is missing")
         if effect.text() not in ("Allow", "Deny"):
             effect.refuse(f"{effect.text()[:100]!r} is neither Allow nor Deny")
-        named, places = _either(element, fields, "Action").items(), _either(element, fields, "Resource").items()
+        named = _either(element, fields, "Action").items()
+        places = _either(element, fields, "Resource").items()
         for one in named:
             self._count_wildcards(one)
             if names_like(one.text()) <= _NEW_ACTIONS:  # those of STS match no name

@@ -77,7 +77,8 @@ class Pattern:
         symbols = _SYMBOLS.findall(text)
         end = next((at for at, symbol in enumerate(symbols) if symbol in ("*", "?")), len(symbols))
         self.head = "".join(_literal(symbol, user) for symbol in symbols[:end])
-        self.is_exact, self.is_prefix = end == len(symbols), set(symbols[end:]) == {"*"}
+        self.is_exact = end == len(symbols)
+        self.is_prefix = set(symbols[end:]) == {"*"}
         self.is_open_ended = symbols[-1:] == ["*"]
         self._needle = longest_literal(text)
         #: a regular expression for each character of each piece
@@ -99,7 +100,8 @@ class Pattern:
         pieces = self._compiled
         if len(pieces) == 1:
             return pieces[0].fullmatch(text) is not None
-        start, end = len(self._pieces[0]), len(text) - len(self._pieces[-1])
+        start = len(self._pieces[0])
+        end = len(text) - len(self._pieces[-1])
         if start > end or not pieces[0].match(text) or not pieces[-1].match(text, end):
             return False
         for piece in pieces[1:-1]:

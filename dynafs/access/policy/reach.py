@@ -19,7 +19,8 @@ def is_listed(key: AccessKey, bucket: str, settings: Mapping[str, str], context:
     """Return whether a key's list of buckets shows one. Public access adds none, and a Deny hides none."""
     if key.allows(Right.LIST, bucket) or key.folders_in(bucket):
         return True
-    own, listing = key.parsed_policy, facts_of(key, Request(Action.LIST_FILES, bucket, None, context, now_ms))
+    own = key.parsed_policy
+    listing = facts_of(key, Request(Action.LIST_FILES, bucket, None, context, now_ms))
     if own and (own.allowing(listing) or _reveals(key, own, [bucket], context, now_ms)):
         return True
     policy = rules_of(bucket, settings).policy
@@ -37,7 +38,8 @@ def is_within_session(key: AccessKey, bucket: str, context: RequestContext, now_
 def may_list_buckets(key: AccessKey, listed: Iterable[str], context: RequestContext, now_ms: int) -> bool:
     """Return whether S3's ListBuckets answers a key. One that has only a policy is refused where Amazon and MinIO both
     refuse it. listed: the buckets that it would see."""
-    policies, buckets = (None if key.grants else key.parsed_policy, limit_of(key)), list(listed)
+    policies = (None if key.grants else key.parsed_policy, limit_of(key))
+    buckets = list(listed)
     return all(_reveals(key, one, buckets, context, now_ms) for one in policies if one)
 
 

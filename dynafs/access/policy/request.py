@@ -50,7 +50,8 @@ class ConditionFacts(dict[str, Sequence[str] | None]):
 
     def __init__(self, request: Request, key_id: str, user: str) -> None:
         """user: empty for a request without a key."""
-        self.request, self._username = request, user
+        self.request = request
+        self._username = user
         self.user: User = user
         self.names: tuple[str, ...] = ("*", key_id, user)
         #: The names by which a Deny finds the caller. Only `names` earn an Allow or an exception.
@@ -85,7 +86,8 @@ class ConditionFacts(dict[str, Sequence[str] | None]):
         if key == "aws:principaltype":
             return ("User" if self.user else "Anonymous",)
         # `dynafs key check` can ask about another time.
-        given, now_s = self.request.context(key), self.request.now_ms // 1000
+        given = self.request.context(key)
+        now_s = self.request.now_ms // 1000
         if key == "aws:currenttime":
             return given or (_iso_time(now_s),)
         return (given or (str(now_s),)) if key == "aws:epochtime" else given
@@ -109,7 +111,8 @@ class ConditionFacts(dict[str, Sequence[str] | None]):
         return self._retention_days() if key == "s3:object-lock-remaining-retention-days" else given
 
     def _retention_days(self) -> Sequence[str] | None:
-        dates, now_s = self["s3:object-lock-retain-until-date"], self.request.now_ms / 1000
+        dates = self["s3:object-lock-retain-until-date"]
+        now_s = self.request.now_ms / 1000
         try:
             return dates and [str(math.ceil((parse_date(date) - now_s) / DAY_S)) for date in dates]
         except (ValueError, OverflowError):

@@ -75,7 +75,8 @@ class Statement:
 
     def _holds_for_some(self, condition: Condition, known: Sequence[str], facts: ConditionFacts) -> bool:
         """Unless one of the known values settles the condition, a Deny applies and an Allow does not."""
-        holds, operator = _holds(condition, tuple(known) or ("",), facts.user), condition.operator
+        holds = _holds(condition, tuple(known) or ("",), facts.user)
+        operator = condition.operator
         is_settled = operator.base == "Null" or (bool(known) and holds != operator.for_all)
         return holds if is_settled else self.is_deny
 
@@ -100,7 +101,9 @@ class Policy:
         self, text: str, statements: Sequence[Statement], *, is_readable: bool = True, new_feature: str = ""
     ) -> None:
         self.new_feature = new_feature
-        self.text, self.statements, self.is_readable = text, statements, is_readable
+        self.text = text
+        self.statements = statements
+        self.is_readable = is_readable
         self.is_public = any(one.is_public for one in statements)
         self.has_deny = any(one.is_deny for one in statements)
         self.reads_file_tags = any(one.reads_file_tags for one in statements)
@@ -134,7 +137,8 @@ class Policy:
 
 
 def _candidates(by_action: Mapping[Action, Sequence[Statement]], facts: ConditionFacts) -> Sequence[Statement]:
-    found, resource = by_action.get(facts.request.action, ()), facts.resource
+    found = by_action.get(facts.request.action, ())
+    resource = facts.resource
     if resource is None:
         return found
     return [one for one in found if one.needle in resource and resource.startswith(one.starts)]

@@ -21,7 +21,8 @@ from dynafs.access.policy.statements import Policy, Statement
 from dynafs.access.rights import Right
 
 _VISITOR = AccessKey(id=ANONYMOUS_ID)
-_TYPE, _WITH_KEY = "aws:PrincipalType", "User"
+_TYPE = "aws:PrincipalType"
+_WITH_KEY = "User"
 
 
 class Opening(NamedTuple):

@@ -79,7 +79,9 @@ class CopyCount:
     ) -> None:
         """paused_s: how much of PAUSES_MAX_S the census has used up. is_accepted: the loss of an upload."""
         self._is_accepted = is_accepted
-        self._cluster, self._files, self._report = cluster, files, report
+        self._cluster = cluster
+        self._files = files
+        self._report = report
         self._unsettled: list[_Unsettled] = []
         self._reads = asyncio.Semaphore(READS_MAX)
         # Comparing the fragments of a chunk takes several times its size in memory.
@@ -108,7 +110,8 @@ class CopyCount:
     def _count_plain(self, files: Sequence[Held]) -> list[Held]:
         """Count the usual records together: those of one version, without history, that only their owners have, all the
         same. Return the others, and those with chunks."""
-        view, rest = self._cluster.view, list[Held]()
+        view = self._cluster.view
+        rest: list[Held] = []
         # Without a choice of owners, no key needs to be hashed.
         everyone = view.ring.owners[0] if view.is_stable and len(view.ring.loads) == view.ring.n else ()
         counts: dict[tuple[str, ...], int] = {}
@@ -134,7 +137,8 @@ class CopyCount:
         merged = _merged(records.values())
         if not merged.versions:
             return []
-        place, silent = file_hash(key), self._report.silent
+        place = file_hash(key)
+        silent = self._report.silent
         owners = self._owners(place)
         if not silent and all(records.get(node) is merged for node in owners):
             self._add_record(key, merged, owners)
@@ -164,9 +168,11 @@ class CopyCount:
                 break
             self.paused_s += pause_s
             await asyncio.sleep(pause_s)
-            entries, self._unsettled = self._unsettled, []
+            entries = self._unsettled
+            self._unsettled = []
             await self._check_again(entries)
-        entries, self._unsettled = self._unsettled, []
+        entries = self._unsettled
+        self._unsettled = []
         for entry in entries:
             self._count(entry)
 
@@ -180,7 +186,9 @@ class CopyCount:
             self._unsettled.append(entry)
 
     def _count(self, entry: _Unsettled) -> None:
-        report, bad, chunk = self._report, entry.bad, entry.chunk
+        report = self._report
+        bad = entry.bad
+        chunk = entry.chunk
         is_lost = chunk is None or not chunk.copy_count
         if is_lost and entry.version is not None and self._is_accepted(entry.version.upload_id):
             return
@@ -221,7 +229,8 @@ class CopyCount:
 
     async def _count_chunks(self, manifest: _Unsettled) -> None:
         """Count those chunks of a version that are not counted yet."""
-        version, number = manifest.version, 0
+        version = manifest.version
+        number = 0
         assert version is not None
         try:
             async for ids in all_chunk_ids(self._files, manifest.key, version):
@@ -232,7 +241,8 @@ class CopyCount:
                     found = await survey.look(ids)
                 manifest.counted = number
                 for one in found:
-                    what, seen = f"chunk {one.chunk_id.hex()}", manifest.seen
+                    what = f"chunk {one.chunk_id.hex()}"
+                    seen = manifest.seen
                     self._count_or_keep(_Unsettled(manifest.key, what, one.chunk_id, {}, seen, version, chunk=one))
         except DynafsError as error:
             # No node can send this manifest page, so the chunks that it names cannot even be counted.

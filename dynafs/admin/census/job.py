@@ -44,7 +44,9 @@ class Census:
     """Counts copies on request."""
 
     def __init__(self, cluster: Cluster, counter: RangeCounter, clock: Clock, jobs: JobRegistry) -> None:
-        self._cluster, self._counter, self._clock = cluster, counter, clock
+        self._cluster = cluster
+        self._counter = counter
+        self._clock = clock
         self.job = jobs.add("census", self._count, None)
         self.report: CensusReport | None = None
         self._is_next_deep = False
@@ -85,7 +87,8 @@ class Census:
 
     async def _count(self, job: Job) -> None:
         n = self._cluster.ring.n
-        is_deep, self._is_next_deep = self._is_next_deep, False
+        is_deep = self._is_next_deep
+        self._is_next_deep = False
         report = CensusReport(n, is_deep=is_deep, started_unix_ms=self._clock.wall_ms())
         run = _Run(self._cluster, self._counter, job, report)
         await run.count_all()
@@ -111,8 +114,12 @@ class _Run:
     """Adds the counts of all ranges to a report. imperfect: {partition: owners with missing copies}."""
 
     def __init__(self, cluster: Cluster, counter: RangeCounter, job: Job, report: CensusReport) -> None:
-        self._cluster, self._counter, self._job, self._report = cluster, counter, job, report
-        self._taking, self._counting_here = asyncio.Lock(), asyncio.Lock()
+        self._cluster = cluster
+        self._counter = counter
+        self._job = job
+        self._report = report
+        self._taking = asyncio.Lock()
+        self._counting_here = asyncio.Lock()
         self._paused_s = 0.0
         self._is_estimated = False
         self.imperfect: dict[int, set[str]] = {}

@@ -70,10 +70,14 @@ class LossWatch:
     def __init__(
         self, cluster: Cluster, store: Store, chunks: ReplicatedChunks, search: LossSearch, jobs: JobRegistry
     ) -> None:
-        self._cluster, self._store, self._chunks, self._search = cluster, store, chunks, search
+        self._cluster = cluster
+        self._store = store
+        self._chunks = chunks
+        self._search = search
         self.job = jobs.add("losses", self._run, None)
         self._uploads = UploadLookup(cluster, self.job)
-        self._is_search_due, self._known = bool(store.fact(RECOUNT_FACT)), _Witnesses()
+        self._is_search_due = bool(store.fact(RECOUNT_FACT))
+        self._known = _Witnesses()
         if stored := store.fact(WITNESSES_FACT):
             try:
                 self._known = msgspec.msgpack.decode(stored, type=_Witnesses)
@@ -168,7 +172,8 @@ class LossWatch:
 
     async def _save(self) -> None:
         """In this order, a crash cannot leave neither a witness nor the duty to search."""
-        witnesses, is_due = msgspec.msgpack.encode(self._known) if self._known.uses else b"", self._is_search_due
+        witnesses = msgspec.msgpack.encode(self._known) if self._known.uses else b""
+        is_due = self._is_search_due
         if is_due:
             await self._put(RECOUNT_FACT, b"1")
         await self._put(WITNESSES_FACT, witnesses)
@@ -188,7 +193,9 @@ class LossWatch:
 
     def _begin_search(self) -> None:
         self._searches += 1
-        self._is_search_due, self._after, self._has_more = True, b"", False
+        self._is_search_due = True
+        self._after = b""
+        self._has_more = False
 
     async def _check_witnesses(self) -> None:
         known = self._known
@@ -218,7 +225,9 @@ class LossWatch:
 
     async def _search_on(self) -> None:
         """Search until there is a witness. Raises DynafsError while a member that is in does not answer."""
-        cluster, job, known = self._cluster, self.job, self._known
+        cluster = self._cluster
+        job = self.job
+        known = self._known
         if not self._is_search_due or known.lost:
             return
         self._require([node for node in cluster.view.required if not cluster.is_up(node)])
@@ -241,7 +250,8 @@ class LossWatch:
             return
         after = b""
         while page := self._store.scan_quarantine(after, PAGE_CHUNKS):
-            lost, after = list[bytes](), page[-1]
+            lost: list[bytes] = []
+            after = page[-1]
             for chunk_id in page:
                 await self.job.step()
                 if (error := await self._read_error(chunk_id)) is not None:
@@ -258,7 +268,9 @@ class LossWatch:
     def problems(self) -> list[Problem]:
         """Return what is open, without waiting for the disk. Whoever asks may just have cured it."""
         self.wake()
-        me, files, found = self._cluster.me, self._lost_files(), list[Problem]()
+        me = self._cluster.me
+        files = self._lost_files()
+        found: list[Problem] = []
         is_unsure = bool(self._is_search_due or self._known.suspected) or not self._searched.issuperset(files)
         if files:
             action = self._file_action(is_needed=is_unsure or bool(self._known.lost))

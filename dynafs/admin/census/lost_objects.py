@@ -77,7 +77,10 @@ class LossSearch:
         self, cluster: Cluster, files: FileReader, chunks: ReplicatedChunks, uploads: UploadSessions, facts: Facts
     ) -> None:
         self._facts = facts
-        self._cluster, self._files, self._chunks, self._uploads = cluster, files, chunks, uploads
+        self._cluster = cluster
+        self._files = files
+        self._chunks = chunks
+        self._uploads = uploads
 
     async def page(self, after: str, limit: int, *, accepts: bool = False) -> LostObjects:
         """Take a step for a client. accepts: the losses that it finds. Raises RequestInvalid, DynafsError."""
@@ -94,7 +97,8 @@ class LossSearch:
         return LostObjects(objects, step.checked, None if step.after is None else step.after.hex(), step.silent)
 
     async def _accept(self, step: Step) -> None:
-        cluster, work = self._cluster, "accepting a loss"
+        cluster = self._cluster
+        work = "accepting a loss"
         if absent := sorted(step.silent.keys() - cluster.view.out):
             raise NotSafe(work, [f"{node} does not answer, and may have the contents" for node in absent])
         if older := cluster.lacking(AcceptLosses, unknown="new"):
@@ -109,7 +113,8 @@ class LossSearch:
     async def step(self, after: bytes, limit: int, give_way: Callable[[], Awaitable[None]]) -> Step:
         """Search the records after a key. Only concurrent versions of the last one exceed the limit. give_way: awaited
         before each turn. Raises DynafsError."""
-        step, until_s = Step(), self._cluster.loop.time() + STEP_S
+        step = Step()
+        until_s = self._cluster.loop.time() + STEP_S
         async with aclosing(held_records(self._cluster, KeyRange(after), step.silent)) as pages:
             async for page in pages:
                 for start in range(0, len(page), TURN_RECORDS):
@@ -120,7 +125,8 @@ class LossSearch:
                     last = step.losses[limit - 1].key if is_full else turn[-1][0]
                     step.checked += sum(key <= last for key, _ in turn)
                     if is_full or self._cluster.loop.time() >= until_s:
-                        step.losses, step.after = [one for one in step.losses if one.key <= last], last
+                        step.losses = [one for one in step.losses if one.key <= last]
+                        step.after = last
                         return step
         return step
 
@@ -157,7 +163,8 @@ class LossSearch:
 
     async def _unlisted(self, ids: Sequence[bytes], silent: dict[str, str]) -> list[bytes]:
         """Return the chunks that the indexes of their owners and holders do not have in a readable form."""
-        cluster, found = self._cluster, list[bytes]()
+        cluster = self._cluster
+        found: list[bytes] = []
         for start in range(0, len(ids), PAGE_CHUNKS):
             places = {
                 one: [Place(node, one) for node in cluster.owners(one) if node not in silent]
@@ -182,13 +189,16 @@ class LossSearch:
         return self._chunks.is_lost(error)
 
     async def _described(self, loss: Loss) -> LostObject:
-        name, version, upload_id = FileName.from_key(loss.key), loss.version, ""
+        name = FileName.from_key(loss.key)
+        version = loss.version
+        upload_id = ""
         if name.bucket == UPLOADS_BUCKET:
             upload_id = name.path.partition("/")[0]
             with suppress(NotFound):  # the part is a leftover, and will expire
                 session = await self._uploads.find(upload_id)
                 name = FileName(session.bucket, session.path)
-        file, accepted = name.file, is_accepted(self._facts, version.upload_id)
+        file = name.file
+        accepted = is_accepted(self._facts, version.upload_id)
         return LostObject(
             file.bucket, file.path, version.version_id, not name.is_row, version.size_bytes, upload_id, accepted
         )

@@ -49,7 +49,9 @@ class RangeCounter:
 
     def __init__(self, cluster: Cluster, files: FileReader, throttle: Throttle, facts: Facts) -> None:
         self._is_accepted = partial(is_accepted, facts)
-        self._cluster, self._files, self._throttle = cluster, files, throttle
+        self._cluster = cluster
+        self._files = files
+        self._throttle = throttle
         self._served = asyncio.Semaphore(SERVED_MAX)
 
     def register(self, dispatcher: Dispatcher) -> None:
@@ -97,7 +99,8 @@ class RangeCounter:
 
         async def give_way() -> None:
             nonlocal resumed_s
-            worked_s, share = now_s() - resumed_s, max(self._throttle.share(), REQUESTED_SHARE_MIN)
+            worked_s = now_s() - resumed_s
+            share = max(self._throttle.share(), REQUESTED_SHARE_MIN)
             await asyncio.sleep(min(worked_s / share - worked_s, STEP_PAUSE_S_MAX))
             resumed_s = now_s()
 

@@ -61,7 +61,8 @@ def _some_owner(cluster: Cluster) -> str:
 
 async def estimated_keys(cluster: Cluster) -> float:
     """Return about how many keys the cluster has, 0 if that is unknown. A few leaves tell: hashes fill all evenly."""
-    node, view = _some_owner(cluster), cluster.view
+    node = _some_owner(cluster)
+    view = cluster.view
     span = leaves_per_partition(view.partition_count)
     owned = (one for one, owners in enumerate(view.reading_ring.owners) if node in owners)
     leaves = tuple(islice((leaf for one in owned for leaf in range(one * span, (one + 1) * span)), LEAVES_MAX))
@@ -175,7 +176,10 @@ class _Scan:
     none did."""
 
     def __init__(self, cluster: Cluster, node: str, keys: KeyRange, page_rows: int) -> None:
-        self._cluster, self._node, self._last, self._page_rows = cluster, node, keys.last, page_rows
+        self._cluster = cluster
+        self._node = node
+        self._last = keys.last
+        self._page_rows = page_rows
         #: the next page, None after the last one. The node reads it while the current one is counted.
         self._next: asyncio.Future[Answer[ScannedRecords]] | None = self._request(keys.after)
         self.rows: _Rows = []
@@ -209,7 +213,8 @@ class _Scan:
         """Remove and return the rows up to a key. decoded: {bytes: record}, shared among the nodes, whose copies are
         nearly always equal."""
         count = bisect_right(self.rows, last, key=itemgetter(0))
-        rows, self.rows = self.rows[:count], self.rows[count:]
+        rows = self.rows[:count]
+        self.rows = self.rows[count:]
         try:
             decoded.update((data, decode_record(data)) for _, data in rows if data not in decoded)
         except DynafsError as error:

@@ -43,9 +43,13 @@ class EncryptionControl:
         upgrade: UpgradeGate,
         unreadable: UnreadableCount,
     ) -> None:
-        self._cluster, self._changes, self._keyring = cluster, changes, keyring
-        self._surveyor, self._policies = surveyor, policies
-        self._upgrade, self._unreadable = upgrade, unreadable
+        self._cluster = cluster
+        self._changes = changes
+        self._keyring = keyring
+        self._surveyor = surveyor
+        self._policies = policies
+        self._upgrade = upgrade
+        self._unreadable = unreadable
 
     async def status(self) -> EncryptionStatus:
         """Return the state of the cluster's keys, and of each member's."""
@@ -58,7 +62,8 @@ class EncryptionControl:
         """Allow encrypted files. saved: fingerprint of the operator's copy. for_all: None leaves that as it is."""
         doing = "turning on encryption"
         await self._check_members(doing)
-        key_id, in_use = self._keyring.stored.current_id, self._keyring.stored.fingerprint
+        key_id = self._keyring.stored.current_id
+        in_use = self._keyring.stored.fingerprint
         if not key_id:
             await self._check_absent(doing)
             key_id = await self._add_key(saved, doing)
@@ -76,7 +81,8 @@ class EncryptionControl:
     async def plan_give_up(self, after: str) -> GiveUpPlan:
         """Return what `give_up` would do, with one step of the count of its files. Also raises QuorumError."""
         keys = await self._survey_loss()
-        lost, new_key = keys.lost, self._new_key(keys)
+        lost = keys.lost
+        new_key = self._new_key(keys)
         await self._check_give_up(keys, new_key)
         lost_ids = keys.ids_of(lost)
         buckets, following = await self._unreadable.step(lost_ids, after) if lost else ({}, None)
@@ -167,7 +173,8 @@ class EncryptionControl:
     def _wrapping_node(self, keys: MasterKeys, saved: str, doing: str) -> str:
         """Return the node that can open the most store keys. Refuses a change after which the operator or a member
         could not open them."""
-        me, in_use = self._cluster.me, keys.stored.fingerprint
+        me = self._cluster.me
+        in_use = keys.stored.fingerprint
         held = keys.of_members(self._cluster.view.out)
         able = [node for node in held if self._cluster.supports(node, features.STORE_KEY_SETS, unknown="old")]
         if me in held and not held[me].present and not held[me].is_keyless:

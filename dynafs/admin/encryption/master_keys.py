@@ -25,7 +25,8 @@ class MasterKeys:
     """The master keys of a cluster, by their fingerprints, as one survey found them."""
 
     def __init__(self, reports: Mapping[str, NodeReport], stored: StoreKeys) -> None:
-        self.reports, self.stored = reports, stored
+        self.reports = reports
+        self.stored = stored
         #: {master key: ids of the store keys that it wraps, in the ring state or among a node's kept keys}
         self.ids: dict[str, set[int]] = {}
         for one in stored.sets:
@@ -102,7 +103,8 @@ class MasterKeys:
             return [
                 Problem("unavailable", "no running node can read or write encrypted objects", f"{start}; {_IF_LOST}")
             ]
-        states, found = {node: self._state(node) for node in sorted(self.reports)}, []
+        states = {node: self._state(node) for node in sorted(self.reports)}
+        found = []
         for state in ("missing", "wrong"):
             if nodes := ", ".join(node for node in states if states[node] == state):
                 text = f"the master key is {state} on {nodes}: encrypted objects need key {stored.fingerprint}"

@@ -28,8 +28,11 @@ class StoreKeyChanges:
     def __init__(
         self, cluster: Cluster, consensus: RingConsensus, keyring: Keyring, kept: KeptKeys, clock: Clock
     ) -> None:
-        self._cluster, self._consensus, self._keyring = cluster, consensus, keyring
-        self._kept, self._clock = kept, clock
+        self._cluster = cluster
+        self._consensus = consensus
+        self._keyring = keyring
+        self._kept = kept
+        self._clock = clock
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that lack the master key, or this node's kept keys."""
@@ -53,7 +56,8 @@ class StoreKeyChanges:
         return Answer(Stored())
 
     def _with_new_key(self, stored: StoreKeys, fingerprint: str) -> StoreKeys:
-        master_keys, main = self._keyring.master_keys, KeySet(stored.wrapped, stored.fingerprint)
+        master_keys = self._keyring.master_keys
+        main = KeySet(stored.wrapped, stored.fingerprint)
         keys = open_key_set(main, master_keys)
         if len(keys) < len(main.ids):
             raise ChangeRefused(_DOING, f"{self._cluster.me} lacks master key {stored.fingerprint}, which is in use")

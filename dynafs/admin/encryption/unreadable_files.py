@@ -32,8 +32,11 @@ class UnreadableCount:
     def __init__(
         self, lister: ListingReader, files: FileReader, uploads: UploadSessions, policies: PolicySurvey, clock: Clock
     ) -> None:
-        self._lister, self._files, self._uploads = lister, files, uploads
-        self._policies, self._clock = policies, clock
+        self._lister = lister
+        self._files = files
+        self._uploads = uploads
+        self._policies = policies
+        self._clock = clock
 
     async def step(self, key_ids: Container[int], after: str) -> tuple[dict[str, UnreadableFiles], str | None]:
         """Return the counts of one step by bucket, and where the next begins, None at the end. Raises RequestInvalid,

@@ -51,7 +51,8 @@ def why_missing(sources: Sequence[Source], chunk_id: bytes, slots: Collection[in
         reason = f"chunk {chunk_id.hex()} needs {DATA_SLOTS} intact fragments, and these directories have {len(slots)}"
     if (state := _newest_ring(sources)) is None:
         return reason
-    view, given = RingView(state), {one.identity.node for one in sources if one.identity}
+    view = RingView(state)
+    given = {one.identity.node for one in sources if one.identity}
     holders = {node for node, piece_id in view.slots(chunk_id) if slot_of(piece_id) not in slots} - given
     absent = holders if slots and holders else holders.union(view.owners(chunk_id)) - given
     return f"{reason}; add directories of {', '.join(sorted(absent))}" if absent else reason
@@ -66,6 +67,7 @@ def _uncovered(state: RingState, sources: Sequence[Source]) -> list[int]:
     for source in sources:
         if source.identity and not source.damage:
             # By its own ring too: a directory from before a ring change lacks the partitions that it gained.
-            node, own = source.identity.node, source.ring or state
+            node = source.identity.node
+            own = source.ring or state
             gaps -= {one for one in gaps if node in state.readers(one) and node in own.readers(one)}
     return sorted(gaps)

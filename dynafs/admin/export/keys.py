@@ -47,7 +47,8 @@ class ExportKeys:
         rings = sorted((one.ring for one in sources if one.ring), key=lambda one: one.version, reverse=True)
         in_rings = [key_set for one in rings for key_set in one.store_keys.sets]
         kept = [key_set for one in sources for key_set in one.kept_keys]
-        self._store_keys, self._customer_keys = OpenedKeys((*in_rings, *kept), master_keys), customer_keys
+        self._store_keys = OpenedKeys((*in_rings, *kept), master_keys)
+        self._customer_keys = customer_keys
         self._given_up = set(rings[0].store_keys.given_up if rings else ())
 
     def of(self, envelope: Envelope) -> FileKey:

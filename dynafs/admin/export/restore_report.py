@@ -27,7 +27,8 @@ def changes_undone(data: Path, index_home: Path, checkpoint: Path) -> Iterator[t
         sides = _rows([past], "then"), _rows(current, "now")
         for key, rows in groupby(heapq.merge(*sides, key=itemgetter(0)), key=itemgetter(0)):
             files = {side: versions for _, side, versions in rows}
-            then, now = files.get("then", ()), files.get("now")
+            then = files.get("then", ())
+            now = files.get("now")
             if now is None and (record := current[0].record(key)) is not None:
                 now = tuple(record.files)
             if now is not None and now != then and not _was_current(past, key) and (name := _shown(key)):

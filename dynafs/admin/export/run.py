@@ -66,7 +66,10 @@ def _warning(former: Source) -> Entry:
 
 class _Export:
     def __init__(self, merged: MergedSources, keys: ExportKeys, target: Target, *, all_versions: bool) -> None:
-        self._merged, self._keys, self._target, self._all_versions = merged, keys, target, all_versions
+        self._merged = merged
+        self._keys = keys
+        self._target = target
+        self._all_versions = all_versions
 
     def run(self) -> Iterator[Entry]:
         for bucket, records in groupby(self._merged.records(), key=lambda one: one[0].bucket):

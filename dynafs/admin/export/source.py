@@ -41,7 +41,8 @@ class Source:
     ) -> None:
         """stack: closes it. is_salvage: see `ReadOnlyIndex`. index_homes: where a separate index may be now.
         Raises StoreRefused, OSError."""
-        self.path, self._stack = path, stack
+        self.path = path
+        self._stack = stack
         check_access(path, is_read_only=True)
         if not {"index", "segments"} & {one.name for one in path.iterdir()}:
             raise StoreRefused(f"{path} is not a data directory: it contains neither index nor segments")
@@ -117,12 +118,14 @@ class Source:
 
     def records(self, prefix: bytes) -> Iterator[tuple[bytes, Record | None]]:
         """Yield (key, record) for the keys with a prefix, in order; None for a record that is damaged."""
-        start, is_resumed = prefix, False
+        start = prefix
+        is_resumed = False
         while True:
             try:
                 for key, data in self._rows("records", prefix, start):
                     yield key, self._decoded(data)
-                    start, is_resumed = key + b"\0", False
+                    start = key + b"\0"
+                    is_resumed = False
             except StoreError as error:
                 self.damage = self.damage or error.message
             else:
@@ -133,7 +136,8 @@ class Source:
             # A scan cannot step over a damaged block, but the listing rows have the keys in and after it.
             try:
                 keys = (key for key, _ in self._rows("live", prefix, start) if not key.startswith(MARKED))
-                start, is_resumed = next(keys), True
+                start = next(keys)
+                is_resumed = True
             except (StopIteration, StoreError):
                 return
 

@@ -15,7 +15,9 @@ from dynafs.errors import StoreRefused
 from dynafs.files import FileName
 from dynafs.storage.directory import PRIVATE_DIRECTORY
 
-REPORT_FILE, PARTIAL_FILE, RENAMED_FOLDER = "_report.jsonl", "_partial", "_renamed"
+REPORT_FILE = "_report.jsonl"
+PARTIAL_FILE = "_partial"
+RENAMED_FOLDER = "_renamed"
 VERSIONS_FOLDER = "_versions"
 #: Characters of a path's end that a substitute name keeps.
 KEPT_LENGTH = 100
@@ -34,7 +36,8 @@ class Target:
         path.mkdir(mode=PRIVATE_DIRECTORY, parents=True, exist_ok=True)
         if any(one.name != "lost+found" for one in path.iterdir()):
             raise StoreRefused(f"{path} is not empty; export to a new or empty folder")
-        self._path, self._renamed = path, 0
+        self._path = path
+        self._renamed = 0
 
     def make_folder(self, name: str) -> str:
         """Create a folder and its parents. Return why the name is unusable, empty on success."""

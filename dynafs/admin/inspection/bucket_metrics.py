@@ -46,7 +46,11 @@ class BucketMetrics:
         self, lister: ListingReader, usage: UsageReader, uploads: UploadUsage, policy: QuorumPolicy, clock: Clock
     ) -> None:
         """policy: quorum of the records of buckets."""
-        self._lister, self._usage, self._uploads, self._policy, self._clock = lister, usage, uploads, policy, clock
+        self._lister = lister
+        self._usage = usage
+        self._uploads = uploads
+        self._policy = policy
+        self._clock = clock
         self.tasks = BoundedTasks("count of buckets", 1)
         self._due_s = -math.inf
 
@@ -64,7 +68,8 @@ class BucketMetrics:
         self._due_s = ended_s + min(max(PAUSE_FACTOR * (ended_s - began_s), PAUSE_S_MIN), PAUSE_S_MAX)
 
     async def _count(self) -> list[_Counted]:
-        quotas, with_uploads = dict[str, Quota](), set[str]()
+        quotas: dict[str, Quota] = {}
+        with_uploads: set[str] = set()
         after: bytes | None = b""
         while after is not None:
             page = await self._lister.page("", "", "", after, PAGE_BUCKETS, self._policy)

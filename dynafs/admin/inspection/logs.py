@@ -19,7 +19,9 @@ class LogSurvey:
     """Collects the log events of nodes, and reports those of this one."""
 
     def __init__(self, cluster: Cluster, settings: Settings, started_ms: int) -> None:
-        self._cluster, self._level, self._started_ms = cluster, settings.log.level, started_ms
+        self._cluster = cluster
+        self._level = settings.log.level
+        self._started_ms = started_ms
         self._redact = Redactor(settings)
 
     def register(self, dispatcher: Dispatcher) -> None:

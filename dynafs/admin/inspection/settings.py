@@ -18,7 +18,10 @@ class SettingsSurvey:
     """Collects the settings of nodes, and reports those of this one."""
 
     def __init__(self, cluster: Cluster, settings: Settings, status: SelfStatus, buckets: Buckets) -> None:
-        self._cluster, self._settings, self._status, self._buckets = cluster, settings, status, buckets
+        self._cluster = cluster
+        self._settings = settings
+        self._status = status
+        self._buckets = buckets
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that ask for this node's settings."""
@@ -40,7 +43,8 @@ class SettingsSurvey:
 
     def _of_ring(self) -> dict[str, object]:
         """Return the settings that only found a cluster or join one. From then on, the ring decides."""
-        view, quorum = self._cluster.view, self._buckets.default
+        view = self._cluster.view
+        quorum = self._buckets.default
         return {
             "cluster.n": view.n,
             "cluster.r": quorum.r,

@@ -69,8 +69,14 @@ class JoinTokens:
         generation: Callable[[], str],
     ) -> None:
         """addresses: returns {member: HOST:PORT}. generation: returns that of this node's disk."""
-        self._settings, self._cluster, self._store, self._clock = settings, cluster, store, clock
-        self._newcomers, self._trust, self._addresses, self._generation = newcomers, trust, addresses, generation
+        self._settings = settings
+        self._cluster = cluster
+        self._store = store
+        self._clock = clock
+        self._newcomers = newcomers
+        self._trust = trust
+        self._addresses = addresses
+        self._generation = generation
         self._lock = asyncio.Lock()
 
     async def issue(self, lasts_s: int, replaces: str = "") -> IssuedJoinToken:
@@ -149,7 +155,8 @@ class JoinTokens:
             raise JoinRefused(f"{node} is running; only a node that is down can be replaced under its name")
 
     def _grant(self, newcomer: str) -> Grant:
-        settings, now = self._settings, datetime.fromtimestamp(self._clock.wall_ms() / 1000, UTC)
+        settings = self._settings
+        now = datetime.fromtimestamp(self._clock.wall_ms() / 1000, UTC)
         addresses = self._addresses()
         others = [addresses[node] for node in self._cluster.others if node != newcomer and node in addresses]
         return Grant(
@@ -167,7 +174,8 @@ class JoinTokens:
 
     def _ledger(self) -> dict[bytes, _Entry]:
         """Return {id: entry} of the unexpired tokens."""
-        stored, now_ms = self._store.fact(LEDGER_FACT), self._clock.wall_ms()
+        stored = self._store.fact(LEDGER_FACT)
+        now_ms = self._clock.wall_ms()
         decode = msgspec.msgpack.Decoder(dict[bytes, _Entry]).decode
         entries = decode_stored("join tokens", decode, stored) if stored else {}
         return {

@@ -14,7 +14,9 @@ class Newcomers:
 
     def __init__(self, cluster: Cluster, gossip: Gossip | None, jobs: JobRegistry) -> None:
         """gossip: None if it is disabled."""
-        self._cluster, self._gossip, self._jobs = cluster, gossip, jobs
+        self._cluster = cluster
+        self._gossip = gossip
+        self._jobs = jobs
         self._seen: dict[str, None] = {}
 
     def note_seen(self, node: str) -> None:

@@ -40,8 +40,13 @@ class NodeTrust:
         jobs: JobRegistry,
         timeouts: TimeoutSettings,
     ) -> None:
-        self._me, self._cluster, self._consensus, self._keys = cluster.me, cluster, consensus, keys
-        self._store, self._clock, self._jobs = store, clock, jobs
+        self._me = cluster.me
+        self._cluster = cluster
+        self._consensus = consensus
+        self._keys = keys
+        self._store = store
+        self._clock = clock
+        self._jobs = jobs
         # A refused node that is still running retries within this time.
         self._retry_s = timeouts.connect_s + 3 * timeouts.reconnect_max_s
         self._orders: list[AcceptKey] = []
@@ -110,7 +115,8 @@ class NodeTrust:
 
     def refused(self) -> dict[str, bytes]:
         """Return {peer: its key} for those that still try to connect and would still be refused."""
-        keys, since_s = self._keys, asyncio.get_running_loop().time() - self._retry_s
+        keys = self._keys
+        since_s = asyncio.get_running_loop().time() - self._retry_s
         return {
             node: key
             for node, key in sorted(keys.refused.items())

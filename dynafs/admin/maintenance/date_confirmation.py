@@ -32,7 +32,9 @@ class DateConfirmer:
     """Carries out the order at this node, and passes it on to the others."""
 
     def __init__(self, cluster: Cluster, clock: Clock, last_run: LastRun) -> None:
-        self._cluster, self._clock, self._last_run = cluster, clock, last_run
+        self._cluster = cluster
+        self._clock = clock
+        self._last_run = last_run
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that pass on the order."""
@@ -46,7 +48,8 @@ class DateConfirmer:
     async def confirm(self, text: str) -> DateConfirmation:
         """End the setbacks of all nodes that answer. Raises RequestInvalid, and changes nothing, if one of those clocks
         shows another date."""
-        date, cluster = fixed_time(text, "date").date().isoformat(), self._cluster
+        date = fixed_time(text, "date").date().isoformat()
+        cluster = self._cluster
         clocks = await cluster.ask_all(all_nodes(cluster), ReadClock())
         behind = {node: one.message.wall_ms for node, one in clocks.replies.items() if one.message.reached_ms}
         for node, wall_ms in behind.items():

@@ -56,8 +56,13 @@ class Maintenance:
         inspector: CopyInspector,
         jobs: JobRegistry,
     ) -> None:
-        self._cluster, self._status, self._surveyor, self._policies = cluster, status, surveyor, policies
-        self._hints, self._inspector, self._jobs = hints, inspector, jobs
+        self._cluster = cluster
+        self._status = status
+        self._surveyor = surveyor
+        self._policies = policies
+        self._hints = hints
+        self._inspector = inspector
+        self._jobs = jobs
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that pass on an operator's order."""
@@ -105,7 +110,8 @@ class Maintenance:
 
     async def _drain(self, name: str, nodes: Sequence[str], ordered: Sequence[str], *, for_restart: bool) -> None:
         """nodes: what the others must do without. ordered: those of them that get the order."""
-        what, reasons = f"draining {name}", []
+        what = f"draining {name}"
+        reasons = []
         reports, quorums = await self._surveyor.ask(), await self._policies.in_use_or_default()
         if not for_restart and self._cluster.view.state.step is not Step.STABLE:
             reasons.append("the ring is changing (dynafs ring transfers)")
@@ -162,7 +168,8 @@ class Maintenance:
 
     async def _hint_targets(self, nodes: Sequence[str]) -> list[str]:
         """Return the other nodes for which any node stores hints."""
-        kept, out = (await self._inspector.hints()).values(), self._cluster.view.out
+        kept = (await self._inspector.hints()).values()
+        out = self._cluster.view.out
         return sorted({target for one in kept if not isinstance(one, str) for target in one} - {*nodes, *out})
 
     async def resume(self, node: str) -> None:
@@ -217,7 +224,8 @@ class Maintenance:
 
     def _lack_of_sources(self, ring: Ring, reports: Mapping[str, NodeReport], quorums: QuorumsInUse) -> str:
         """Return why a change could not copy all data of a ring, empty if it could."""
-        cluster, serving = self._cluster, {name for name, one in reports.items() if one.is_serving}
+        cluster = self._cluster
+        serving = {name for name, one in reports.items() if one.is_serving}
         lack = partial(reason_of, "of the present ring,", ring.owners, serving, away=_away(reports))
         if reason := lack(quorums.unmet_sources(ring, serving)):
             if not any(one.problem for one in reports.values()):

@@ -45,8 +45,12 @@ class Herald:
         courier: Courier,
         verdict: Callable[[], Awaitable[ClusterStatus]],
     ) -> None:
-        self._cluster, self._clock, self._targets, self._courier = cluster, clock, targets, courier
-        self._verdict, self._cluster_id = verdict, settings.cluster.id
+        self._cluster = cluster
+        self._clock = clock
+        self._targets = targets
+        self._courier = courier
+        self._verdict = verdict
+        self._cluster_id = settings.cluster.id
         self._interval_s = settings.outbound.status_delay_s / DELAY_CHECKS
         self.ledger = Ledger(cluster, store, self._wake)
         targets.on_status_change = self._spread_targets
@@ -119,7 +123,9 @@ class Herald:
             await asyncio.sleep(self._interval_s)
             self._checks_for_metrics = max(self._checks_for_metrics - 1, 0)
             await self.check()
-        self._latest, self.ledger.sender, self.ledger.can_send = "", "", True
+        self._latest = ""
+        self.ledger.sender = ""
+        self.ledger.can_send = True
 
     def _earlier(self) -> list[str]:
         """Return the members that are up and come before this one."""
@@ -145,7 +151,9 @@ class Herald:
         await self.ledger.share(self._cluster.others)
 
     async def _tell(self, target: Target, status: ClusterStatus) -> None:
-        name, ledger, problems = target.name, self.ledger, fingerprints(status)
+        name = target.name
+        ledger = self.ledger
+        problems = fingerprints(status)
         told = ledger.told(name)
         if self._dampers[name].has_news(problems, told.problems):
             message = self._message("status.changed", status, told.verdict, told.waiting)
@@ -168,5 +176,6 @@ class Herald:
     def _message(
         self, event: str, status: ClusterStatus, previous: str = "", replaced: StatusMessage | None = None
     ) -> StatusMessage:
-        message_id, now_ms = self._clock.random_bytes(ID_SIZE_BYTES).hex(), self._clock.wall_ms()
+        message_id = self._clock.random_bytes(ID_SIZE_BYTES).hex()
+        now_ms = self._clock.wall_ms()
         return status_message(event, self._cluster_id, message_id, now_ms, status, previous=previous, replaced=replaced)

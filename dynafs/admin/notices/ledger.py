@@ -54,7 +54,9 @@ class Ledger:
     """This node's copy. It lives in memory and is written behind, because the disk may be what has failed."""
 
     def __init__(self, cluster: Cluster, store: Store, on_change: Callable[[], None]) -> None:
-        self._cluster, self._store, self._on_change = cluster, store, on_change
+        self._cluster = cluster
+        self._store = store
+        self._on_change = on_change
         self._state = _State()
         with suppress(msgspec.DecodeError):  # there is none, or a peer replaces it
             self._state = msgspec.msgpack.decode(store.fact(LEDGER_FACT) or b"", type=_State)

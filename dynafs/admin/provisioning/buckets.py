@@ -69,7 +69,8 @@ async def plan_buckets(plan: Plan) -> None:
 
 
 async def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
-    at, fixed = ("buckets", name), _fixed_fields(plan, name, spec)
+    at = ("buckets", name)
+    fixed = _fixed_fields(plan, name, spec)
     if name in plan.state.buckets:
         policy, settings = plan.state.buckets[name]
         current = {**msgspec.structs.asdict(policy), "owner": settings.get(MAKER, "not set")}
@@ -79,8 +80,10 @@ async def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
         if "r" in fixed or "w" in fixed:
             await _plan_quorums(plan, name, spec, policy)
     else:
-        policy, settings = _plan_creation(plan, name, fixed), {}
-    first, before = len(plan.steps), settings
+        policy = _plan_creation(plan, name, fixed)
+        settings = {}
+    first = len(plan.steps)
+    before = settings
     with plan.checking(*at, "policy"):
         plan_bucket_policy(plan, name, spec, settings)
     with plan.checking(*at, "notifications"):
@@ -104,7 +107,8 @@ async def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
 
 async def _plan_quorums(plan: Plan, name: str, spec: BucketSpec, policy: BucketPolicy) -> None:
     """Add one step for r and w, which may be valid only together. One that is omitted stays, even when pruning."""
-    r, w = spec.r or None, spec.w or None
+    r = spec.r or None
+    w = spec.w or None
     changes = [
         SpecChange("change", ("buckets", name, field), current, wanted)
         for field, current, wanted in (("r", policy.r, r), ("w", policy.w, w))
@@ -120,7 +124,9 @@ def _plan_setting(
     plan: Plan, name: str, field: str, given: object, policy: BucketPolicy, settings: Mapping[str, str]
 ) -> dict[str, str]:
     """Add the step for one of `SETTINGS` if it differs, and return what that stores."""
-    at, setting, current = ("buckets", name, field), SETTINGS[field], value_of(field, settings)
+    at = ("buckets", name, field)
+    setting = SETTINGS[field]
+    current = value_of(field, settings)
     if plan.prune and given is UNSET and current and setting.off:
         plan.warn(at, f"is kept; to remove it, set it to {setting.off}")
         return {}
@@ -143,7 +149,8 @@ def _plan_setting(
 
 def _fixed_fields(plan: Plan, name: str, spec: BucketSpec) -> dict[str, object]:
     """Return the given fields that a bucket's creation sets. Only r and w can change afterwards."""
-    fields, n = {*BucketPolicy.__struct_fields__, "owner"}, plan.state.n
+    fields = {*BucketPolicy.__struct_fields__, "owner"}
+    n = plan.state.n
     if spec.for_copies not in (UNSET, n):
         fields -= {"r", "w"}
         plan.leave_out(("buckets", name, "for_copies"), f"r and w are ignored, because this cluster has n={n}")
@@ -151,7 +158,8 @@ def _fixed_fields(plan: Plan, name: str, spec: BucketSpec) -> dict[str, object]:
 
 
 def _plan_creation(plan: Plan, name: str, fixed: Mapping[str, object]) -> BucketPolicy:
-    at, chosen = ("buckets", name), dict(fixed)
+    at = ("buckets", name)
+    chosen = dict(fixed)
     if not S3_BUCKET_PATTERN.fullmatch(name):
         plan.warn(at, NOT_FOR_S3)
     owner = chosen.pop("owner", None)

@@ -78,7 +78,8 @@ class Catalog(NamedTuple):
         after: bytes | None = b""
         while after is not None:
             page = await self.gateway.list_buckets("", "", after, PAGE_BUCKETS)
-            names, after = [name for name, _ in page.files], page.after
+            names = [name for name, _ in page.files]
+            after = page.after
             found = await asyncio.gather(*map(self.buckets.read, names), return_exceptions=True)
             for name, one in zip(names, found, strict=True):
                 if not isinstance(one, BaseException):

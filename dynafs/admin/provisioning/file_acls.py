@@ -27,7 +27,9 @@ def exported_mode(settings: Mapping[str, str]) -> AclMode | None:
 
 def plan_file_acls(plan: Plan, name: str, spec: BucketSpec, settings: Mapping[str, str], first: int) -> None:
     """Add the step for a bucket's mode, once its other settings are planned. first: the index of their first step."""
-    at, switch, before = ("buckets", name, SETTING), plan.catalog.file_acls, mode_of(settings)
+    at = ("buckets", name, SETTING)
+    switch = plan.catalog.file_acls
+    before = mode_of(settings)
     if plan.prune and spec.file_acls is UNSET and before != "off":
         # An omission must not publish private files, and a spec for 0.2.0 cannot have this field.
         plan.warn(at, f'stays "{before}"; to turn the ACLs of objects off, set it to "off"')

@@ -52,7 +52,8 @@ def removes_newer(plan: Plan, at: Place) -> bool:
 
 def with_filtered_rules(plan: Plan, at: Place, spec: BucketSpec, current: Lifecycle) -> BucketSpec:
     """Return a bucket's spec with the lifecycle rules that its author may not know. Raises RequestInvalid."""
-    given, is_replaced = Lifecycle(spec.lifecycle or ()), plan.prune or spec.lifecycle is not UNSET
+    given = Lifecycle(spec.lifecycle or ())
+    is_replaced = plan.prune or spec.lifecycle is not UNSET
     if plan.spec.format is not UNSET or given.has_tag_or_size or not (is_replaced and current.has_tag_or_size):
         return spec
     plan.warn(at, f"rules with tags or sizes are kept as they are; removing them {_ADVICE}")

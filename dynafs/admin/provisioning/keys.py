@@ -29,7 +29,8 @@ from dynafs.errors import NotFound, RequestInvalid
 from dynafs.gateway.authorization import ROOT_KEY
 from dynafs.wire import features
 
-_EPOCH, _MS = datetime.fromtimestamp(0, UTC), timedelta(milliseconds=1)
+_EPOCH = datetime.fromtimestamp(0, UTC)
+_MS = timedelta(milliseconds=1)
 
 
 def export_key(state: State, key: AccessKey, secret: str | None) -> KeySpec:
@@ -70,7 +71,9 @@ def _warn_of_inheritance(plan: Plan) -> None:
 
 
 def _plan_key(plan: Plan, key_id: str, spec: KeySpec) -> None:
-    at, keys, now_ms = ("keys", key_id), plan.catalog.keys, plan.catalog.clock.wall_ms()
+    at = ("keys", key_id)
+    keys = plan.catalog.keys
+    now_ms = plan.catalog.clock.wall_ms()
     blank = new_anonymous_key(now_ms) if key_id == ANONYMOUS_ID else AccessKey(id=key_id, created_unix_ms=now_ms)
     key = plan.state.keys.get(key_id, blank)
     elsewhere = _public_buckets(plan, spec) if key.is_anonymous else set()
@@ -117,7 +120,8 @@ def changed_fields(
 
 def _may_widen(old: AccessKey, new: AccessKey) -> bool:
     """Return whether a change may let a key do more in some bucket."""
-    before, after = old.parsed_policy, new.parsed_policy
+    before = old.parsed_policy
+    after = new.parsed_policy
     if old.policy != new.policy and ((before and before.has_deny) or (after and after.allows)):
         return True
     has_more = any(given_by(held) - given_by(old.grants.get(scope, ())) for scope, held in new.grants.items())

@@ -11,14 +11,16 @@ from dynafs.files.versioning import versioning_of
 
 def warn_of_lock_admins(plan: Plan) -> None:
     """Add the warnings to a plan that has no problems. What was so before gets none."""
-    state, spec = plan.state, plan.spec
+    state = plan.state
+    spec = plan.spec
     locked = {name for name, one in state.buckets.items() if versioning_of(one.settings).object_lock}
     new = {name for name, one in spec.buckets.items() if one.object_lock} - locked
     if not (locked or new):
         return
     changed = {change.at for step in plan.steps for change in step.changes}
     for name in sorted((locked | new) & spec.buckets.keys()):
-        at, text = ("buckets", name, "policy"), spec.buckets[name].policy
+        at = ("buckets", name, "policy")
+        text = spec.buckets[name].policy
         is_news = name in new or at in changed
         if text and is_news and (warning := policy_warning(parse_policy(text, name, is_stored=True), name)):
             plan.warn(at, warning)

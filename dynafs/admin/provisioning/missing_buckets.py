@@ -8,7 +8,8 @@ from dynafs.admin.provisioning.plan import Plan
 
 def warn_of_missing_buckets(plan: Plan) -> None:
     """Add the warnings to a plan that has no problems. What was so before gets none."""
-    state, spec = plan.state, plan.spec
+    state = plan.state
+    spec = plan.spec
     existing = {**spec.buckets, **({} if plan.prune else state.buckets)}
     count = 0
     for section, keys, specs in ("keys", state.keys, spec.access_keys), ("roles", state.roles, spec.roles or {}):

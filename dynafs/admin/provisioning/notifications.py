@@ -37,7 +37,9 @@ def plan_targets(plan: Plan) -> None:
 
 
 def _plan_target(plan: Plan, name: str, spec: TargetSpec) -> None:
-    at, old, targets = ("targets", name), plan.state.targets.get(name), plan.catalog.notifications.targets
+    at = ("targets", name)
+    old = plan.state.targets.get(name)
+    targets = plan.catalog.notifications.targets
     url = spec.url if spec.url is not UNSET else old.shown_url if old else ""
     secret = spec.secret if spec.secret is not UNSET else "" if spec.has_secret is False else None
     new = defined_target(name, url, secret, old)
@@ -72,7 +74,9 @@ def plan_target_removals(plan: Plan) -> None:
 
 def plan_rules(plan: Plan, bucket: str, spec: BucketSpec, settings: Mapping[str, str]) -> None:
     """Add the step for a bucket's rules. Raises RequestInvalid, NotSafe."""
-    at, current, wanted = ("buckets", bucket, SETTING), rules_of(settings), spec.notifications or ()
+    at = ("buckets", bucket, SETTING)
+    current = rules_of(settings)
+    wanted = spec.notifications or ()
     if spec.notifications is UNSET and not (current and removes_newer(plan, at)):
         return
     check_rules(wanted)

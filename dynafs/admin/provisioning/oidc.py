@@ -55,7 +55,8 @@ def export_role(state: State, key: AccessKey) -> RoleSpec:
 
 def plan_oidc(plan: Plan) -> None:
     """Add the steps for all providers and roles."""
-    providers, roles = plan.spec.providers or {}, plan.spec.roles or {}
+    providers = plan.spec.providers or {}
+    roles = plan.spec.roles or {}
     remaining = {*providers, *(() if prunes_newer(plan) else plan.state.providers)}
     if providers and len(remaining) > PROVIDERS_MAX:
         plan.refuse(("providers",), f"a cluster has at most {PROVIDERS_MAX} providers")
@@ -79,7 +80,8 @@ def plan_oidc(plan: Plan) -> None:
 
 def _review_role(plan: Plan, name: str, trust: Trust, provider: Provider | None) -> None:
     """Warn of a role as it will be. Opening it to the world, also by a change of its provider, needs a confirmation."""
-    role_spec, provider_spec = (plan.spec.roles or {}).get(name), (plan.spec.providers or {}).get(trust.provider)
+    role_spec = (plan.spec.roles or {}).get(name)
+    provider_spec = (plan.spec.providers or {}).get(trust.provider)
     if role_spec is None and provider_spec is None:
         return
     at = ("providers", trust.provider) if role_spec is None else ("roles", name)
@@ -114,7 +116,9 @@ def _is_open(state: State, role: str) -> bool:
 
 
 def _plan_provider(plan: Plan, name: str, spec: ProviderSpec) -> Provider:
-    at, keys, key = ("providers", name), plan.catalog.keys, plan.state.providers.get(name)
+    at = ("providers", name)
+    keys = plan.catalog.keys
+    key = plan.state.providers.get(name)
     old = (key.provider if key else None) or _NO_PROVIDER
     changes, settings = _changed_settings(plan, at, old, _NO_PROVIDER, spec)
     _check_provider(replace(old, **settings))
@@ -157,7 +161,9 @@ def _check_provider(provider: Provider) -> None:
 def _plan_role(plan: Plan, name: str, spec: RoleSpec, providers: set[str]) -> Trust:
     if name in (ROOT_KEY.id, ANONYMOUS_ID, FIRST_KEY_ID, *plan.state.keys, *plan.spec.access_keys):
         raise RequestInvalid("id", f"{name} is the id of a key; give the role another name")
-    at, keys, is_new = ("roles", name), plan.catalog.keys, name not in plan.state.roles
+    at = ("roles", name)
+    keys = plan.catalog.keys
+    is_new = name not in plan.state.roles
     key = plan.state.roles.get(name, AccessKey(id=name))
     old = key.trust or Trust()
     changes, settings = _changed_settings(plan, at, old, Trust(), _with_whole_trust(spec))
@@ -190,9 +196,11 @@ def _changed_settings(
     plan: Plan, at: Place, old: msgspec.Struct, default: msgspec.Struct, spec: msgspec.Struct
 ) -> tuple[list[SpecChange], dict[str, Any]]:
     """Return the changes and the new values. Pruning resets a setting to its default."""
-    changes, settings = [], {}
+    changes = []
+    settings = {}
     for field, before in asdict(old).items():
-        after, usual = getattr(spec, field), getattr(default, field)
+        after = getattr(spec, field)
+        usual = getattr(default, field)
         if after is UNSET:
             after = usual if before != usual and plan.removes((*at, field)) else before
         if after != before:

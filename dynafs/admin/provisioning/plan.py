@@ -29,7 +29,10 @@ class Plan:
     """Collects steps and remarks. prune: remove what the spec omits."""
 
     def __init__(self, catalog: Catalog, state: State, spec: Spec, *, prune: bool) -> None:
-        self.catalog, self.state, self.spec, self.prune = catalog, state, spec, prune
+        self.catalog = catalog
+        self.state = state
+        self.spec = spec
+        self.prune = prune
         self.steps: list[Step] = []
         self.kept: list[Place] = []
         self.not_applied: list[Place] = []
@@ -79,7 +82,8 @@ class Plan:
         """Return the change of a value, if any. Empty values are all alike. wanted: UNSET if the spec omits it."""
         if wanted is UNSET and not (current and self.removes(at)):
             return None
-        before, after = current or None, wanted or None
+        before = current or None
+        after = wanted or None
         if before == after:
             return None
         return SpecChange("add" if before is None else "remove" if after is None else "change", at, before, after)

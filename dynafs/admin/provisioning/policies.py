@@ -29,7 +29,9 @@ def check_storable(plan: Plan, holder: str, current: Policy | None, wanted: Poli
 
 def plan_bucket_policy(plan: Plan, name: str, spec: BucketSpec, settings: Mapping[str, str]) -> None:
     """Add the step for a bucket's policy, which must precede those for its public access and its block."""
-    at, catalog, current = ("buckets", name), plan.catalog, policy_text(settings)
+    at = ("buckets", name)
+    catalog = plan.catalog
+    current = policy_text(settings)
     policy = parse_policy(spec.policy, name, is_stored=True) if spec.policy else None
     wanted = policy.text if policy else ""
     change = plan.difference((*at, "policy"), current, UNSET if spec.policy is UNSET else wanted)

@@ -32,7 +32,9 @@ class Provisioner:
         authorize: Callable[[AccessKey, Action, str, None, RequestContext], Awaitable[None]],
         switches: ClusterSwitches,
     ) -> None:
-        self._catalog, self._authorize, self._switches = catalog, authorize, switches
+        self._catalog = catalog
+        self._authorize = authorize
+        self._switches = switches
 
     async def export(self, *, with_secrets: bool = False) -> Spec:
         """Return the spec of the cluster. Unreadable keys have no secret in it. Raises ReadQuorumLost."""

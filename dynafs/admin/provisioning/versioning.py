@@ -24,14 +24,16 @@ def exported_versioning(versioning: Versioning) -> dict[str, object]:
 
 def plan_versioning(plan: Plan, name: str, spec: BucketSpec, policy: BucketPolicy, current: Versioning) -> None:
     """Add the steps for one bucket, which may not exist yet."""
-    at, switch = ("buckets", name), plan.catalog.versioning
+    at = ("buckets", name)
+    switch = plan.catalog.versioning
 
     def add_step(before: Versioning, after: Versioning, run: Callable[[], Awaitable[object]], action: Action) -> None:
         if after == before:
             return
         if after.is_versioned:
             switch.check(name, policy)
-        old, new = exported_versioning(before), exported_versioning(after)
+        old = exported_versioning(before)
+        new = exported_versioning(after)
         changes = [change for field in old if (change := plan.difference((*at, field), old[field], new[field]))]
         plan.steps.append(Step(changes, run, action, name))
 

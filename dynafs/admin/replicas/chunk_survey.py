@@ -34,7 +34,10 @@ class ChunkSurvey:
         self, cluster: Cluster, version: Version | None, silent: Mapping[str, str], *, is_deep: bool = False
     ) -> None:
         """version: that lists them, if known. silent: {node not to ask: code}. is_deep: read and verify each piece."""
-        self._cluster, self._version, self._silent, self._is_deep = cluster, version, silent, is_deep
+        self._cluster = cluster
+        self._version = version
+        self._silent = silent
+        self._is_deep = is_deep
         self.unreferenced = Counter[str]()
 
     async def look(self, chunk_ids: Iterable[bytes]) -> list[ChunkWhereabouts]:
@@ -46,7 +49,8 @@ class ChunkSurvey:
         return await self._look({one.chunk_id: one.states for one in chunks})
 
     async def _look(self, known: Mapping[bytes, States]) -> list[ChunkWhereabouts]:
-        view, version = self._cluster.view, self._version
+        view = self._cluster.view
+        version = self._version
         has_slots = view.has_holders and (version is None or may_be_coded(version))
         places = {one: [Place(node, one) for node in view.owners(one)] for one in known}
         asked: dict[tuple[str, bool], list[Place]] = {}
@@ -56,7 +60,9 @@ class ChunkSurvey:
                 if known[chunk_id].get(place) != "present":
                     # Fragments are verified when they are compared.
                     asked.setdefault((place.node, self._is_deep and place.piece_id == chunk_id), []).append(place)
-        replies, unreferenced, found = dict[Place, str](), Counter[str](), []
+        replies: dict[Place, str] = {}
+        unreferenced = Counter[str]()
+        found = []
         pages = (some[at : at + PAGE_CHUNKS] for some in asked.values() for at in range(0, len(some), PAGE_CHUNKS))
         for reply in await asyncio.gather(*(self._ask(page, unreferenced) for page in pages)):
             replies.update(reply)
@@ -74,10 +80,12 @@ class ChunkSurvey:
         return found
 
     async def _ask(self, places: Sequence[Place], unreferenced: Counter[str]) -> States:
-        (node, first_id), version = places[0], self._version
+        node, first_id = places[0]
+        version = self._version
         if node in self._silent:
             return dict.fromkeys(places, self._silent[node])
-        ids, verify = b"".join(one.piece_id for one in places), self._is_deep and not is_fragment(first_id)
+        ids = b"".join(one.piece_id for one in places)
+        verify = self._is_deep and not is_fragment(first_id)
         request = StatChunks(ids, verify=verify, upload_id=version.upload_id if version else b"")
         size_bytes = len(places) * version.manifest.chunk_size_bytes if version and version.manifest else 0
         timeout_s = max(DEEP_TIMEOUT_S_MIN, size_bytes / DEEP_BYTES_PER_S_MIN) if verify else None

@@ -29,7 +29,10 @@ class Explainer:
     """Reads one file's state on all nodes that may hold copies, without changing anything."""
 
     def __init__(self, cluster: Cluster, buckets: Buckets, files: FileReader, inspector: CopyInspector) -> None:
-        self._cluster, self._buckets, self._files, self._inspector = cluster, buckets, files, inspector
+        self._cluster = cluster
+        self._buckets = buckets
+        self._files = files
+        self._inspector = inspector
 
     async def explain(self, name: FileName, version_id: str | None = None) -> Explanation:
         """Explain the current version of a file, or the one with an id. Nodes that do not answer are part of the
@@ -66,7 +69,8 @@ class Explainer:
             merged = merged.merge(record) if isinstance(record, Record) else merged
         merged = merged.resolved()
         partition = partition_of(place, self._cluster.ring.partition_count)
-        file, newest = name.file, merged.newest
+        file = name.file
+        newest = merged.newest
         explanation = Explanation(
             self._cluster.me, file.bucket, file.path, partition, versions=[str(stamp) for stamp in merged.stamps]
         )

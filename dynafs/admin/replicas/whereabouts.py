@@ -21,7 +21,8 @@ def counted_ring(view: RingView) -> Ring:
 
 def survival(view: RingView, copies: Iterable[str], fragments: Iterable[Place] = ()) -> Survival:
     """Return what something survives that has good copies on these nodes, and good fragments at these places."""
-    owners, slots = list(copies), dict[bytes, list[str]]()
+    owners = list(copies)
+    slots: dict[bytes, list[str]] = {}
     for node, piece_id in fragments:
         slots.setdefault(piece_id, []).append(node)
     return Survival(*(pieces_survive(domains, owners, slots.values()) for domains in (view.disks, view.zones)))
@@ -50,7 +51,8 @@ class ChunkWhereabouts:
         bad = {place: state for place, state in self._form(is_coded=is_coded).items() if state != "present"}
         if self.view.is_stable:
             return bad
-        ring, partition = counted_ring(self.view), self.view.partition_of(self.chunk_id)
+        ring = counted_ring(self.view)
+        partition = self.view.partition_of(self.chunk_id)
         if not is_coded:
             return {place: state for place, state in bad.items() if place.node in ring.owners[partition]}
         holders = (ring.holders or self.view.ring.holders or self.view.state.ring.holders)[partition]

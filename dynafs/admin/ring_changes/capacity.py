@@ -18,7 +18,8 @@ from dynafs.ring.view import RingView
 
 def capacity_of(view: RingView, reports: Mapping[str, NodeReport]) -> Capacity:
     """Estimate the capacity of the ring, or of the one that a change leads to."""
-    ring, incoming = view.ring, Counter(_incoming_bytes(view, reports)) + Counter(_coded_growth_bytes(view, reports))
+    ring = view.ring
+    incoming = Counter(_incoming_bytes(view, reports)) + Counter(_coded_growth_bytes(view, reports))
     loaded = {node: reports[node] for node in sorted(ring.loads) if ring.loads[node] or ring.slot_loads[node]}
     writable = {node: one.status.disk.space.writable_bytes for node, one in loaded.items() if one.status.disk.space}
     groups = by_file_system(loaded)
@@ -35,7 +36,8 @@ def capacity_of(view: RingView, reports: Mapping[str, NodeReport]) -> Capacity:
         return min(limits) if limits else (None, [])
 
     fits_bytes, limited_by = limit(ring.loads, 1)
-    unknown, shared = sorted(loaded.keys() - writable), [nodes for nodes in groups if len(nodes) > 1]
+    unknown = sorted(loaded.keys() - writable)
+    shared = [nodes for nodes in groups if len(nodes) > 1]
     coded = limit(ring.slot_loads, DATA_SLOTS) if ring.code else (None, [])
     room_bytes = coded[0] if ring.code else fits_bytes
     freed_bytes = None

@@ -38,7 +38,8 @@ def hardware_of(ring: Ring, reports: Mapping[str, NodeReport]) -> Tolerance:
 def _failure_domains(ring: Ring, reports: Mapping[str, NodeReport]) -> tuple[Mapping[str, str], ...]:
     """Return the zone, the machine and the disk of each member."""
     spaces = {node: one.status.disk.space for node, one in reports.items() if one.status.disk.space}
-    machines, disks = {}, {}
+    machines = {}
+    disks = {}
     for one in ring.members:
         space = spaces.get(one.node)
         machines[one.node] = one.machine, space.host if space else ""
@@ -58,7 +59,8 @@ def check_convertible(plan: Plan, reports: Mapping[str, NodeReport], out: Collec
 
 def planned_code(plan: Plan, reports: Mapping[str, NodeReport]) -> PlannedCode:
     """Describe a plan whose ring has holders."""
-    size, after = partition_size(plan.before, reports), plan.after
+    size = partition_size(plan.before, reports)
+    after = plan.after
     before_bytes = sum(one.forms.stored_bytes for one in reports.values())
     after_bytes = sum(size.converted_bytes(after, node) for node in after.zones)
     survives = tolerance_of(after if after.code else replace(after, holders=()), reports)
@@ -95,7 +97,8 @@ def _effects(plan: Plan, before_bytes: int, after_bytes: int) -> Iterator[str]:
 def code_warnings(plan: Plan, coding: PlannedCode, reports: Mapping[str, NodeReport]) -> Iterator[str]:
     """Yield what gets worse by a plan whose ring has holders, and what it would wait for."""
     survives = coding.survives
-    before, after = _by_kind(coding.survives_before), _by_kind(survives)
+    before = _by_kind(coding.survives_before)
+    after = _by_kind(survives)
     # What a code itself gives up is the subject of its plan.
     lost = [counted(after[kind] + 1, kind) for kind in after if after[kind] < before[kind]]
     if lost and not plan.changes_code:

@@ -71,7 +71,10 @@ class LocalNodes:
     ) -> None:
         self._status = status
         self._replaced = ReplacedDisks(cluster, consensus, changes, store)
-        self._cluster, self._consensus, self._changes, self._trust = cluster, consensus, changes, trust
+        self._cluster = cluster
+        self._consensus = consensus
+        self._changes = changes
+        self._trust = trust
         #: as the supervisor last told
         self._told: Sequence[LocalNode] = ()
 
@@ -115,7 +118,8 @@ class LocalNodes:
             raise self._still_founding()
 
     def _still_founding(self) -> Overloaded:
-        machine, count = self._status.location.machine, self._status.first_copies.n
+        machine = self._status.location.machine
+        count = self._status.first_copies.n
         return Overloaded(f"machine {machine} is new, and stores nothing until {count} of its disks are in the ring")
 
     async def wait_for_disks(self, *, is_founder: bool) -> None:
@@ -140,7 +144,8 @@ class LocalNodes:
         DynafsError."""
         self._told = local_nodes
         local_nodes = [one for one in local_nodes if one.key]
-        cluster, state = self._cluster, self._consensus.state
+        cluster = self._cluster
+        state = self._consensus.state
         members = {one.node: one for one in state.ring.members}
         leader = next((one.node for one in local_nodes if one.node in members and cluster.is_up(one.node)), None)
         if (me := members.get(cluster.me)) is None or not me.machine:
@@ -170,7 +175,8 @@ class LocalNodes:
             self._trust.accept_here(local_node.node, local_node.key)
 
     async def _found(self, joins: Sequence[Change]) -> None:
-        state, count = self._consensus.state, self._status.first_copies.n
+        state = self._consensus.state
+        count = self._status.first_copies.n
         if state.step is not Step.STABLE:
             return
         if (disks := len({self._status.location.disk, *(join.disk for join in joins)})) < count:

@@ -38,12 +38,14 @@ def copies_warnings(plan: Plan) -> list[str]:
 
 async def planned_quorums(plan: Plan, policies: PolicySurvey) -> tuple[int, list[PlannedQuorum]]:
     """Return the default w after a plan and, if it changes n, all quorums before and after. Raises ReadQuorumLost."""
-    default, w = policies.default, policies.default.at(plan.after.n).w
+    default = policies.default
+    w = policies.default.at(plan.after.n).w
     if plan.after.n == plan.before.n:
         return w, []
 
     def numbers(policy: QuorumPolicy) -> tuple[int, int, int, int]:
-        before, after = policy.at(plan.before.n), policy.at(plan.after.n)
+        before = policy.at(plan.before.n)
+        after = policy.at(plan.after.n)
         return before.r, before.w, after.r, after.w
 
     groups = {numbers(default): list[str]()}

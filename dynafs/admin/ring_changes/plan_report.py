@@ -32,7 +32,8 @@ def plan_report(
 ) -> RingPlan:
     """Return what the staged changes would take. reports: of the nodes before and after the plan.
     losses: warnings about data that only a dead member may have."""
-    nodes, coding = _planned_nodes(plan, size), planned_code(plan, reports) if plan.after.holders else None
+    nodes = _planned_nodes(plan, size)
+    coding = planned_code(plan, reports) if plan.after.holders else None
     short = shortages(plan, reports)
     warnings = [
         *losses,
@@ -81,7 +82,8 @@ async def loss_warnings(plan: Plan, cluster: Cluster, policies: PolicySurvey) ->
 
 
 def _planned_nodes(plan: Plan, size: PartitionSize) -> list[PlannedNode]:
-    before, after = plan.before.loads, plan.after.loads
+    before = plan.before.loads
+    after = plan.after.loads
     members = {member.node: member for member in (*plan.before.members, *plan.after.members)}
     incoming, slots = (Counter(move.to for move in moves) for moves in (plan.moves, plan.slot_moves))
     return [

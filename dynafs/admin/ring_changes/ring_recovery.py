@@ -43,8 +43,14 @@ class RingRecovery:
         connect: Callable[[Mapping[str, str]], None],
     ) -> None:
         """connect: opens connections to {node: HOST:PORT}."""
-        self._cluster, self._register, self._consensus, self._disk = cluster, register, consensus, disk
-        self._surveyor, self._policies, self._newcomers, self._trust = surveyor, policies, newcomers, trust
+        self._cluster = cluster
+        self._register = register
+        self._consensus = consensus
+        self._disk = disk
+        self._surveyor = surveyor
+        self._policies = policies
+        self._newcomers = newcomers
+        self._trust = trust
         self._connect = connect
 
     async def plan(self, nodes: Mapping[str, str]) -> RecoveryPlan:
@@ -89,7 +95,8 @@ class RingRecovery:
 
     def _check_source(self, survivors: Mapping[str, NodeReport]) -> None:
         """Refuse to let the empty or expelled side of a cluster shut out the side that has the data."""
-        me, refusal = self._cluster.me, self._register.refusal
+        me = self._cluster.me
+        refusal = self._register.refusal
         if refusal is not None:
             raise _refused(f"{refusal.by} has a newer ring that refuses {me}; send this to a node that has the data")
         if me not in survivors:
@@ -112,7 +119,8 @@ class RingRecovery:
 
     async def _joins(self, nodes: Mapping[str, str]) -> list[Change]:
         """Connect to the new nodes, and return a change that adds each."""
-        joins, state = [], self._consensus.state
+        joins = []
+        state = self._consensus.state
         for node, address in sorted(nodes.items()):
             kin = self._newcomers.kin(node)
             zone, announced = (kin.info.zone or None, kin.address) if kin else (None, "")
@@ -151,7 +159,8 @@ class RingRecovery:
     def _describe(
         self, before: RingState, state: RingState, survivors: Mapping[str, NodeReport], quorums: QuorumsInUse
     ) -> RecoveryPlan:
-        left, enough = _copies_left(state.ring, survivors), quorums.sources(state.ring.n)
+        left = _copies_left(state.ring, survivors)
+        enough = quorums.sources(state.ring.n)
         at_risk = quorums.at_risk(state.ring, [node for node, one in survivors.items() if one.status.is_whole])
         keys = {node: fingerprint(self._trust.key_of(node)) for node in state.voters if node not in survivors}
         lost = sorted(node for node in before.nodes if node not in survivors)

@@ -29,7 +29,9 @@ def shortages(plan: Plan, reports: Mapping[str, NodeReport]) -> list[str]:
     """
     if is_negligible(plan, reports):
         return []
-    gains, growths, found = _gains(plan, reports), _converted_growths(plan, reports), []
+    gains = _gains(plan, reports)
+    growths = _converted_growths(plan, reports)
+    found = []
     for nodes in by_file_system(reports):
         needed_bytes = sum(gains[node] for node in nodes)
         if needed_bytes or plan.changes_code:
@@ -61,7 +63,8 @@ def is_negligible(plan: Plan, reports: Mapping[str, NodeReport]) -> bool:
 
 def _gains(plan: Plan, reports: Mapping[str, NodeReport]) -> Counter[str]:
     """Return {node: bytes that it fetches during the change}."""
-    size, gains = partition_size(plan.before, reports), Counter[str]()
+    size = partition_size(plan.before, reports)
+    gains = Counter[str]()
     for moves, size_bytes in ((plan.moves, size.copy_bytes), (plan.slot_moves, size.slot_bytes)):
         for move in moves:
             gains[move.to] += size_bytes
@@ -74,7 +77,8 @@ def _gains(plan: Plan, reports: Mapping[str, NodeReport]) -> Counter[str]:
 
 def _converted_growths(plan: Plan, reports: Mapping[str, NodeReport]) -> Counter[str]:
     """Return {node: bytes that it holds more than now} after the conversion that a plan starts or continues."""
-    size, growths = partition_size(plan.before, reports), Counter[str]()
+    size = partition_size(plan.before, reports)
+    growths = Counter[str]()
     if plan.changes_code or (plan.after.holders and not plan.after.code):
         for node, report in reports.items():
             gained = plan.after.loads.get(node, 0) - plan.before.loads.get(node, 0)

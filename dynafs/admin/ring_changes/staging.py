@@ -39,8 +39,13 @@ class RingChanges:
         weigher: Weigher,
     ) -> None:
         """addresses: returns {member: HOST:PORT}."""
-        self._cluster, self._consensus, self._surveyor, self._maintenance = cluster, consensus, surveyor, maintenance
-        self._newcomers, self._trust, self._addresses = newcomers, trust, addresses
+        self._cluster = cluster
+        self._consensus = consensus
+        self._surveyor = surveyor
+        self._maintenance = maintenance
+        self._newcomers = newcomers
+        self._trust = trust
+        self._addresses = addresses
         self.weigher = weigher
 
     def completed(self, change: Change) -> list[Change]:
@@ -166,7 +171,8 @@ def check_versions(state: RingState, plan: Plan, wire_version: Callable[[str], i
     needed = max(wire_version_min(state), newest.since)
     if is_narrow := has_few_zones(plan.after):
         needed = features.CODING_IN_FEW_ZONES.since
-    what, staying = str(state.staged[-1]), plan.after.zones.keys()
+    what = str(state.staged[-1])
+    staying = plan.after.zones.keys()
     # The members were checked when the upgrade became final, and their directories allow no downgrade since.
     members = set() if wire_version_min(state) >= needed else set(state.nodes)
     if old := sorted(node for node in members | staying if 0 < wire_version(node) < needed):

@@ -52,8 +52,13 @@ class AbsenceKeeper:
         settings: HealingSettings,
     ) -> None:
         """quorum: the cluster's default."""
-        self._cluster, self._consensus, self._disk, self._rebuilds = cluster, consensus, disk, rebuilds
-        self._quorum, self._clock, self._out_after_s = quorum, clock, settings.out_after_s
+        self._cluster = cluster
+        self._consensus = consensus
+        self._disk = disk
+        self._rebuilds = rebuilds
+        self._quorum = quorum
+        self._clock = clock
+        self._out_after_s = settings.out_after_s
         self._pause_s = min(PAUSE_S_MAX, settings.out_after_s / 10)
         #: {required member that is not up, or this node if its disk is gone: since when, by the monotonic clock}
         self._missed_s: dict[str, float] = {}
@@ -76,14 +81,17 @@ class AbsenceKeeper:
         """Take the members that are not up now. Called about once a second."""
         self._outages.look()
         missed = (*nodes, self._cluster.me) if self._disk.progress.failure else nodes
-        now_s, before = self._clock.monotonic_s(), self._missed_s
+        now_s = self._clock.monotonic_s()
+        before = self._missed_s
         self._missed_s = {node: before.get(node, now_s) for node in missed if node not in self._cluster.view.out}
         if self._missed_s.keys() - before.keys():
             self.job.run_soon(self._pause_s)
 
     def timetable(self) -> Timetable:
         """Return since when this node misses members, and when it would go on without them."""
-        outages, now_ms, now_s = self._outages.look(), self._clock.wall_ms(), self._clock.monotonic_s()
+        outages = self._outages.look()
+        now_ms = self._clock.wall_ms()
+        now_s = self._clock.monotonic_s()
         since_ms = {node: now_ms - 1000 * (now_s - since_s) for node, since_s in self._missed_s.items()}
         since_ms |= {node: one.since_ms for node, one in outages.items()}
         out_at_ms = {node: int(one + 1000 * self._patience_s(node)) for node, one in since_ms.items()}
@@ -105,7 +113,8 @@ class AbsenceKeeper:
 
     async def put_out_by_order(self, name: str) -> None:
         """Put a member or all of a machine out at an operator's word, whether or not healing is on."""
-        view, doing = self._cluster.view, f"putting {name} out"
+        view = self._cluster.view
+        doing = f"putting {name} out"
         if name not in view.machines:
             check_known(self._cluster, name)
         nodes = [node for node in ([name] if name in view.nodes else view.machines[name]) if node not in view.out]
@@ -148,7 +157,8 @@ class AbsenceKeeper:
         return Answer(Stored())
 
     def _absent_s(self) -> dict[str, int]:
-        now_s, unmet = self._clock.monotonic_s(), self._maybe_unmet()
+        now_s = self._clock.monotonic_s()
+        unmet = self._maybe_unmet()
         # The time before a member was met does not count, or it would go out at the moment it arrives.
         self._missed_s |= {node: now_s for node in self._unmet if node in self._missed_s and node not in unmet}
         self._unmet = unmet
@@ -171,7 +181,8 @@ class AbsenceKeeper:
         return min(self._out_after_s, self._cluster.limits.grace_s) if is_leaving else self._out_after_s
 
     async def _work(self, job: Job) -> None:
-        cluster, view = self._cluster, self._cluster.view
+        cluster = self._cluster
+        view = self._cluster.view
         if not (self._missed_s or view.away or view.state.ring.vacated or view.ring.vacated):
             return
         job.run_soon(self._pause_s)
@@ -188,7 +199,8 @@ class AbsenceKeeper:
 
     async def _without_unmet(self, nodes: list[str]) -> list[str]:
         """Return those of these members that the cluster has met, or that an operator is removing."""
-        cluster, state = self._cluster, self._consensus.state
+        cluster = self._cluster
+        state = self._consensus.state
         unmet = [node for node in nodes if node in self._maybe_unmet() and node in cluster.ring.zones]
         if not set(unmet).issubset(state.unmet):
             # Every decision records them. A node that has met one then corrects that.

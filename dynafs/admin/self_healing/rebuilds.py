@@ -41,10 +41,15 @@ class Rebuilds:
     ) -> None:
         """run_apart: see `Ground`; the plan of a large cluster takes seconds."""
         self._run_apart = run_apart
-        self._cluster, self._consensus, self._surveyor, self._maintenance = cluster, consensus, surveyor, maintenance
-        self._clock, self._after_s = clock, settings.rebuild_after_s
+        self._cluster = cluster
+        self._consensus = consensus
+        self._surveyor = surveyor
+        self._maintenance = maintenance
+        self._clock = clock
+        self._after_s = settings.rebuild_after_s
         self._ages = Ages(clock)
-        self._not_before_s, self._retry_s = -math.inf, min(RETRY_S_MAX, settings.rebuild_after_s / 10)
+        self._not_before_s = -math.inf
+        self._retry_s = min(RETRY_S_MAX, settings.rebuild_after_s / 10)
         #: since when the current rebuild has been waiting for room
         self._stalled_s: float | None = None
         #: why the last rebuild that was due has not begun, else empty
@@ -54,7 +59,8 @@ class Rebuilds:
 
     def on_ring_learned(self, before: RingState, state: RingState) -> None:
         """Do not repeat a cancelled change at once: an operator may want another one, or it has run out of room."""
-        self.obstacle, self._stalled_s = "", None
+        self.obstacle = ""
+        self._stalled_s = None
         self.blocked = []
         is_cancelled = state.step is Step.STABLE and state.ring.epoch == before.ring.epoch
         if is_cancelled and is_healing_change(before) and not is_overtaken(before):
@@ -64,7 +70,8 @@ class Rebuilds:
 
     def due_at_ms(self) -> int:
         """Return when the data of the members that are out is due to be rebuilt, 0 if none waits for that."""
-        state, now_ms = self._consensus.state, self._clock.wall_ms()
+        state = self._consensus.state
+        now_ms = self._clock.wall_ms()
         out_ms = [state.away[node].since_ms for node in state.out if node not in state.ring.vacated]
         if not out_ms:
             return 0
@@ -73,7 +80,8 @@ class Rebuilds:
 
     async def step(self, *, is_on: bool) -> None:
         """Begin or cancel a change if one is due. is_on: whether members may be vacated. Raises DynafsError."""
-        state, now_s = self._consensus.state, self._clock.monotonic_s()
+        state = self._consensus.state
+        now_s = self._clock.monotonic_s()
         if is_overtaken(state):
             await self._consensus.propose(state.cancelled())
         elif now_s < self._not_before_s:
@@ -83,7 +91,8 @@ class Rebuilds:
             try:
                 await self._begin(state, due)
             except DynafsError as error:
-                self.obstacle, self._not_before_s = error.message, now_s + self._retry_s
+                self.obstacle = error.message
+                self._not_before_s = now_s + self._retry_s
                 self.blocked = due if isinstance(error, NotSafe) else []
                 raise
         elif state.step is Step.MOVING and is_healing_change(state):

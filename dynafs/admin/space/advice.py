@@ -125,7 +125,8 @@ def cure_of(node: str, space: Space, nodes: Mapping[str, NodeSpace], now_ms: int
         return ""
     disk = min(disks, key=lambda one: one.free_bytes / one.size_bytes)
     number = next(one.number for one in nodes[disk.nodes[0]].files.devices if one.path == disk.path)
-    sharing, where = {name: nodes[name] for name in disk.nodes}, f"the disk of {_some(disk.nodes)}"
+    sharing = {name: nodes[name] for name in disk.nodes}
+    where = f"the disk of {_some(disk.nodes)}"
     deleted = deleted_data((one.waiting for one in sharing.values()), now_ms)
     uses = {use for one in sharing.values() for on in one.files.devices if on.number == number for use in on.uses}
     how = remedies(space.buckets, deleted, sharing, now_ms) | {"versions": space.part("versions").remedy}

@@ -59,7 +59,9 @@ class Directories:
 
     def measure(self) -> Measured:
         """Look at every file. Blocks, and raises OSError."""
-        uses, devices, seen = Counter[str](), dict[int, Device](), set[tuple[int, int]]()
+        uses = Counter[str]()
+        devices: dict[int, Device] = {}
+        seen: set[tuple[int, int]] = set()
         entries = sorted(self._entries(), key=lambda entry: list(_USES).index(entry[0]))
         largest_log = 0, ""
         for use, entry in entries:

@@ -87,9 +87,14 @@ class SpaceMeter:
         inline_limit_bytes: int,
     ) -> None:
         """directories: None on a disk without files."""
-        self._store, self._directories, self._hints, self._waiting = store, directories, hints, waiting
-        self._now_s, self._inline_limit_bytes = clock.monotonic_s, inline_limit_bytes
-        self._measuring, self._publishing = SharedTasks[NodeSpace](), SharedTasks[None]()
+        self._store = store
+        self._directories = directories
+        self._hints = hints
+        self._waiting = waiting
+        self._now_s = clock.monotonic_s
+        self._inline_limit_bytes = inline_limit_bytes
+        self._measuring = SharedTasks[NodeSpace]()
+        self._publishing = SharedTasks[None]()
         self._published: object = None
         self._rest_until_s = float("-inf")
 
@@ -107,7 +112,8 @@ class SpaceMeter:
                 await asyncio.wait_for(self._publishing.run("", self._publish), SCRAPE_WAIT_S)
 
     async def _publish(self, _: str) -> None:
-        store, began_s = self._store, self._now_s()
+        store = self._store
+        began_s = self._now_s()
         # An idle disk may sleep.
         state = store.space(), store.index_size_bytes(), store.saved_bytes(), self._waiting().size_bytes
         if state == self._published:
@@ -124,7 +130,8 @@ class SpaceMeter:
     async def _measure(self, _: str) -> NodeSpace:
         store, counted = self._store, await self._segments()
         segments = counted or _Segments(ChunkSizes(sum(store.segment_sizes().values())))
-        files, waiting = await self._files(), self._waiting()
+        files = await self._files()
+        waiting = self._waiting()
         index_bytes = files.uses.get("index", 0)
         plain_inline_bytes = await store.read_index(small_bytes, self._inline_limit_bytes)
         # The index compresses its rows, and does not tell by how much.
@@ -163,9 +170,11 @@ class SpaceMeter:
             if self._now_s() > deadline_s:
                 return None
         usages = await self._store.segment_usage()
-        body_bytes, dead_bytes = sum(one.stored_bytes for one in usages), sum(one.dead_bytes for one in usages)
+        body_bytes = sum(one.stored_bytes for one in usages)
+        dead_bytes = sum(one.dead_bytes for one in usages)
         header_bytes = max(sum(one.size_bytes for one in usages) - body_bytes - dead_bytes, 0)
-        forms, deleted = self._store.chunk_forms(), self._store.deleted_sizes()
+        forms = self._store.chunk_forms()
+        deleted = self._store.deleted_sizes()
         held = ChunkSizes(body_bytes, sum(one.saved_bytes for one in usages), forms.fragment_bytes if forms else 0)
         live = ChunkSizes(*(max(size - gone, 0) for size, gone in zip(held, deleted, strict=True)))
         return _Segments(live, body_bytes - live.stored_bytes, header_bytes, dead_bytes)

@@ -49,8 +49,10 @@ def part_sizes(ring: Ring, nodes: Mapping[str, NodeSpace], objects: Mapping[str,
     sizes = Counter(objects)
     for one in nodes.values():
         sizes.update(one.parts)
-    stored_bytes, object_bytes = sizes.pop("contents", 0), sum(objects.values())
-    overhead, saved_bytes = _overhead(ring, nodes, share), sum(one.saved_bytes for one in nodes.values())
+    stored_bytes = sizes.pop("contents", 0)
+    object_bytes = sum(objects.values())
+    overhead = _overhead(ring, nodes, share)
+    saved_bytes = sum(one.saved_bytes for one in nodes.values())
     # More than the objects account for is no part: it shows as unexplained.
     distinct_bytes = min(round((stored_bytes + saved_bytes) / overhead), object_bytes)
     sizes["deduplication"] = distinct_bytes - object_bytes
@@ -82,7 +84,8 @@ def _overhead(ring: Ring, nodes: Mapping[str, NodeSpace], share: float) -> float
 def deleted_data(of_nodes: Iterable[Waiting], now_ms: int) -> DeletedData:
     """Return what waits on some nodes together."""
     nodes = list(of_nodes)
-    waiting, has_losses = [one for one in nodes if one.size_bytes], any(one.has_losses for one in nodes)
+    waiting = [one for one in nodes if one.size_bytes]
+    has_losses = any(one.has_losses for one in nodes)
     known_s = [one.left_s for one in waiting if one.left_s is not None and not has_losses]
     return DeletedData(
         sum(one.size_bytes for one in waiting),
@@ -101,7 +104,8 @@ def file_systems(nodes: Mapping[str, NodeSpace]) -> list[FileSystemSpace]:
             shared[one.machine or node, device.number][node] = device
     found = []
     for users in shared.values():
-        first, own_bytes = next(iter(users.values())), sum(one.own_bytes for one in users.values())
+        first = next(iter(users.values()))
+        own_bytes = sum(one.own_bytes for one in users.values())
         other_bytes = max(first.used_bytes - own_bytes, 0)
         reserved_bytes = max(first.size_bytes - first.used_bytes - first.free_bytes, 0)
         found.append(

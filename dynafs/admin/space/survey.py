@@ -38,8 +38,12 @@ class SpaceSurvey:
         clock: Clock,
         healing: HealingSettings,
     ) -> None:
-        self._cluster, self._usage, self._uploads, self._clock = cluster, usage, uploads, clock
-        self._settings, self._healing = settings, healing
+        self._cluster = cluster
+        self._usage = usage
+        self._uploads = uploads
+        self._clock = clock
+        self._settings = settings
+        self._healing = healing
 
     async def report(self) -> Space:
         """Return what the data directories take."""
@@ -66,13 +70,13 @@ class SpaceSurvey:
         view = self._cluster.view
         answering = sorted(node for node in view.nodes if node not in silent)
         asked = await ask_reports(self._cluster, answering, ReadSpace(), NodeSpace)
-        nodes, missing = asked.replies, {**silent, **asked.codes}
+        nodes = asked.replies
+        missing = {**silent, **asked.codes}
         counters, share = await self._usage.sums("", missing)
-        uploads, now_ms = await self._uploads.by_bucket(counters), self._clock.wall_ms()
-        buckets, deleted = (
-            bucket_spaces(counters, uploads),
-            deleted_data((one.waiting for one in nodes.values()), now_ms),
-        )
+        uploads = await self._uploads.by_bucket(counters)
+        now_ms = self._clock.wall_ms()
+        buckets = bucket_spaces(counters, uploads)
+        deleted = deleted_data((one.waiting for one in nodes.values()), now_ms)
         objects = {
             "current": sum(one.current_bytes for one in buckets),
             "versions": sum(one.versions_bytes for one in buckets),
@@ -84,7 +88,8 @@ class SpaceSurvey:
             SpacePart(name, title, sizes[name], how.get(name, "") if sizes[name] else "")
             for name, title in TITLES.items()
         ]
-        disks, notes = file_systems(nodes), [*self._notes(nodes, missing, share, uploads[""])]
+        disks = file_systems(nodes)
+        notes = [*self._notes(nodes, missing, share, uploads[""])]
         total_bytes = sum(one.own_bytes for one in disks)
         stray_bytes = round(stray_share(parts, nodes) * sum(one.parts["contents"] for one in nodes.values()))
         if stray_bytes > STRAY_SHARE * total_bytes and not notes:
@@ -108,7 +113,8 @@ class SpaceSurvey:
             return "not everything could be counted yet; `dynafs space` says why"
         if not self._cluster.view.is_stable:
             return "the ring is changing, so some data has extra replicas; `dynafs ring transfers` shows for how long"
-        limits, healing = self._cluster.limits, self._healing
+        limits = self._cluster.limits
+        healing = self._healing
         found_s = healing.reference_age_s * (1 + 1 / SWEEPS_PER_AGE)
         found_s += limits.unreleased_grace_s + limits.scan_notice_s + 3 * healing.collection_interval_s
         return (

@@ -28,7 +28,8 @@ class HealingRules(NamedTuple):
 
 def absence_problems(survey: Survey, rules: HealingRules) -> Iterator[Problem]:
     """Yield what members that are gone hold up. That they are gone is among the problems of the ring."""
-    view, state = survey.view, survey.view.state
+    view = survey.view
+    state = survey.view.state
     gone = [
         node
         for node in sorted(view.required)
@@ -52,7 +53,8 @@ def absence_problems(survey: Survey, rules: HealingRules) -> Iterator[Problem]:
 
 
 def _rebuild_problem(survey: Survey, nodes: list[str], rules: HealingRules) -> Problem | None:
-    view, data = survey.view, f"the data of {', '.join(nodes)}"
+    view = survey.view
+    data = f"the data of {', '.join(nodes)}"
     if set(nodes).issubset(view.ring.vacated):
         return Problem("degraded", f"{data} is being rebuilt on the others: `dynafs ring transfers` shows how far")
     if set(nodes).isdisjoint(view.ring.zones):
@@ -103,7 +105,8 @@ def _is_blocked(health: NodeHealth, nodes: Sequence[str]) -> bool:
 
 def hidden_problems(survey: Survey) -> list[Problem]:
     """Return the buckets that still wait for members which are out."""
-    view, quorums = survey.view, survey.quorums
+    view = survey.view
+    quorums = survey.quorums
     if not view.out or quorums is None:
         return []
     names = sorted(name for name, quorum in quorums.buckets.items() if quorum.may_hide_writes(quorums.default, view.n))

@@ -53,11 +53,13 @@ def bucket_problems(survey: Survey) -> Iterator[Problem]:
     """Yield one problem for all buckets that have the same quorums, if too few nodes serve for them."""
     if survey.quorums is None:
         return
-    view, groups = survey.view, dict[QuorumPolicy, list[str]]()
+    view = survey.view
+    groups: dict[QuorumPolicy, list[str]] = {}
     for name, policy in survey.quorums.buckets.items():
         groups.setdefault(policy, []).append(name)
     storing = _storing(survey)
-    working, with_room = survey.serving & storing, storing - _full(survey)
+    working = survey.serving & storing
+    with_room = storing - _full(survey)
     missing = sorted(set(view.nodes) - working - view.vacated)
     for policy, names in groups.items():
         now = policy.at(view.n)
@@ -115,7 +117,8 @@ def _are_enough(view: RingView, nodes: Collection[str], needed_at: Callable[[int
 
 
 def _failing(survey: Survey, policy: QuorumPolicy, storing: set[str]) -> Failing:
-    view, serving = survey.view, survey.serving
+    view = survey.view
+    serving = survey.serving
     can_ask = _are_enough(view, serving, lambda n: policy.at(n).readers)
     if policy.is_available:
         now = policy.at(view.n)
@@ -128,7 +131,8 @@ def _failing(survey: Survey, policy: QuorumPolicy, storing: set[str]) -> Failing
 
 def _fewest_with_fallbacks(survey: Survey, storing: set[str]) -> tuple[int, int]:
     """Return the fewest nodes that answer a read, and that store a write, in any partition of an available bucket."""
-    view, serving = survey.view, survey.serving
+    view = survey.view
+    serving = survey.serving
     up = survey.reports.keys() - survey.silent.keys() - view.out
     readers = writers = view.ring.n
     for partition in range(view.partition_count):

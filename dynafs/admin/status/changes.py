@@ -74,7 +74,8 @@ class _Feed:
         while True:
             now = await self._summary()
             if now != before or not self._is_read:
-                before, self._is_read = now, True
+                before = now
+                self._is_read = True
                 for watcher in self.watchers:
                     watcher.notify()
             await asyncio.sleep(PERIOD_S)
@@ -92,8 +93,11 @@ class Changes:
     def __init__(
         self, health: HealthSurvey, newcomers: Newcomers, jobs: NodeJobs, activity: ActivityLog, usage: UsageReader
     ) -> None:
-        self._health, self._newcomers = health, newcomers
-        self._jobs, self._activity, self._usage = jobs, activity, usage
+        self._health = health
+        self._newcomers = newcomers
+        self._jobs = jobs
+        self._activity = activity
+        self._usage = usage
         #: {(subject, name): its feed}
         self._feeds: dict[tuple[Subject, str], _Feed] = {}
         self.is_closed = False

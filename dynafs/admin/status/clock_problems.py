@@ -21,7 +21,8 @@ def setback_problems(survey: Survey) -> list[Problem]:
     behind_ms = {node: one.clock_behind_ms for node, one in survey.healths.items() if one.clock_behind_ms}
     if not behind_ms:
         return []
-    nodes, date = ", ".join(behind_ms), utc_date(min(survey.reports[node].status.wall_ms for node in behind_ms))
+    nodes = ", ".join(behind_ms)
+    date = utc_date(min(survey.reports[node].status.wall_ms for node in behind_ms))
     text = (
         f"the clock of {nodes} went back by {_size(max(behind_ms.values()))}; "
         "new objects are kept that much longer by default retentions"
@@ -45,7 +46,8 @@ def _jumps(survey: Survey) -> Iterator[Problem]:
     steady = [node for node, one in survey.reports.items() if not one.problem and node not in jumps_ms]
     # Otherwise the others confirm the time, or `ring_problems` names the clock that differs.
     if jumps_ms and 2 * len(steady) < len(survey.reports):
-        nodes, size = ", ".join(jumps_ms), _size(max(jumps_ms.values()))
+        nodes = ", ".join(jumps_ms)
+        size = _size(max(jumps_ms.values()))
         text = (
             f"the clock of {nodes} has jumped ahead by {size}; for up to {DOUBT_MS_MAX // HOUR_MS} h, "
             "lifecycle rules and locks go by the earlier time"
@@ -58,7 +60,8 @@ def _future_files(survey: Survey) -> Iterator[Problem]:
     # After a setback, those dates may be the right ones.
     if not counts or setback_problems(survey):
         return
-    count, last = max(one.count for one in counts.values()), max(counts.values(), key=lambda one: one.modified_ms)
+    count = max(one.count for one in counts.values())
+    last = max(counts.values(), key=lambda one: one.modified_ms)
     text = (
         f"a wrong clock has dated {'an object' if count == 1 else f'at least {count} objects'} in the future, "
         f"up to {iso_time(last.modified_ms, UTC)} ({last.name}); lifecycle rules count from that date"

@@ -36,7 +36,8 @@ def _effects(survey: Survey, known: Sequence[Problem], own: Sequence[Problem]) -
     effects = [(node, one) for node, health in survey.healths.items() for one in health.failing if one.is_effect]
     if not effects:
         return
-    nodes, streaks = ", ".join(sorted({node for node, _ in effects})), [one for _, one in effects]
+    nodes = ", ".join(sorted({node for node, _ in effects}))
+    streaks = [one for _, one in effects]
     worst = max(streaks, key=lambda one: (one.level == "unavailable", one.count))
     is_explained = any(one.level != "warning" for one in known)
     has_action = any(one.action for one in (*known, *own))

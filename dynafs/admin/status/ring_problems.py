@@ -28,7 +28,8 @@ NAMED_KEYS_MAX = 10
 
 def ring_problems(survey: Survey, *, has_quorum: bool, clock_skew_ms_max: int) -> list[Problem]:
     """Return what an operator should look after."""
-    view, reports = survey.view, survey.reports
+    view = survey.view
+    reports = survey.reports
     found = [] if has_quorum else [_outage(view, reports)]
     found += _decision_problems(survey, has_quorum=has_quorum)
     found += _starts(survey)
@@ -120,7 +121,9 @@ def _outage(view: RingView, reports: Mapping[str, NodeReport]) -> Problem:
 
 def _decision_problems(survey: Survey, *, has_quorum: bool) -> Iterator[Problem]:
     """Yield whether the ring is being recovered, cannot change, or may need a recovery."""
-    state, reports, excused = survey.view.state, survey.reports, {*survey.view.state.lost, *survey.shut_out}
+    state = survey.view.state
+    reports = survey.reports
+    excused = {*survey.view.state.lost, *survey.shut_out}
     can_decide = has_voting_majority(state, reports)
     if state.is_recovery:
         yield Problem("degraded", "the ring is being recovered: `dynafs ring transfers` shows how far")
@@ -149,7 +152,9 @@ def _starts(survey: Survey) -> Iterator[Problem]:
 
 def _absences(survey: Survey, *, has_quorum: bool, stops_buckets: bool) -> Iterator[Problem]:
     """Yield the machines, disks and nodes that do not answer, each as a whole where it is gone as a whole."""
-    view, reports, directories = survey.view, survey.reports, survey.directories
+    view = survey.view
+    reports = survey.reports
+    directories = survey.directories
     down = {node for node, one in reports.items() if one.problem}
     left = down - set(view.state.lost)
     working = "buckets with the default quorums work" if stops_buckets else "reads and writes go on"
@@ -242,7 +247,8 @@ def _waits_for_room(view: RingView, answering: Mapping[str, NodeReport]) -> Iter
             ways.append(f"let it fill up to storage.hard_mark with {first}`dynafs ring commit --force`")
         if not view.state.is_recovery:
             ways.append("run `dynafs ring cancel` and add a disk")
-        mark, action = "hard" if answering[node].status.is_full else "soft", ", or ".join(ways)
+        mark = "hard" if answering[node].status.is_full else "soft"
+        action = ", or ".join(ways)
         text = f"the ring change waits for room on {node}, whose disk is above storage.{mark}_mark: {action}"
         yield Problem("warning", text, action)
 
@@ -295,7 +301,8 @@ def _disagreements(
 
 
 def _placement_problems(view: RingView) -> Iterator[Problem]:
-    zones, disks = view.ring.zones, view.ring.disks
+    zones = view.ring.zones
+    disks = view.ring.disks
     crowded = sum(len({zones[node] for node in owners}) < view.ring.n for owners in view.ring.owners)
     if crowded and len({zones[node] for node in zones if node not in view.ring.vacated}) >= view.ring.n:
         text = f"{crowded} partitions have two replicas in one zone; give the zones similar weights"

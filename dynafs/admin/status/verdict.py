@@ -57,7 +57,8 @@ class Standards(NamedTuple):
 
 def has_quorum(survey: Survey, quorum: QuorumPolicy, without: Collection[str] = ()) -> bool:
     """Return whether enough owners of every partition serve, whichever node has asked."""
-    view, reports = survey.view, survey.reports
+    view = survey.view
+    reports = survey.reports
     up = survey.serving.difference(without)
     is_enough = all(len(up & owners) >= quorum.at(len(owners)).needed for owners in view.owner_sets)
     return is_enough and not unreadable_partitions(view, reports)
@@ -77,7 +78,9 @@ def verdict_of(
 
     waiting: the nodes that run outside the ring.
     """
-    view, reports, census = survey.view, survey.reports, newest_census(survey.healths)
+    view = survey.view
+    reports = survey.reports
+    census = newest_census(survey.healths)
     setbacks = setback_problems(survey)
     problems = [refusal] if refusal else [*setbacks, *_problems(survey, standards, census), *more]
     step = _next_step(problems, survey, standards, waiting)
@@ -201,7 +204,8 @@ def _missed_writes(survey: Survey) -> Iterator[Problem]:
 def _replaced_disks(survey: Survey, standards: Standards) -> Iterator[Problem]:
     """Yield what fails while nodes assume the promises that they may have lost with a disk (`replica.promises`)."""
     statuses = {node: one.status for node, one in sorted(survey.reports.items())}
-    quorum, waits = standards.quorum, hybrid_time(standards.clock_skew_ms_max + 1)
+    quorum = standards.quorum
+    waits = hybrid_time(standards.clock_skew_ms_max + 1)
     # A later time is that of a wrong clock: writes are stamped above it, and do not wait.
     nodes = [node for node, one in statuses.items() if 0 < one.lost_before - hybrid_time(one.wall_ms) <= waits]
     if not nodes or not has_quorum(survey, quorum):
@@ -281,7 +285,8 @@ def _advice(survey: Survey, standards: Standards, waiting: Mapping[str, NodeInfo
 
 def _growth_steps(survey: Survey, waiting: Mapping[str, NodeInfo]) -> str:
     """Return the commands that stage the waiting nodes and the replicas that they allow; empty beside other plans."""
-    ring, staged = survey.view.ring, survey.view.state.staged
+    ring = survey.view.ring
+    staged = survey.view.state.staged
     if any(one.kind != "join" for one in staged):
         return ""
     names = {waiting[node].machine or node for node in waiting.keys() - {one.node for one in staged}}
@@ -293,7 +298,8 @@ def _growth_steps(survey: Survey, waiting: Mapping[str, NodeInfo]) -> str:
 
 
 def _disks(survey: Survey) -> list[Disk]:
-    view, directories = survey.view, survey.directories
+    view = survey.view
+    directories = survey.directories
     machines = {node: machine for machine, nodes in view.machines.items() for node in nodes}
     groups: dict[tuple[str, str], list[str]] = {}
     for node in sorted(view.nodes):
@@ -305,7 +311,8 @@ def _disks(survey: Survey) -> list[Disk]:
         state = _disk_state(survey, nodes, directories)
         space = next((one.status.disk.space for one in reports if one.status.disk.space and state != "failed"), None)
         sizes = (space.total_bytes, space.free_bytes) if space else (None, None)
-        stored_bytes, cause = sum(one.status.stored_bytes for one in reports), _failure(survey, nodes, directories)
+        stored_bytes = sum(one.status.stored_bytes for one in reports)
+        cause = _failure(survey, nodes, directories)
         disks.append(Disk(machine, path, nodes, state, stored_bytes, sizes[0], sizes[1], cause))
     return disks
 
@@ -324,7 +331,8 @@ def _failure(survey: Survey, nodes: Sequence[str], directories: Mapping[str, Dir
 
 
 def _disk_state(survey: Survey, nodes: Sequence[str], directories: Mapping[str, Directory]) -> str:
-    reports, healths = [survey.reports[node] for node in nodes], [survey.healths[node] for node in nodes]
+    reports = [survey.reports[node] for node in nodes]
+    healths = [survey.healths[node] for node in nodes]
     down = [node for node in nodes if survey.reports[node].problem]
     states = {
         "failed": bool(_failure(survey, nodes, directories)),

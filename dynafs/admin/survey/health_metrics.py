@@ -27,7 +27,8 @@ class HealthMetrics:
 
     def update(self, *, is_ready: bool, is_refilling_fragments: bool, is_healing: bool) -> None:
         """Set the gauges. This works with a failed disk, too."""
-        cluster, disk = self._cluster, disk_status(self._store, None)
+        cluster = self._cluster
+        disk = disk_status(self._store, None)
         metrics.build_info.labels(__version__, WIRE_VERSION).set(1)
         metrics.ready.set(is_ready)
         metrics.start_time.set(self._started_ms / 1000)

@@ -248,7 +248,10 @@ class HealthSurvey:
     def __init__(
         self, cluster: Cluster, clock: Clock, surveyor: StatusSurvey, inspector: CopyInspector, own: OwnHealth
     ) -> None:
-        self._cluster, self._clock, self._surveyor, self._inspector = cluster, clock, surveyor, inspector
+        self._cluster = cluster
+        self._clock = clock
+        self._surveyor = surveyor
+        self._inspector = inspector
         self._own = own
 
     def register(self, dispatcher: Dispatcher) -> None:
@@ -256,10 +259,12 @@ class HealthSurvey:
         dispatcher.register(ReadHealth, lambda _, request, _body: self._serve(request))
 
     def _serve(self, request: ReadHealth) -> Answer[Report]:
-        own, census = self._own, self._own.census()
+        own = self._own
+        census = self._own.census()
         if census is not None and not request.lists_lacking:
             census = msgspec.structs.replace(census, lacking=[])
-        repairs, stall_s = own.jobs.repairs(), STALL_TIMEOUTS * self._cluster.timeout_s
+        repairs = own.jobs.repairs()
+        stall_s = STALL_TIMEOUTS * self._cluster.timeout_s
         health = NodeHealth(
             own.directories(),
             bool(own.store.progress.failure),

@@ -28,7 +28,8 @@ class ActivitySurvey:
     """Collects the activity of all nodes. log: that of this one."""
 
     def __init__(self, cluster: Cluster, log: ActivityLog) -> None:
-        self._cluster, self.log = cluster, log
+        self._cluster = cluster
+        self.log = log
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that ask for this node's activity."""
@@ -45,7 +46,8 @@ class AuditSurvey:
     """Collects the latest entries of all audit logs. latest: those of this node."""
 
     def __init__(self, cluster: Cluster, latest: RecentEntries) -> None:
-        self._cluster, self.latest = cluster, latest
+        self._cluster = cluster
+        self.latest = latest
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that ask for this node's entries."""
@@ -63,7 +65,9 @@ class KeyUsage:
     """Notes when access keys are used, and collects that from all nodes."""
 
     def __init__(self, cluster: Cluster, clock: Clock) -> None:
-        self._cluster, self._clock, self._since_ms = cluster, clock, clock.wall_ms()
+        self._cluster = cluster
+        self._clock = clock
+        self._since_ms = clock.wall_ms()
         #: {key id: wall-clock milliseconds}, the latest last
         self._last_ms: dict[str, int] = {}
 
@@ -92,7 +96,9 @@ class NodeJobs:
     """Shows and controls the background jobs of any node."""
 
     def __init__(self, cluster: Cluster, jobs: JobRegistry, pauses: Pauses) -> None:
-        self._cluster, self._jobs, self._pauses = cluster, jobs, pauses
+        self._cluster = cluster
+        self._jobs = jobs
+        self._pauses = pauses
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that ask for this node's jobs, or pass on an operator's order."""

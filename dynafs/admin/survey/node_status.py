@@ -33,7 +33,8 @@ from dynafs.wire.ring import encode_ring_state
 
 #: Most nodes in one request, and how long newcomers and members may take to reach each other.
 NODES_MAX = 10_000
-CONNECT_MAX_S, CONNECT_PAUSE_S = 10.0, 0.2
+CONNECT_MAX_S = 10.0
+CONNECT_PAUSE_S = 0.2
 #: Pause between checks whether peers have connected to a node that starts.
 REACHED_PAUSE_S = 0.01
 #: How long a brief survey waits for the rest after a majority: more than the round trip to a distant node.
@@ -125,9 +126,16 @@ class StatusSurvey:
         old_copies: Callable[[], OldCopies] = OldCopies,
     ) -> None:
         self._old_copies = old_copies
-        self._transfers, self._coding, self._waits_for_room = transfers, coding, waits_for_room
-        self._cluster, self._store, self._clock = cluster, store, clock
-        self._status, self._disk, self._register, self._dead_bytes = status, disk, register, dead_bytes
+        self._transfers = transfers
+        self._coding = coding
+        self._waits_for_room = waits_for_room
+        self._cluster = cluster
+        self._store = store
+        self._clock = clock
+        self._status = status
+        self._disk = disk
+        self._register = register
+        self._dead_bytes = dead_bytes
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that ask for this node's status."""
@@ -137,7 +145,8 @@ class StatusSurvey:
         """Return this node's status. Raises StoreFailed."""
         if request.needs_forms:
             await self._count_chunks()
-        state, status = self._cluster.view.state, self._status
+        state = self._cluster.view.state
+        status = self._status
         unreached = tuple(node for node in request.nodes[:NODES_MAX] if not self._cluster.is_up(node))
         kept = tuple((one.fingerprint, len(one.wrapped)) for one in self._register.kept_keys.sets if one.ids)
         return Answer(
@@ -265,6 +274,7 @@ class StatusSurvey:
             answer = await self._cluster.call(node, request)
         except DynafsError as error:
             return NodeReport(problem=failure_code(error))
-        status, middle_ms = answer.message, (asked_ms + self._clock.wall_ms()) // 2
+        status = answer.message
+        middle_ms = (asked_ms + self._clock.wall_ms()) // 2
         is_returning = node in self._cluster.view.away
         return NodeReport(status, clock_offset_ms=status.wall_ms - middle_ms, is_returning=is_returning)

@@ -15,7 +15,8 @@ def remount_or_replace(node: str) -> str:
 
 def disk_problem(cluster: Cluster, disk: DiskHistory) -> str:
     """Return the problem of this node's disk with its remedy, empty if there is none."""
-    me, reason = cluster.me, f" ({disk.loss_reason})" if disk.loss_reason else ""
+    me = cluster.me
+    reason = f" ({disk.loss_reason})" if disk.loss_reason else ""
     if failure := disk.progress.failure:
         return f"{me} confirms no writes: {failure}; {remount_or_replace(me)}"
     if disk.is_unchecked_copy:

@@ -38,7 +38,8 @@ class Outages:
     """Remembers when this node lost its peers."""
 
     def __init__(self, cluster: Cluster, clock: Clock) -> None:
-        self._cluster, self._clock = cluster, clock
+        self._cluster = cluster
+        self._clock = clock
         self._known: dict[str, Outage] = {}
 
     def look(self) -> dict[str, Outage]:

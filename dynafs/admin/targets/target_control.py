@@ -18,7 +18,9 @@ class TargetControl:
     def __init__(
         self, notifications: BucketNotifications, queues: Queues, status_backlog: Callable[[str], Backlog]
     ) -> None:
-        self._notifications, self._targets, self._queues = notifications, notifications.targets, queues
+        self._notifications = notifications
+        self._targets = notifications.targets
+        self._queues = queues
         self._status_backlog = status_backlog
 
     async def statuses(self) -> list[TargetStatus]:
@@ -28,7 +30,8 @@ class TargetControl:
             return []
         users, backlogs, found = await self._notifications.users(), await self._queues.backlogs(), []
         for name, target in targets.items():
-            events, changes = backlogs.get(name, Backlog()), self._status_backlog(name)
+            events = backlogs.get(name, Backlog())
+            changes = self._status_backlog(name)
             oldest_ms = min(filter(None, (events.oldest_unix_ms, changes.oldest_unix_ms)), default=0)
             found.append(
                 TargetStatus(

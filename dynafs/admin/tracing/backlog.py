@@ -23,7 +23,8 @@ class RequestBacklog:
 
     def take(self, size_bytes: int) -> list[bytes]:
         """Remove the oldest requests until they reach a size, and return them."""
-        taken, rest_bytes = [], max(self._size_bytes - size_bytes, 0)
+        taken = []
+        rest_bytes = max(self._size_bytes - size_bytes, 0)
         while self._size_bytes > rest_bytes:
             taken.append(self._requests.popleft())
             self._size_bytes -= len(taken[-1])

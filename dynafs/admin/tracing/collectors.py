@@ -20,8 +20,11 @@ _decoder = msgspec.msgpack.Decoder(dict[str, TraceQuery])
 
 class _TraceCollector:
     def __init__(self, collector_id: bytes, query: TraceQuery) -> None:
-        self._id, self._filter, self._only_counts = collector_id, RequestFilter(query), bool(query.top)
-        self._backlog, self._tally = RequestBacklog(), TrafficTally()
+        self._id = collector_id
+        self._filter = RequestFilter(query)
+        self._only_counts = bool(query.top)
+        self._backlog = RequestBacklog()
+        self._tally = TrafficTally()
         self._matched = 0
 
     def add(self, request: TracedRequest) -> None:
@@ -35,7 +38,8 @@ class _TraceCollector:
 
     def next_page(self, room_bytes: int) -> TracePage:
         requests = self._backlog.take(room_bytes)
-        tally, self._tally = self._tally, TrafficTally()
+        tally = self._tally
+        self._tally = TrafficTally()
         return TracePage(self._id, self._matched, len(self._backlog), requests, tally)
 
 
@@ -43,7 +47,8 @@ class TraceCollectors:
     """One collector for each trace in the cluster. The tap is on only while there is one."""
 
     def __init__(self, tap: RequestTap, clock: Clock) -> None:
-        self._tap, self._clock = tap, clock
+        self._tap = tap
+        self._clock = clock
         #: {polling node: {id of a trace: its collector}}
         self._by_node: dict[str, dict[str, _TraceCollector]] = {}
         self._leases = Leases(lambda node: self._collect_for(node, {}))

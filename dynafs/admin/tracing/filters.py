@@ -23,7 +23,8 @@ class RequestFilter:
                 raise RequestInvalid(field, f"use at most {TEXT_LENGTH_MAX} characters")
         if "/" in query.bucket:
             raise RequestInvalid("bucket", "its name has no slash; give the rest as the prefix")
-        self._query, self._operation = query, query.operation.lower()
+        self._query = query
+        self._operation = query.operation.lower()
         self._network = client_network(query.client)
 
     def matches(self, one: TracedRequest) -> bool:

@@ -31,14 +31,17 @@ class RequestTrace(Subscription):
 
     def __init__(self, query: TraceQuery) -> None:
         super().__init__()
-        self.query, self._now_s = query, asyncio.get_running_loop().time
-        self._backlog, self._tally = RequestBacklog(), TrafficTally()
+        self.query = query
+        self._now_s = asyncio.get_running_loop().time
+        self._backlog = RequestBacklog()
+        self._tally = TrafficTally()
         self._positions: dict[str, _Position] = {}
         self._states: dict[str, str] = {}
         self._untold_states: dict[str, str] = {}
         self._missed = self._told_missed = 0
         self._began_s = self._now_s()
-        self._duration_s, self._next_top_s = 0.0, TOP_S
+        self._duration_s = 0.0
+        self._next_top_s = TOP_S
         self._knows_all_nodes = False
 
     def covers(self, node: str) -> bool:
@@ -72,8 +75,10 @@ class RequestTrace(Subscription):
         """Return the next update, which may be empty. Raises Overloaded when the node stops."""
         await self._wait(timeout_s, has_news=bool(self._backlog or self._untold_states or self._is_over))
         requests = [_decoder.decode(one) for one in self._backlog.take(UPDATE_SIZE_BYTES)]
-        states, self._untold_states = self._untold_states, {}
-        missed, self._told_missed = self._missed - self._told_missed, self._missed
+        states = self._untold_states
+        self._untold_states = {}
+        missed = self._missed - self._told_missed
+        self._told_missed = self._missed
         return TraceUpdate(requests, missed, states, self._due_top(), is_last=self._is_over and not self._backlog)
 
     @property
@@ -101,7 +106,8 @@ class RequestTrace(Subscription):
         self._states[node] = self._untold_states[node] = state
 
     def _due_top(self) -> Top | None:
-        rows, tally = self.query.top, self._tally
+        rows = self.query.top
+        tally = self._tally
         if not rows or (self._duration_s < self._next_top_s and not self._is_over):
             return None
         self._next_top_s = (self._duration_s // TOP_S + 1) * TOP_S

@@ -31,7 +31,9 @@ class Traces:
     """Serves the traces that are connected to this node."""
 
     def __init__(self, cluster: Cluster, clock: Clock, outsiders: Callable[[], list[str]]) -> None:
-        self._cluster, self._clock, self._outsiders = cluster, clock, outsiders
+        self._cluster = cluster
+        self._clock = clock
+        self._outsiders = outsiders
         self._traces: dict[str, RequestTrace] = {}
         self._rounds = PollRounds(cluster, PollTraces, self._poll, self._deliver)
         self._is_closed = self._is_last_round = False
@@ -79,7 +81,8 @@ class Traces:
         return self._cluster.call(node, request, msgspec.msgpack.encode(queries), is_bulk=True, timeout_s=LEASE_S)
 
     def _deliver(self, replies: dict[str, Answer[PolledTraces]]) -> float:
-        found, obstacles = {node: pages_in(reply) for node, reply in replies.items()}, self._obstacles()
+        found = {node: pages_in(reply) for node, reply in replies.items()}
+        obstacles = self._obstacles()
         for trace_id, trace in self._traces.items():
             trace.add({node: pages[trace_id] for node, pages in found.items() if trace_id in pages}, obstacles)
         if self._is_last_round and not self._traces:
@@ -88,6 +91,7 @@ class Traces:
         return min(max(pause_s, POLL_S), LEASE_S / 3)
 
     def _obstacles(self) -> dict[str, str | None]:
-        answering, old = set(self._rounds.sources()) - set(self._rounds.silent()), self._rounds.too_old()
+        answering = set(self._rounds.sources()) - set(self._rounds.silent())
+        old = self._rounds.too_old()
         members = {node: None if node in answering else TOO_OLD if node in old else DOWN for node in self._members}
         return {**dict.fromkeys(self._outsiders(), OUTSIDE), **members}

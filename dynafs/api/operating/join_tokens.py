@@ -7,7 +7,8 @@ import msgspec
 from dynafs.api.result import Result
 from dynafs.api.scalars import Count, NodeName
 
-LIFETIME_S, LIFETIME_S_MAX = 3600, 7 * 86_400
+LIFETIME_S = 3600
+LIFETIME_S_MAX = 7 * 86_400
 
 
 class NewJoinToken(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

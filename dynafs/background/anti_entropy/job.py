@@ -62,8 +62,11 @@ class AntiEntropy:
         settings: HealingSettings,
     ) -> None:
         """merge: merges a peer's record into the local one. is_refilling: see `TreeService`."""
-        self._rescue, self._is_refilling = rescue, is_refilling
-        self._cluster, self._disk, self._clock = cluster, disk, clock
+        self._rescue = rescue
+        self._is_refilling = is_refilling
+        self._cluster = cluster
+        self._disk = disk
+        self._clock = clock
         self._after_return_s = settings.anti_entropy_after_return_s
         self._interval_s = settings.anti_entropy_interval_s
         #: {kind: nodes that the last comparison left out}, and the time at which the next one is due in any case
@@ -158,8 +161,10 @@ class AntiEntropy:
         """Return {peer that is up: partitions that both own}, without those that one of them is pulling."""
         # A node that does not know that it is out would fetch the tombstones of the files that it is to rescue.
         peers = await self._rescue.checked_peers()
-        view, me = self._cluster.view, self._cluster.me
-        is_moving, partitions = view.state.step is Step.MOVING, range(view.partition_count)
+        view = self._cluster.view
+        me = self._cluster.me
+        is_moving = view.state.step is Step.MOVING
+        partitions = range(view.partition_count)
         owners = view.state.ring.owners if is_moving else [view.owners_of(one) for one in partitions]
         owned = [one for one in partitions if me in owners[one]]
         return {node: [one for one in owned if node in owners[one]] for node in peers if node not in view.away}

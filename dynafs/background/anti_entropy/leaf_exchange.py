@@ -36,8 +36,13 @@ class LeafExchange:
         self, job: Job, cluster: Cluster, store: Store, trees: TreeReader, merge: Merge, transfers: Transfers
     ) -> None:
         """merge: merges a peer's record into the local one."""
-        self._job, self._cluster, self._store, self._trees = job, cluster, store, trees
-        self._merge, self._transfers, self._window = merge, transfers, transfers.window
+        self._job = job
+        self._cluster = cluster
+        self._store = store
+        self._trees = trees
+        self._merge = merge
+        self._transfers = transfers
+        self._window = transfers.window
         self._uploads = UploadLookup(cluster, job)
         #: {upload: whether a version of it exists}
         self._is_live: dict[Upload, bool] = {}
@@ -126,7 +131,8 @@ class LeafExchange:
         # One look-up for all chunks fills the cache.
         await self._live(references)
         sends = [(node, chunk_id, page) for chunk_id, page in first_pages.items() for node in lacks[chunk_id]]
-        each, size_of = part / max(len(sends), 1), self._store.chunk_size_bytes
+        each = part / max(len(sends), 1)
+        size_of = self._store.chunk_size_bytes
         moves = (Move(partial(self._send_chunk, *one), size_of(one[1]), progress=each) for one in sends)
         await self._window.run(self._job, moves)
         self._job.progress.advance(0 if sends else part)

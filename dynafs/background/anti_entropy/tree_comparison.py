@@ -60,8 +60,12 @@ class TreeReader:
     ) -> None:
         """job: None if no operator may pause the work. ring_version: the oldest that peers must have, 0 for any.
         is_durable: see `ReadLeaves`."""
-        self._job, self._cluster, self._store, self._window = job, cluster, store, window
-        self._ring_version, self._is_durable = ring_version, is_durable
+        self._job = job
+        self._cluster = cluster
+        self._store = store
+        self._window = window
+        self._ring_version = ring_version
+        self._is_durable = is_durable
         #: entries of a leaf on the fullest node in the last batch, None before the first
         self._leaf_rows: float | None = None
 
@@ -94,7 +98,8 @@ class TreeReader:
     ) -> None:
         """Compare like `differing_at`, and meanwhile work on the leaves that differ, in batches. The work reads a batch
         with `read_all`, and advances the job's progress by its part."""
-        descent, self._leaf_rows = self._descent(kind, peers, on_error, on_refilling), None
+        descent = self._descent(kind, peers, on_error, on_refilling)
+        self._leaf_rows = None
 
         async def work_on_batches() -> None:
             while await descent.find(self._batch_leaves()):
@@ -149,7 +154,8 @@ class TreeReader:
     async def read_all(self, kind: str, batch: Ranges, on_error: OnError) -> dict[int, Leaf]:
         """Return the entries of at most LEAVES_MAX leaves. Raises StoreError."""
         own = await self.read(kind, self._cluster.me, list(batch.peers))
-        leaves, numbers_of = {number: Leaf(rows) for number, rows in own.items()}, batch.by_peer()
+        leaves = {number: Leaf(rows) for number, rows in own.items()}
+        numbers_of = batch.by_peer()
 
         async def read_peer(node: str) -> dict[int, Rows]:
             try:
@@ -168,7 +174,8 @@ class TreeReader:
     async def read(self, kind: str, node: str, leaves: Sequence[int]) -> dict[int, Rows]:
         """Return {leaf: its entries} for ascending leaves, at a peer or here. Raises DynafsError."""
         found: dict[int, Rows] = {leaf: {} for leaf in leaves}
-        after, is_end = b"", False
+        after = b""
+        is_end = False
         while not is_end:
             read = partial(self._read_page, kind, node, leaves, after)
             page, is_end = await self._window.call(self._job, read, LISTING_BYTES)

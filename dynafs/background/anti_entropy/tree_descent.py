@@ -64,7 +64,9 @@ class Descent:
         finer = (Ranges(one) for one in FINER_SPANS if one < span)
         #: (a queue of ranges to compare, the queue for what is inside those that differ)
         self._levels = list(pairwise([Ranges(span, dict(sorted(roots.items())), 1.0), *finer, self.found]))
-        self._compare, self._page_ranges, self._lock = compare, page_ranges, asyncio.Lock()
+        self._compare = compare
+        self._page_ranges = page_ranges
+        self._lock = asyncio.Lock()
 
     async def find(self, count: int) -> bool:
         """Compare until `found` has this many leaves, or to the end; return whether it has any."""

@@ -26,7 +26,8 @@ class TreeRebuild:
         self.job = jobs.add("tree-rebuild", self._rebuild, interval_s, within_s=interval_s, is_jittered=False)
 
     async def _rebuild(self, job: Job) -> None:
-        phase, place = job.position[:1], job.position[1:]
+        phase = job.position[:1]
+        place = job.position[1:]
         if phase != _BRANCHES:
             await self._check_records(job, place)
         await self._recount_branches(job, int.from_bytes(place) if phase == _BRANCHES else 0)

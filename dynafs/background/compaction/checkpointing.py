@@ -37,7 +37,10 @@ class Checkpointer:
     """Schedules the checkpoints of one node."""
 
     def __init__(self, writer: CheckpointWriter, register: RingRegister, store: Store, clock: Clock) -> None:
-        self._writer, self._register, self._store, self._clock = writer, register, store, clock
+        self._writer = writer
+        self._register = register
+        self._store = store
+        self._clock = clock
         self._progress = store.progress
         self._interval_s = 0.0
         #: of the disk when the last checkpoint of this run began
@@ -100,7 +103,8 @@ class Checkpointer:
         self._dropped_bytes += dead_bytes
         if self._is_outdated:
             self._job.run_soon()
-        before_bytes, is_filling = self._size_bytes, bool(self._store.reached_mark())
+        before_bytes = self._size_bytes
+        is_filling = bool(self._store.reached_mark())
         excess_bytes = before_bytes - self._store.index_size_bytes()
         # One that would not shrink may not fit, and frees nothing.
         dead_bytes = max(excess_bytes, self._dropped_bytes) if job.is_requested and not is_filling else excess_bytes
@@ -138,13 +142,15 @@ class Checkpointer:
         if self._register.state.ring.n > 1:
             await asyncio.to_thread(self._writer.remove_all)
             metrics.index_checkpoint.set(0)
-            self._size_bytes, self._lacks_room = 0, False
+            self._size_bytes = 0
+            self._lacks_room = False
             return
         if self._progress.doubt is not None:
             # A loss must start its new generation first, or the good checkpoint would be replaced.
             job.run_soon(FIRST_AFTER_S)
             return
-        self._is_taking, self._lacks_room = True, False
+        self._is_taking = True
+        self._lacks_room = False
         renewals = self._renewals
         try:
             self._progress.check_in_place()
@@ -166,7 +172,8 @@ class Checkpointer:
             count_failure(_WORK, error.message, LASTING, cure)
             raise
         finally:
-            self._is_taking, self._tried_renewals = False, renewals
+            self._is_taking = False
+            self._tried_renewals = renewals
             if self._interval_s:
                 job.run_soon(self._interval_s)
 
@@ -176,9 +183,12 @@ class Checkpointer:
         return is_unchanged and not self._progress.has_changed and bool(await asyncio.to_thread(self._writer.latest))
 
     async def _take(self, job: Job) -> None:
-        loop, now_ms = asyncio.get_running_loop(), self._clock.wall_ms()
-        position, self._position = self._progress.position, None
-        steps, dropped_bytes = self._writer.take(now_ms, is_urgent=self._is_outdated), self._dropped_bytes
+        loop = asyncio.get_running_loop()
+        now_ms = self._clock.wall_ms()
+        position = self._progress.position
+        self._position = None
+        steps = self._writer.take(now_ms, is_urgent=self._is_outdated)
+        dropped_bytes = self._dropped_bytes
         # It is copied, except for the tables of the previous checkpoint, and then verified.
         job.progress.begin("index", 2 * self._store.index_size_bytes())
         # One thread, so that the cleanup after a cancellation waits for the running step.
@@ -190,7 +200,8 @@ class Checkpointer:
                         await self._step(job, size_bytes)
             finally:
                 await loop.run_in_executor(thread, steps.close)
-        self._position, self._is_hurried = position, False
+        self._position = position
+        self._is_hurried = False
         self._dropped_bytes -= dropped_bytes
         if self._interval_s:
             self._size_bytes = await asyncio.to_thread(self._writer.size_bytes)

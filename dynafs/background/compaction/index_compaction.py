@@ -34,7 +34,9 @@ class IndexCompactor:
 
     def __init__(self, store: Store, job: Job, step: Callable[[int], Awaitable[None]]) -> None:
         """step: ends a step of the job that has rewritten so many bytes."""
-        self._store, self._job, self._step = store, job, step
+        self._store = store
+        self._job = job
+        self._step = step
         self.copy: IndexCopy | None = None
         #: by index and checkpoint, since the start
         self.freed_bytes = 0
@@ -46,7 +48,8 @@ class IndexCompactor:
     async def compact(self, share_min: float, turn_s: float) -> bool:
         """Compact the slices with this dead share for one turn; return whether all are done. Raises StoreError."""
         loop = asyncio.get_running_loop()
-        until_s, left_bytes = loop.time() + turn_s, self._store.dead_index_bytes()
+        until_s = loop.time() + turn_s
+        left_bytes = self._store.dead_index_bytes()
         # Beyond that, it would only be chasing the writes of clients.
         while left_bytes >= 0:
             dead_bytes = await self._compact_once(share_min, 1 if self._store.reached_mark() else STEP_SLICES_MAX)
@@ -91,5 +94,6 @@ class IndexCompactor:
     async def update_copy(self) -> None:
         """Let the checkpoint follow. Raises StoreError."""
         if self.copy is not None:
-            dead_bytes, self._dropped_bytes = self._dropped_bytes, 0
+            dead_bytes = self._dropped_bytes
+            self._dropped_bytes = 0
             self.freed_bytes += await self.copy.follow(self._job, dead_bytes)

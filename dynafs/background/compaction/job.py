@@ -66,7 +66,9 @@ class Compactor:
         self, store: Store, jobs: JobRegistry, interval_s: float, is_dropping: Callable[[], bool] = lambda: False
     ) -> None:
         """is_dropping: returns whether handoff is about to drop more."""
-        self._store, self._interval_s, self._is_dropping = store, interval_s, is_dropping
+        self._store = store
+        self._interval_s = interval_s
+        self._is_dropping = is_dropping
         self.job = jobs.add(
             "compaction", self._compact, interval_s, RATE_BYTES_PER_S_MAX, within_s=interval_s, frees_space=True
         )
@@ -168,14 +170,16 @@ class Compactor:
 
     async def _free(self) -> list[SegmentUsage]:
         """Free dead space in turns, until what was due at first is done. Return the segments that are left."""
-        store, owed_bytes = self._store, self._owed_now()
+        store = self._store
+        owed_bytes = self._owed_now()
         usages = await segment_usage(store, self.job)
         owed = self._choose_owed(usages, owed_bytes)
         due = self._choose(usages, owed)
         index_bytes = store.dead_index_bytes(self._index_share())
         due_bytes = index_bytes + sum(one.dead_bytes for one in due)
         self.job.progress.begin("space", due_bytes)
-        first_due, is_index_done = {one.number for one in due}, False
+        first_due = {one.number for one in due}
+        is_index_done = False
         removed: dict[int, bool] = {}
         while True:
             self._is_hurried = due_bytes >= HURRY_FROM_BYTES or self._needs_room or bool(self._demands)

@@ -33,7 +33,9 @@ class SegmentRewriter:
 
     def __init__(self, store: Store, job: Job, step: Callable[[int], Awaitable[None]]) -> None:
         """step: ends a step of the job that has moved so many bytes."""
-        self._store, self._job, self._step = store, job, step
+        self._store = store
+        self._job = job
+        self._step = step
         #: dead space of the segments that were removed since the start
         self.freed_bytes = 0
 
@@ -65,7 +67,8 @@ class SegmentRewriter:
         await count_chunks(self._store, self._job)
         if (live := await self._store.live_chunks(segment)) is not None:
             return live
-        chunks, after = list[StoredChunk](), b""
+        chunks: list[StoredChunk] = []
+        after = b""
         while page := await self._store.scan_chunks(after, PAGE_CHUNKS):
             await self._step(0)
             chunks += [chunk for chunk in page if chunk.segment == segment]
@@ -74,7 +77,8 @@ class SegmentRewriter:
 
     async def _rewrite(self, usage: SegmentUsage, chunks: list[StoredChunk]) -> bool:
         """Move the live chunks out of a closed segment and remove it; return whether it was removed."""
-        segment, left = usage.number, sorted(chunks, key=lambda one: one.offset)
+        segment = usage.number
+        left = sorted(chunks, key=lambda one: one.offset)
         assert all(one.segment == segment for one in left), (
             "the offsets of another segment would decide what is cut off"
         )

@@ -25,7 +25,9 @@ class Backlog:
     """What one run has to convert. It shows the size as the total of the job's progress."""
 
     def __init__(self, job: Job, store: Store, view: RingView) -> None:
-        self._job, self._store, self._view = job, store, view
+        self._job = job
+        self._store = store
+        self._view = view
         #: what arrives later is left to the next run
         self._sizes = store.segment_sizes()
         self._examined = self._stored_marks() if store.is_compressing and not job.is_requested else {}

@@ -51,8 +51,13 @@ class Conversion:
         jobs: JobRegistry,
         settings: HealingSettings,
     ) -> None:
-        self._cluster, self._consensus, self._store, self._pieces = cluster, consensus, store, pieces
-        self._window, self._compactor, self._settings = window, compactor, settings
+        self._cluster = cluster
+        self._consensus = consensus
+        self._store = store
+        self._pieces = pieces
+        self._window = window
+        self._compactor = compactor
+        self._settings = settings
         self.job = jobs.add("conversion", self._run, None, UNLIMITED)
         #: size of the pieces that are yet to be converted, None until they are counted for the current code
         self.left_bytes: int | None = None
@@ -71,20 +76,24 @@ class Conversion:
 
     def wake(self) -> None:
         """Run soon: the ring or the peers that are up have changed."""
-        state, self._active_s = self._cluster.view.state, self._cluster.loop.time()
+        state = self._cluster.view.state
+        self._active_s = self._cluster.loop.time()
         if state.newest.code != self._code:
             self.left_bytes = None
         if state.has_used_code:
             # One after the other: with a short backlog, all owners of a chunk would send its fragments at once.
-            nodes, me = self._cluster.view.nodes, self._cluster.me
+            nodes = self._cluster.view.nodes
+            me = self._cluster.me
             turn = nodes.index(me) / len(nodes) if me in nodes else 0.0
             self.job.run_soon(self._settings.anti_entropy_after_return_s * (0.5 + turn))
 
     async def _run(self, job: Job) -> None:
-        view, loop = self._cluster.view, self._cluster.loop
+        view = self._cluster.view
+        loop = self._cluster.loop
         if not view.is_stable or not view.state.has_used_code:
             return
-        began_s, converted_before = loop.time(), job.status.mended
+        began_s = loop.time()
+        converted_before = job.status.mended
         try:
             await self._convert_all(job, view)
             if view.has_holders and not view.is_coding and self.left_bytes == 0:

@@ -43,7 +43,10 @@ class PieceConverter:
     """Converts the pieces of one node, by a stable ring."""
 
     def __init__(self, cluster: Cluster, store: Store, transfers: Transfers, rescue: RescueGuard) -> None:
-        self._cluster, self._store, self._transfers, self._rescue = cluster, store, transfers, rescue
+        self._cluster = cluster
+        self._store = store
+        self._transfers = transfers
+        self._rescue = rescue
 
     async def convert(self, view: RingView, piece: StoredChunk) -> Outcome:
         """Hand a piece's references over to the other form; the piece goes with its last one. Raises DynafsError."""
@@ -74,7 +77,8 @@ class PieceConverter:
                 yield page
 
     async def _chunk_id(self, piece: StoredChunk) -> bytes:
-        piece_id, end = piece.chunk_id, piece.size_bytes
+        piece_id = piece.chunk_id
+        end = piece.size_bytes
         if not is_fragment(piece_id):
             return piece_id
         with suppress(StoreError):

@@ -32,8 +32,12 @@ class Backlog:
     """Of one job on one node."""
 
     def __init__(self, job_name: str, node: str, run_soon: Callable[[], None]) -> None:
-        self._job_name, self._node, self._run_soon = job_name, node, run_soon
-        self.run, self._last, self._before_last = Tally(), Tally(), Tally()
+        self._job_name = job_name
+        self._node = node
+        self._run_soon = run_soon
+        self.run = Tally()
+        self._last = Tally()
+        self._before_last = Tally()
 
     def end_run(self) -> None:
         """Begin a new tally. A long run is followed by the next at once."""

@@ -94,8 +94,14 @@ class BucketPass:
     """Applies the rules of one bucket to the files that this node owns first."""
 
     def __init__(self, services: PassServices, own: OwnFiles, pace: Pace, bucket: str, rules: DatedRules) -> None:
-        self._services, self._own, self._pace, self._bucket = services, own, pace, bucket
-        self._dated, self._rules, self._now_ms, self._quorum = rules, NO_RULES, 0, services.policy
+        self._services = services
+        self._own = own
+        self._pace = pace
+        self._bucket = bucket
+        self._dated = rules
+        self._rules = NO_RULES
+        self._now_ms = 0
+        self._quorum = services.policy
         # No client waits for the first wave, and nothing is known of the links yet.
         self._waves = Waves(services.committer.bulk, width=1)
         self._deleted = Counter[str]()
@@ -141,7 +147,8 @@ class BucketPass:
 
     async def _delete_all(self, what: str, pages: _Pages) -> AsyncIterator[str]:
         """Yield the paths up to which all is done."""
-        waves, waited = self._waves, 0
+        waves = self._waves
+        waited = 0
         is_purge = what == "versions"
         # A version is due by the newer ones in its listing, which no delete checks, and a user may remove those.
         pages_max = 1 if is_purge else WAITING_PAGES_MAX
@@ -235,7 +242,8 @@ class BucketPass:
         return _Item(entry, due, lambda _: self._services.uploads.abort(one.upload_id), expired, UPLOAD_WEIGHT)
 
     async def _versions(self, after: str) -> _Pages:
-        buckets, bucket = self._services.buckets, self._bucket
+        buckets = self._services.buckets
+        bucket = self._bucket
         if not self._rules.history_prefixes() or not (await buckets.versioning(bucket)).is_versioned:
             return
         policy = buckets.quorum(await buckets.find(bucket))
@@ -245,16 +253,20 @@ class BucketPass:
                 for start in (*starts, *ranges_in(page)):
                     async for some in candidates(self._services.versions, bucket, prefix, start, policy):
                         yield list(map(self._version, some)), after
-                starts, after = [], page.after
+                starts = []
+                after = page.after
                 yield [], after
 
     def _version(self, candidate: Candidate) -> _Item:
-        counted_ms, name, version = self._services.counted_ms, candidate.name, candidate.version
+        counted_ms = self._services.counted_ms
+        name = candidate.name
+        version = candidate.version
         expired = Expired(EXPIRE_MARKER if version.is_marker else EXPIRE_VERSION, name, version.version_id)
         return _Item(name, lambda rules: candidate.due(rules, counted_ms), lambda _: self._purge(candidate), expired)
 
     async def _purge(self, candidate: Candidate) -> None:
-        name, purge = candidate.name, candidate.purge
+        name = candidate.name
+        purge = candidate.purge
         await self._remove(
             name, partial(self._services.committer.change, name.key, purge, self._quorum), purge.version_id
         )

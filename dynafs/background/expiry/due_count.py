@@ -25,12 +25,17 @@ class DueCounter:
     def __init__(
         self, services: PassServices, lister: ListingReader, bucket: str, rules: Lifecycle, now_ms: int
     ) -> None:
-        self._services, self._lister, self._bucket, self._rules, self._now_ms = services, lister, bucket, rules, now_ms
+        self._services = services
+        self._lister = lister
+        self._bucket = bucket
+        self._rules = rules
+        self._now_ms = now_ms
         self._found = Counter[str]()
 
     async def count(self) -> DueCount:
         """Return the count. Raises NotFound."""
-        buckets, found = self._services.buckets, self._found
+        buckets = self._services.buckets
+        found = self._found
         quorum = buckets.quorum(await buckets.find(self._bucket))
         is_complete = True
         try:
@@ -70,7 +75,8 @@ class DueCounter:
     async def _uploads(self) -> None:
         uploads = OpenUploads(self._lister, self._services.policy)
         for prefix in self._rules.upload_prefixes():
-            after, has_more = None, True
+            after = None
+            has_more = True
             while has_more:
                 page, has_more = await uploads.page(self._bucket, prefix, "", after, PAGE_ROWS)
                 for one in page:

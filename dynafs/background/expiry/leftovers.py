@@ -51,8 +51,12 @@ class LeftoverKeeper:
         pauses: Pauses,
     ) -> None:
         """policy: quorum of these records."""
-        self._files, self._committer, self._policy, self._clocks = files, committer, policy, clocks
-        self._audit, self._pauses = audit, pauses
+        self._files = files
+        self._committer = committer
+        self._policy = policy
+        self._clocks = clocks
+        self._audit = audit
+        self._pauses = pauses
         self.job = jobs.add("expiry", self._expire, INTERVAL_S, within_s=INTERVAL_S, frees_space=True)
         self._own = OwnFiles(cluster, store, self.job)
         self._pace = Pace(self.job, throttle, cluster.me, pauses)
@@ -80,20 +84,24 @@ class LeftoverKeeper:
             return self._written_ms(FileName.from_key(key), version) < oldest_ms
 
         await self._own.begin(bucket)
-        keys, waited = list[bytes](), 0
+        keys: list[bytes] = []
+        waited = 0
         async for page in self._own.pages(bucket, "", after):
             old = [name.key for name, version in page.files if is_old(name.key, version)]
             await self._pace.end_page(len(old))
-            keys, waited = keys + old, waited + 1
+            keys = keys + old
+            waited = waited + 1
             if not keys or len(keys) + PAGE_FILES > WIDTH_MAX or waited >= WAITING_PAGES_MAX:
                 await self._delete_all(keys, is_old)
                 await Bookmark(bucket, path=page.after).save(self.job)
-                keys, waited = [], 0
+                keys = []
+                waited = 0
         await self._delete_all(keys, is_old)
 
     def _written_ms(self, name: FileName, version: Version) -> int:
         """Return the time from which a record's lifetime counts. No part goes before its upload has expired."""
-        counted_ms, written_ms = self._clocks.last_run.counted_ms, version.stamp.wall_ms
+        counted_ms = self._clocks.last_run.counted_ms
+        written_ms = version.stamp.wall_ms
         began_ms = began_ms_of(name.path.rpartition("\0")[2]) if name.bucket == UPLOADS_BUCKET else written_ms
         return max(counted_ms(written_ms), counted_ms(min(began_ms, written_ms)))
 

@@ -65,8 +65,12 @@ class LifecycleKeeper:
         clocks: PeerClocks,
         pauses: Pauses,
     ) -> None:
-        self._pauses, self._services, self._upgrade = pauses, services, upgrade
-        self._buckets, self._settings, self._clocks = services.buckets, services.settings, clocks
+        self._pauses = pauses
+        self._services = services
+        self._upgrade = upgrade
+        self._buckets = services.buckets
+        self._settings = services.settings
+        self._clocks = clocks
         self.job = jobs.add("lifecycle", self._apply, INTERVAL_S, within_s=WITHIN_S, frees_space=True)
         self._own, self._pace = OwnFiles(cluster, store, self.job), Pace(self.job, throttle, cluster.me, pauses)
         pauses.guard(self.job)
@@ -100,7 +104,8 @@ class LifecycleKeeper:
         self.job.run_soon(0.0 if any(self.changes.pending.values()) else self._pauses.hold_s)
 
     async def _apply(self, job: Job) -> None:
-        start, is_early = Bookmark.of(job), self._pauses.defers(job)
+        start = Bookmark.of(job)
+        is_early = self._pauses.defers(job)
         try:
             if job.is_requested:
                 await self.waits.end_all(1000 * (job.requested_ago_s - PROMPT_S))
@@ -133,7 +138,8 @@ class LifecycleKeeper:
 
     async def _apply_changed(self, reached: Bookmark, *, only_ordered: bool = False) -> frozenset[str]:
         """Apply the rules that have changed, and return their buckets. reached: by the run, which stays there."""
-        pending, self.changes.pending = self.changes.pending, {}
+        pending = self.changes.pending
+        self.changes.pending = {}
         changed = [bucket for bucket, is_ordered in pending.items() if is_ordered or not only_ordered]
         for bucket in changed:
             await self._clocks.learn_early_dates()

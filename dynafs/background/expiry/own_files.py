@@ -26,7 +26,9 @@ class OwnFiles:
     """Reads them on behalf of a job. Other owners may have newer versions."""
 
     def __init__(self, cluster: Cluster, store: Store, job: Job) -> None:
-        self._cluster, self._store, self._job = cluster, store, job
+        self._cluster = cluster
+        self._store = store
+        self._job = job
 
     def is_own(self, name: FileName) -> bool:
         """Return whether this node is the first owner of a name that is up."""
@@ -46,9 +48,11 @@ class OwnFiles:
         while not is_end:
             paths = PathRange(prefix, "", after.encode(), PAGE_FILES)
             (page,) = await self._store.list_ranges(bucket, [paths], with_markers=with_markers, is_bulk=True)
-            files, is_end = [], page.is_end
+            files = []
+            is_end = page.is_end
             for row in page.records:
-                name, after = FileName(bucket, row.path), row.path
+                name = FileName(bucket, row.path)
+                after = row.path
                 newest = stored_record(row.data).newest if self.is_own(name) else None
                 if newest is not None and (newest.is_file or (with_markers and newest.is_marker)):
                     files.append((name, newest))

@@ -24,7 +24,9 @@ class Pace:
     """Paces and counts the deletes of one job."""
 
     def __init__(self, job: Job, throttle: ClusterThrottle, node: str, pauses: Pauses) -> None:
-        self.job, self._throttle, self._pauses = job, throttle, pauses
+        self.job = job
+        self._throttle = throttle
+        self._pauses = pauses
         self.backlog = Backlog(job.status.name, node, partial(job.run_soon, 0.0))
 
     async def end_page(self, due: int) -> None:

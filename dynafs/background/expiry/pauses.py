@@ -38,12 +38,17 @@ class Pauses:
     """Holds back the expiring jobs of one node."""
 
     def __init__(self, cluster: Cluster, store: Store, jobs: JobRegistry, clock: Clock) -> None:
-        self._cluster, self._store, self._jobs, self._clock = cluster, store, jobs, clock
+        self._cluster = cluster
+        self._store = store
+        self._jobs = jobs
+        self._clock = clock
         self._orders: dict[str, PauseOrder] = {}
         with suppress(msgspec.DecodeError):
             self._orders = msgspec.json.decode(store.fact(PAUSES_FACT) or b"{}", type=dict[str, PauseOrder])
-        self._stored, self._storing = dict(self._orders), asyncio.Lock()
-        self.started_s, self._checked_s = clock.monotonic_s(), -math.inf
+        self._stored = dict(self._orders)
+        self._storing = asyncio.Lock()
+        self.started_s = clock.monotonic_s()
+        self._checked_s = -math.inf
         self.tasks = BoundedTasks("sharing of pauses", 8)
 
     def register(self, dispatcher: Dispatcher) -> None:

@@ -29,7 +29,9 @@ class RuleChanges:
     """Sends and receives the changes for one node."""
 
     def __init__(self, cluster: Cluster, settings: BucketSettings, on_change: Callable[[], None]) -> None:
-        self._cluster, self._settings, self._on_change = cluster, settings, on_change
+        self._cluster = cluster
+        self._settings = settings
+        self._on_change = on_change
         #: the buckets whose new rules this node has yet to apply, each with whether a user has ordered that
         self.pending: dict[str, bool] = {}
         self._delayed: set[str] = set()
@@ -69,7 +71,8 @@ class RuleChanges:
         await self._tell_all(bucket, is_ordered=True)
 
     async def _tell_all(self, bucket: str, *, is_ordered: bool) -> None:
-        cluster, calls = self._cluster, {}
+        cluster = self._cluster
+        calls = {}
         requests = (StartRules(bucket), ApplyRules(bucket)) if is_ordered else (ApplyRules(bucket),)
         for node in filter(cluster.is_up, dict.fromkeys([cluster.me, *cluster.required])):
             known = (one for one in requests if node == cluster.me or cluster.supports(node, type(one), unknown="old"))

@@ -85,9 +85,11 @@ async def candidates(
     replaced_ms = newer = 0
     while after is not None:
         page = await lister.page(bucket, prefix, "", after, PAGE_VERSIONS, policy)
-        found, after = [], page.after
+        found = []
+        after = page.after
         for one in page.versions:
-            name, history = FileName(bucket, one.path), one.version.history
+            name = FileName(bucket, one.path)
+            history = one.version.history
             if not to_the_end and one.is_latest and one.path != start.path and _is_boundary(name):
                 after = None
                 break
@@ -95,5 +97,6 @@ async def candidates(
                 found.append(Candidate(name, one.version, replaced_ms, newer))
             elif history is not None and history.is_marker and not history.older:
                 found.append(Candidate(name, one.version))
-            replaced_ms, newer = one.version.modified_ms, 0 if one.is_latest else newer + 1
+            replaced_ms = one.version.modified_ms
+            newer = 0 if one.is_latest else newer + 1
         yield found

@@ -33,8 +33,13 @@ class RuleWaits:
     def __init__(
         self, services: PassServices, lister: ListingReader, clocks: PeerClocks, changes: RuleChanges, job: Job
     ) -> None:
-        self._services, self._lister, self._clocks, self._changes, self._job = services, lister, clocks, changes, job
-        self._settings, self._dates = services.settings, services.settings.rule_dates
+        self._services = services
+        self._lister = lister
+        self._clocks = clocks
+        self._changes = changes
+        self._job = job
+        self._settings = services.settings
+        self._dates = services.settings.rule_dates
 
     async def ruled_buckets(self) -> AsyncIterator[list[tuple[str, Version]]]:
         """Yield the buckets that have rules or their dates, with their records, in pages. Raises ReadQuorumLost."""
@@ -111,7 +116,9 @@ class RuleWaits:
 
     async def in_words(self) -> list[str]:
         """Return the lines of the status, the latest change first."""
-        waits, more, now_ms = dict[str, RuleWait](), [], 0
+        waits: dict[str, RuleWait] = {}
+        more = []
+        now_ms = 0
         try:
             async with asyncio.timeout(STATUS_WAIT_S):
                 now_ms = await self._clocks.steady_ms()

@@ -17,7 +17,9 @@ class Candidates:
     """
 
     def __init__(self) -> None:
-        self._chunks, self._uploads, self._is_used = array("Q"), array("Q"), bytearray()
+        self._chunks = array("Q")
+        self._uploads = array("Q")
+        self._is_used = bytearray()
         #: the first two bytes of the chunk ids
         self._heads: set[tuple[int, int]] = set()
 
@@ -61,7 +63,8 @@ class Candidates:
         return any(self._is_used[at] for at in places)
 
     def _places(self, chunk_id: bytes) -> range:
-        chunks, chunk = self._chunks, _prefix(chunk_id)
+        chunks = self._chunks
+        chunk = _prefix(chunk_id)
         first = bisect_left(chunks, chunk)
         is_here = first < len(chunks) and chunks[first] == chunk
         return range(first, bisect_right(chunks, chunk, first) if is_here else first)

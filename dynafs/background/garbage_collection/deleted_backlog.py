@@ -13,7 +13,11 @@ class DeletedBacklog:
 
     def __init__(self, cluster: Cluster, store: Store, grace: Grace, job: Job, interval_s: float) -> None:
         """job, interval_s: of the collector."""
-        self._cluster, self._store, self._grace, self._job, self._interval_s = cluster, store, grace, job, interval_s
+        self._cluster = cluster
+        self._store = store
+        self._grace = grace
+        self._job = job
+        self._interval_s = interval_s
         #: whether references may have been released since the collector last began to read its queue
         self.has_unchecked = True
         #: set by `reclaim`, which is built on collection

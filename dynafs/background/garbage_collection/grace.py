@@ -45,8 +45,11 @@ class Grace:
     """Decides when the references of one node are due for their second check."""
 
     def __init__(self, store: Store, clock: Clock, limits: TimeLimits) -> None:
-        self._store, self._clock, self._limits = store, clock, limits
-        self._token, self._stored_s = clock.random_bytes(_TOKEN_SIZE_BYTES), 0.0
+        self._store = store
+        self._clock = clock
+        self._limits = limits
+        self._token = clock.random_bytes(_TOKEN_SIZE_BYTES)
+        self._stored_s = 0.0
         if len(fact := store.fact(RUNNING_TIME_FACT) or b"") == _FACT.size:
             self._token, self._stored_s = _FACT.unpack(fact)
         self._offset_s = self._stored_s - clock.monotonic_s()

@@ -23,7 +23,9 @@ class HiddenVersions:
     """Judges references for which no member that is in has a version."""
 
     def __init__(self, cluster: Cluster, buckets: Buckets, records: ReplicatedRecords) -> None:
-        self._cluster, self._buckets, self._records = cluster, buckets, records
+        self._cluster = cluster
+        self._buckets = buckets
+        self._records = records
 
     async def among(self, references: Sequence[Reference], out: Collection[str], job: Job) -> list[Reference]:
         """Return those that must not expire while these members are out, and note in the job why."""

@@ -81,9 +81,15 @@ class GarbageCollector:
         disk: DiskHistory,
     ) -> None:
         self._hidden = hidden
-        self._cluster, self._store, self._handoff, self._clock = cluster, store, handoff, clock
-        self._age_ms, self._limits = 1000 * settings.reference_age_s, cluster.limits
-        self._rescue, self._jobs, self._schedule = rescue, jobs, schedule
+        self._cluster = cluster
+        self._store = store
+        self._handoff = handoff
+        self._clock = clock
+        self._age_ms = 1000 * settings.reference_age_s
+        self._limits = cluster.limits
+        self._rescue = rescue
+        self._jobs = jobs
+        self._schedule = schedule
         interval_s = settings.collection_interval_s
         within_s = min(WITHIN_INTERVALS * interval_s, settings.reference_age_s)
         self.job = jobs.add("collection", self._run, interval_s, within_s=within_s, frees_space=True)
@@ -108,12 +114,14 @@ class GarbageCollector:
     async def run_at_once(self, clearance: Clearance | None = None) -> None:
         """Make all first checks, and remove what a clearance covers. For one caller at a time. Raises StoreFailed with
         the cause if some of that was left out."""
-        self._is_ordered, self._clearance = True, clearance
+        self._is_ordered = True
+        self._clearance = clearance
         self._schedule.end_wait()
         try:
             await run_to_end(self.job)
         finally:
-            self._is_ordered, self._clearance = False, None
+            self._is_ordered = False
+            self._clearance = None
 
     async def _run(self, job: Job) -> None:
         self.grace.clearance = self._clearance
@@ -137,7 +145,10 @@ class GarbageCollector:
         self.backlog.has_unchecked = False
         self.backstop.begin_run(has_turn=has_turn)
         self._handoff.strays.begin_count()
-        candidates, start, end, needs_turn = Candidates(), b"", b"", False
+        candidates = Candidates()
+        start = b""
+        end = b""
+        needs_turn = False
         async for page in self._queue(b""):
             due = await self._triage(page)
             if not needs_turn and not has_turn:
@@ -152,7 +163,8 @@ class GarbageCollector:
             end = page[-1].row
             if len(candidates) >= DEAD_MAX:
                 may_expire = await self._remove_unused(candidates, start, end)
-                candidates, start = Candidates(), end
+                candidates = Candidates()
+                start = end
         await self.grace.store()
         if candidates:
             await self._remove_unused(candidates, start, end)
@@ -173,7 +185,9 @@ class GarbageCollector:
     async def _triage(self, page: Sequence[QueueEntry]) -> dict[Reference, float | None]:
         """Return {reference that is due: the time of its first check}. Hint the misplaced ones among the others, and
         take the rest off the queue."""
-        due, misplaced, done = dict[Reference, float | None](), list[Reference](), list[QueueEntry]()
+        due: dict[Reference, float | None] = {}
+        misplaced: list[Reference] = []
+        done: list[QueueEntry] = []
         now_ms = self._clock.wall_ms()
         for entry in page:
             await self.job.turn.give_way()
@@ -200,7 +214,8 @@ class GarbageCollector:
         if not (due := self._answerable(due)):
             return []
         known = await self._look_up(due)
-        expired, in_use = list[Reference](), list[Reference]()
+        expired: list[Reference] = []
+        in_use: list[Reference] = []
         notes: dict[Reference, bytes] = {}
         for one, first_check_s in due.items():
             await self.job.turn.give_way()
@@ -233,7 +248,8 @@ class GarbageCollector:
         await self._gather(release(one.chunk_id, one.upload_id, is_guess=not one.has_ended) for one in unsettled)
 
     async def _look_up(self, references: Iterable[Reference]) -> Found:
-        view, asked = self._cluster.view, list(references)
+        view = self._cluster.view
+        asked = list(references)
         known = await self._uploads.find(
             ((one.key, one.upload_id) for one in asked), self._cluster.owners_and_fallbacks
         )
@@ -309,7 +325,8 @@ class GarbageCollector:
         grace.
         """
         known = await self._look_up(misplaced)
-        now_ms, grace_ms = self._clock.wall_ms(), 1000 * self._limits.unreleased_grace_s
+        now_ms = self._clock.wall_ms()
+        grace_ms = 1000 * self._limits.unreleased_grace_s
         for one in misplaced:
             upload = one.key, one.upload_id
             try:
@@ -347,7 +364,8 @@ class GarbageCollector:
     def _is_settled(self, reference: Reference, known: Found) -> bool:
         """Return whether all owners hold the version. If only some do, a write or delete is under way."""
         upload = reference.key, reference.upload_id
-        owners, holders = self._cluster.owners(file_hash(reference.key)), known.stored_on[upload]
+        owners = self._cluster.owners(file_hash(reference.key))
+        holders = known.stored_on[upload]
         view = self._cluster.view
         if upload not in known.in_rows:
             return set(owners) - view.out <= set(holders)

@@ -60,14 +60,19 @@ class ManifestScan:
     """Finds out which of one node's chunks are in use, on behalf of a job."""
 
     def __init__(self, cluster: Cluster, store: Store, reader: UseReader, job: Job) -> None:
-        self._cluster, self._store, self._reader, self._job = cluster, store, reader, job
+        self._cluster = cluster
+        self._store = store
+        self._reader = reader
+        self._job = job
         self._is_first = True
         #: scans that have begun since the last complete one
         self._attempts = 0
 
     async def note_uses(self, candidates: Candidates) -> None:
         """Note the candidates that a version on any member lists. Raises DynafsError if the scan is incomplete."""
-        view, missing, count = self._cluster.view, list[Reference](), 0
+        view = self._cluster.view
+        missing: list[Reference] = []
+        count = 0
         repaired = self._owned_partitions(view) if self._is_first else set()
         # All members read at the same time, so this node's own part stands for the whole scan.
         self._job.progress.begin("records", self._store.estimated_rows("records"))
@@ -137,7 +142,8 @@ class ManifestScan:
         self, tokens: Mapping[str, bytes], partitions: set[int], start: bytes, stop: bytes, ring_version: int
     ) -> AsyncIterator[list[Use]]:
         """Read a range of keys on all these members at once, since other collectors do so too."""
-        cursors, body = dict.fromkeys(tokens, Cursor(start)), msgspec.msgpack.encode(sorted(partitions))
+        cursors = dict.fromkeys(tokens, Cursor(start))
+        body = msgspec.msgpack.encode(sorted(partitions))
         while unfinished := {node: at for node, at in cursors.items() if at.key < stop}:
             # A slow scan is more exposed to whatever has failed the last one.
             is_routine = self._job.is_routine and self._attempts <= 1

@@ -20,7 +20,10 @@ class ReferenceSweep:
     """Sweeps one node's references, on behalf of a job."""
 
     def __init__(self, cluster: Cluster, store: Store, clock: Clock, job: Job, reference_age_s: float) -> None:
-        self._cluster, self._store, self._clock, self._job = cluster, store, clock, job
+        self._cluster = cluster
+        self._store = store
+        self._clock = clock
+        self._job = job
         self._age_s = reference_age_s
         #: ring version and monotonic seconds at the start of the last complete sweep
         self._swept: tuple[int, float] | None = None
@@ -35,14 +38,17 @@ class ReferenceSweep:
 
     async def run(self) -> None:
         """Queue the references that are released, old or misplaced. Raises StoreError."""
-        began, me = (self._cluster.view.version, self._clock.monotonic_s()), self._cluster.me
+        began = (self._cluster.view.version, self._clock.monotonic_s())
+        me = self._cluster.me
         # By another ring, other references are misplaced.
-        ring, position = began[0].to_bytes(8), self._job.position
+        ring = began[0].to_bytes(8)
+        position = self._job.position
         after = position.removeprefix(ring) if self._swept is None and position.startswith(ring) else b""
         self._job.progress.begin("references", self._store.estimated_rows("references"))
         while page := await self._store.scan_references(after, PAGE_REFERENCES):
             await self._job.step()
-            now_ms, owners = self._clock.wall_ms(), self._cluster.view.owners
+            now_ms = self._clock.wall_ms()
+            owners = self._cluster.view.owners
             suspects = [
                 one for one in page if not is_within(one, now_ms, 1000 * self._age_s) or me not in owners(one.chunk_id)
             ]

@@ -31,8 +31,12 @@ class ScanSchedule:
 
     def __init__(self, cluster: Cluster, store: Store, clock: Clock, run_collector: Callable[[float], None]) -> None:
         """run_collector: starts a run of the collector within some seconds."""
-        self._cluster, self._store, self._now_s, self._run_collector = cluster, store, clock.monotonic_s, run_collector
-        self._grace_s, self._notice_s = cluster.limits.grace_s, cluster.limits.scan_notice_s
+        self._cluster = cluster
+        self._store = store
+        self._now_s = clock.monotonic_s
+        self._run_collector = run_collector
+        self._grace_s = cluster.limits.grace_s
+        self._notice_s = cluster.limits.scan_notice_s
         #: how far apart requests may arrive that were sent at the same time
         self.slack_s = min(cluster.limits.scan_page_s, self._notice_s / 10)
         #: the start of the last or next planned scan, and of the turn that the collector has not taken yet
@@ -58,7 +62,8 @@ class ScanSchedule:
         """Announce a scan, unless a turn is coming or the pause after the last scan is not over."""
         if self._turn_s < math.inf or not self._is_rested():
             return
-        request, cluster = PlanScan(self._plan(math.ceil(1000 * self._notice_s))), self._cluster
+        request = PlanScan(self._plan(math.ceil(1000 * self._notice_s)))
+        cluster = self._cluster
         nodes = [node for node in cluster.others if cluster.supports(node, PlanScan, unknown="old")]
         await asyncio.gather(*(self._announce(node, request) for node in nodes))
 

@@ -69,7 +69,8 @@ class _Batch:
     """Distributes uses to the requests that they concern."""
 
     def __init__(self, requests: Sequence[_Pending], partition_count: int, reply_size_bytes_max: int) -> None:
-        self._partition_count, self._size_bytes_max = partition_count, reply_size_bytes_max
+        self._partition_count = partition_count
+        self._size_bytes_max = reply_size_bytes_max
         self._by_partition: dict[int, list[_Pending]] = {}
         for one in requests:
             for partition in one.partitions:
@@ -102,8 +103,13 @@ class SharedPass:
         throttle: Throttle,
         budget: Budget,
     ) -> None:
-        self._cluster, self._reader, self._fence, self._hints = cluster, reader, fence, hints
-        self._schedule, self._throttle, self._now_s = schedule, throttle, budget.clock.monotonic_s
+        self._cluster = cluster
+        self._reader = reader
+        self._fence = fence
+        self._hints = hints
+        self._schedule = schedule
+        self._throttle = throttle
+        self._now_s = budget.clock.monotonic_s
         #: the collectors watch the time, so the allowance of a pass has no end
         self._budget, self._allowance = budget, Allowance(budget, math.inf)
         self._waiting: list[_Pending] = []
@@ -147,7 +153,8 @@ class SharedPass:
     async def _run(self) -> None:
         while self._waiting:
             is_ready = await self._gather()
-            requests, self._waiting = [one for one in self._waiting if not one.done.done()], []
+            requests = [one for one in self._waiting if not one.done.done()]
+            self._waiting = []
             # While some collectors are absent, the others get empty replies, so that their requests do not time out.
             error = await outcome_of(partial(self._read, requests)) if is_ready and requests else None
             for one in requests:
@@ -171,13 +178,15 @@ class SharedPass:
             self._waits += 1
             if self._absent and self._waits < PATIENCE_SLACKS:
                 return False
-        self._absent, self._waits = set(), 0
+        self._absent = set()
+        self._waits = 0
         await self._schedule.wait_to_read()
         return True
 
     async def _read(self, requests: Sequence[_Pending]) -> None:
         """Fill the replies until one is full or due. Raises DynafsError."""
-        view, (cursor, stop) = self._cluster.view, _hindmost(requests)
+        view = self._cluster.view
+        cursor, stop = _hindmost(requests)
         batch = _Batch(requests, view.partition_count, REPLIES_SIZE_BYTES_MAX // len(view.nodes))
         turn_s = began_s = self._now_s()
         due_s = began_s + self._cluster.limits.scan_page_s

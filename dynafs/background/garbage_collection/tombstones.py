@@ -62,8 +62,13 @@ class TombstoneReaper:
         last_run: LastRun,
         grace_s: float,
     ) -> None:
-        self._cluster, self._store, self._disk, self._promises = cluster, store, disk, promises
-        self._clock, self._last_run, self._grace_ms = clock, last_run, 1000 * grace_s
+        self._cluster = cluster
+        self._store = store
+        self._disk = disk
+        self._promises = promises
+        self._clock = clock
+        self._last_run = last_run
+        self._grace_ms = 1000 * grace_s
         self._strays = StraySurvey(cluster)
 
     def register(self, dispatcher: Dispatcher) -> None:
@@ -112,7 +117,8 @@ class TombstoneReaper:
 
     def _is_due(self, key: bytes, data: bytes) -> bool:
         try:
-            versions, promised_ms = stored_record(data).versions, self._promises.of(key).wall_ms
+            versions = stored_record(data).versions
+            promised_ms = self._promises.of(key).wall_ms
         except StoreCorrupt:
             # The store has logged it. Other owners repair it; the tombstones beside it need not wait for that.
             return False

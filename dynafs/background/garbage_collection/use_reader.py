@@ -32,7 +32,9 @@ class UseReader:
     """Reads one node's records, whether it owns them or not, and their manifest pages from wherever those are."""
 
     def __init__(self, cluster: Cluster, store: Store, chunks: ReplicatedChunks) -> None:
-        self._cluster, self._store, self._chunks = cluster, store, chunks
+        self._cluster = cluster
+        self._store = store
+        self._chunks = chunks
         #: records read since the start, for all collectors
         self.read_count = 0
 

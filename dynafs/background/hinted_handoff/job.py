@@ -78,9 +78,15 @@ class Handoff:
         settings: HealingSettings,
         strays: StraySpace,
     ) -> None:
-        self._cluster, self._store, self._hints, self._clock = cluster, store, hints, clock
-        self._rescue, self._window, self._age_ms = rescue, transfers.window, 1000 * settings.hint_age_s
-        self._transfers, self.strays = transfers, strays
+        self._cluster = cluster
+        self._store = store
+        self._hints = hints
+        self._clock = clock
+        self._rescue = rescue
+        self._window = transfers.window
+        self._age_ms = 1000 * settings.hint_age_s
+        self._transfers = transfers
+        self.strays = strays
         self.job = jobs.add("handoff", self._hand_over, settings.handoff_interval_s, UNLIMITED)
         hints.on_written = self._on_hint
 
@@ -93,7 +99,8 @@ class Handoff:
         self.job.run_soon()
 
     async def _hand_over(self, job: Job) -> None:
-        targets, total_bytes = await self._store.hint_targets(), 0
+        targets = await self._store.hint_targets()
+        total_bytes = 0
         for target in filter(self._cluster.is_up, targets):
             async for page in self._hints.pages_for(target):
                 # No pause for clients: every delivery waits for this count.
@@ -109,7 +116,8 @@ class Handoff:
         async for page in self._hints.pages_for(target):
             await job.admit(0)
             peers = set(await self._rescue.checked_peers())
-            left, is_up = dict.fromkeys(page), target in peers
+            left = dict.fromkeys(page)
+            is_up = target in peers
             due = [one for one in page if is_up or self._may_expire(one, peers) or not self._is_for_owner(one)]
             if due:
                 # If this fails, the hints stay for the next run.
@@ -120,7 +128,8 @@ class Handoff:
             )
             await self._window.run(job, moves)
             await self.strays.pass_on()
-            count, size_bytes = count + len(left), size_bytes + sum(one.size_bytes for one in left)
+            count = count + len(left)
+            size_bytes = size_bytes + sum(one.size_bytes for one in left)
         return count, size_bytes
 
     async def _sizes_of(self, hints: Sequence[Hint]) -> list[int]:
@@ -240,7 +249,8 @@ class Handoff:
 
     async def _send_chunk(self, hint: Hint) -> None:
         """Raises ChunkUnavailable if no node has good bytes. The hint then stays: a read error may pass."""
-        piece_id, store = hint.chunk_id, self._store
+        piece_id = hint.chunk_id
+        store = self._store
         await load_rows(store.load_chunks, [piece_id])
         # A piece that is missing here was collected or converted.
         if store.chunk_state(piece_id) == "missing" or (body := await self._lacking_body(hint)) is None:

@@ -24,11 +24,14 @@ PAGE_CHUNKS = 64
 async def verify_leftovers(job: Job, store: Store, view: RingView, node: str) -> bool:
     """Read this node's chunks in the partitions that it gains. Return False if one was damaged: call it again, since
     the trees show a quarantine only once it is committed. Raises StoreError."""
-    gained, version, is_intact = view.state.gains(node), b"%d" % view.version, True
+    gained = view.state.gains(node)
+    version = b"%d" % view.version
+    is_intact = True
     if not gained or store.fact(VERIFIED_FACT) == version:
         return True
     before = RingView(replace(view.state, step=Step.STABLE, next_ring=None))
-    numbers, done = {partition: number for number, partition in enumerate(gained)}, 0
+    numbers = {partition: number for number, partition in enumerate(gained)}
+    done = 0
     job.progress.begin("kept chunks", len(gained))
     async for chunk_id in _chunks_in(store, view, gained):
         reached = max(numbers[view.partition_of(chunk_id)], done)
@@ -51,7 +54,8 @@ async def verify_leftovers(job: Job, store: Store, view: RingView, node: str) ->
 
 async def _chunks_in(store: Store, view: RingView, partitions: Sequence[int]) -> AsyncIterator[bytes]:
     """Yield the ids of the local chunks in some partitions, which are in ascending order."""
-    wanted, after = set(partitions), b""
+    wanted = set(partitions)
+    after = b""
     for partition in partitions:
         # A leaf is the first two bytes of an id.
         after = max(after, (partition * leaves_per_partition(view.partition_count)).to_bytes(2) + bytes(2))

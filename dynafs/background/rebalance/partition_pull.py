@@ -48,8 +48,11 @@ class PartitionPull:
     ) -> None:
         """merge: merges a peer's record into the local one."""
         self._stream = stream_with(self._merge_with_room)
-        self._jobs, self._cluster, self._store = jobs, cluster, store
-        self._merge, self._transfers = merge, transfers
+        self._jobs = jobs
+        self._cluster = cluster
+        self._store = store
+        self._merge = merge
+        self._transfers = transfers
         self._epoch = 0
         #: {partition: sources from which nothing is missing}
         self._sources: dict[int, set[str]] = {}
@@ -85,7 +88,9 @@ class PartitionPull:
         """Pull what is missing from all current owners that are up. Failures are noted and retried."""
         now_s = self._cluster.loop.time
         if view.ring.epoch != self._epoch:
-            self._epoch, self._sources, self._refused_s = view.ring.epoch, {}, None
+            self._epoch = view.ring.epoch
+            self._sources = {}
+            self._refused_s = None
             self._is_filled = dict.fromkeys(view.state.fills(self._cluster.me), False)
         if self._refused_s is not None and now_s() < self._refused_s + FULL_RETRY_S and self.waits_for_room():
             return
@@ -101,7 +106,8 @@ class PartitionPull:
         return self._merge(key, data)
 
     async def _pull(self, view: RingView) -> None:
-        state, me = view.state, self._cluster.me
+        state = view.state
+        me = self._cluster.me
         if not await verify_leftovers(self._job, self._store, view, me):
             return
         partitions = state.copy_pulls(me)

@@ -65,7 +65,9 @@ class PolicySurvey:
     """Reads the policies of all buckets."""
 
     def __init__(self, cluster: Cluster, lister: ListingReader, buckets: Buckets) -> None:
-        self._cluster, self._lister, self._buckets = cluster, lister, buckets
+        self._cluster = cluster
+        self._lister = lister
+        self._buckets = buckets
         self.default = buckets.own_quorum
 
     async def by_bucket(self) -> dict[str, QuorumPolicy]:
@@ -80,7 +82,8 @@ class PolicySurvey:
             return await self._by_bucket(QuorumPolicy(own.n, own.sources, 1, is_exact=True))
 
     async def _by_bucket(self, quorum: QuorumPolicy) -> dict[str, QuorumPolicy]:
-        found, after = {}, b""
+        found = {}
+        after = b""
         while True:
             page = await self._lister.page("", "", "", after, PAGE_BUCKETS, quorum)
             for name, _ in page.files:

@@ -43,8 +43,12 @@ class PromiseSettlement:
         records: ReplicatedRecords,
         buckets: Buckets,
     ) -> None:
-        self._cluster, self._store, self._promises = cluster, store, promises
-        self._decider, self._records, self._buckets = decider, records, buckets
+        self._cluster = cluster
+        self._store = store
+        self._promises = promises
+        self._decider = decider
+        self._records = records
+        self._buckets = buckets
 
     async def settle(self, view: RingView) -> None:
         """Decide the files about which this node has open promises, once for each state of the ring; then others may

@@ -50,8 +50,14 @@ class Rebalancer:
         keys: PeerKeys,
         request_recount: Callable[[], Awaitable[None]],
     ) -> None:
-        self._cluster, self._register, self._consensus, self._puller = cluster, register, consensus, puller
-        self._policies, self._promises, self._keys, self._request_recount = policies, promises, keys, request_recount
+        self._cluster = cluster
+        self._register = register
+        self._consensus = consensus
+        self._puller = puller
+        self._policies = policies
+        self._promises = promises
+        self._keys = keys
+        self._request_recount = request_recount
         self.job = jobs.add("ring", self._work, INTERVAL_S, UNLIMITED)
         #: whether a peer has sent its ring state since this node started
         self.has_asked = not cluster.others

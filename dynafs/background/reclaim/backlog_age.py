@@ -22,9 +22,13 @@ class BacklogAge:
 
     def __init__(self, job: str, usual_s: float, store: Store) -> None:
         """usual_s: how long data waits if the job keeps pace."""
-        self.job, self._store, self._fact = job, store, f"{job}_backlog"
+        self.job = job
+        self._store = store
+        self._fact = f"{job}_backlog"
         self._late_s = max(LATE_FACTOR * usual_s, LATE_S_MIN)
-        self.size_bytes, self._owed_bytes, self.age_s = 0, 0, 0.0
+        self.size_bytes = 0
+        self._owed_bytes = 0
+        self.age_s = 0.0
         if len(stored := store.fact(self._fact) or b"") == _FACT.size:
             self._owed_bytes, self.age_s = _FACT.unpack(stored)
 
@@ -34,7 +38,8 @@ class BacklogAge:
         self._owed_bytes = min(self._owed_bytes - max(self.size_bytes - size_bytes, 0), size_bytes)
         self.size_bytes, self.age_s = size_bytes, self.age_s + passed_s
         if self._owed_bytes <= 0:
-            self._owed_bytes, self.age_s = size_bytes, 0.0
+            self._owed_bytes = size_bytes
+            self.age_s = 0.0
         if self._step() != step:
             put_fact_soon(self._store, self._fact, _FACT.pack(self._owed_bytes, self.age_s))
 

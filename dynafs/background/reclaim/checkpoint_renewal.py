@@ -39,7 +39,8 @@ class CheckpointRenewal:
         """Return when every member that answers has tried to take a checkpoint."""
         if self.checkpointer is None or self._cluster.view.n > 1:
             return
-        nodes, starts = sorted(self._cluster.view.required), True
+        nodes = sorted(self._cluster.view.required)
+        starts = True
         with suppress(TimeoutError):
             async with asyncio.timeout(WAIT_S_MAX):
                 while nodes := await self._renewing(nodes, RenewCheckpoint(starts)):

@@ -56,7 +56,10 @@ class Confirmation:
         self, cluster: Cluster, pins: Pins, releases: ReferenceNotifier, drain: Callable[[], Awaitable[None]]
     ) -> None:
         """drain: returns when this node's commits in flight have ended."""
-        self._cluster, self._pins, self._releases, self._drain = cluster, pins, releases, drain
+        self._cluster = cluster
+        self._pins = pins
+        self._releases = releases
+        self._drain = drain
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer nodes that reclaim."""
@@ -94,7 +97,8 @@ class Confirmation:
         return Clearance(now_s, {one for answer in answers for one in decode_report(answer.body, list[bytes])})
 
     async def _pause(self) -> None:
-        limits, waited_s = self._cluster.limits, 0.0
+        limits = self._cluster.limits
+        waited_s = 0.0
         # A peer may announce longer timeouts meanwhile.
         while (needed_s := limits.settled_s) > waited_s:
             await asyncio.sleep(needed_s - waited_s)

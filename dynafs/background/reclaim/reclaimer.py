@@ -33,14 +33,19 @@ class Reclaimer:
         compactor: Compactor,
         jobs: JobRegistry,
     ) -> None:
-        self._cluster, self._store, self._confirmation = cluster, store, confirmation
-        self._collector, self._compactor = collector, compactor
+        self._cluster = cluster
+        self._store = store
+        self._confirmation = confirmation
+        self._collector = collector
+        self._compactor = compactor
         self.checkpoints = CheckpointRenewal(cluster)
         self.job = jobs.add("reclaim", self._reclaim, None)
         #: see `NodeReclaim`
         self._state, self._progress, self._freed_bytes = "none", 0.0, 0
-        self._unconfirmed, self._error = dict[str, str](), ""
-        self._step_began_s, self._is_automatic = 0.0, False
+        self._unconfirmed: dict[str, str] = {}
+        self._error = ""
+        self._step_began_s = 0.0
+        self._is_automatic = False
         #: whether the next run counts as one with the last
         self._is_repeated = False
         #: for the next run; see `Backstop.given_up_s`
@@ -73,8 +78,12 @@ class Reclaimer:
         self.start()
 
     async def _reclaim(self, _: Job) -> None:
-        self._progress, self._unconfirmed, self._error, self.worked_s = 0.0, {}, "", 0.0
-        is_automatic, self._is_automatic = self._is_automatic, False
+        self._progress = 0.0
+        self._unconfirmed = {}
+        self._error = ""
+        self.worked_s = 0.0
+        is_automatic = self._is_automatic
+        self._is_automatic = False
         if not self._is_repeated:
             self._freed_bytes = 0
         self._is_repeated = False
@@ -130,7 +139,8 @@ class Reclaimer:
 
     def report(self) -> NodeReclaim:
         """Return how far the current reclaim is, else how the last one has ended."""
-        backlog, is_starting = self._collector.backlog, self.is_running and self._state not in STEPS
+        backlog = self._collector.backlog
+        is_starting = self.is_running and self._state not in STEPS
         return NodeReclaim(
             self._cluster.me,
             STEPS[0] if is_starting else self._state,

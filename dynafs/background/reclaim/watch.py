@@ -43,14 +43,19 @@ class BacklogWatch:
         reclaimer: Reclaimer,
         settings: HealingSettings,
     ) -> None:
-        self._cluster, self._store, self._now_s = cluster, store, cluster.loop.time
-        self._deleted, self._compactor, self._reclaimer = deleted, compactor, reclaimer
+        self._cluster = cluster
+        self._store = store
+        self._now_s = cluster.loop.time
+        self._deleted = deleted
+        self._compactor = compactor
+        self._reclaimer = reclaimer
         self._collection = BacklogAge(
             "collection", settings.collection_grace_s + 3 * settings.collection_interval_s, store
         )
         self._compaction = BacklogAge("compaction", 1.5 * settings.compaction_interval_s, store)
         self._changed = asyncio.Event()
-        deleted.on_changed, deleted.reclaims = self._changed.set, self._reclaims
+        deleted.on_changed = self._changed.set
+        deleted.reclaims = self._reclaims
         #: the size of the deleted data when the last reclaim was started here
         self._tried_bytes = 0
         self._task: asyncio.Task[None] | None = None
@@ -87,7 +92,8 @@ class BacklogWatch:
     def _is_due(self) -> bool:
         """Return whether the pause after the last reclaim is over. Clients go on deleting beside a disk that stays
         full, and each reclaim makes all members read all their records."""
-        size_bytes, space = self._deleted.size_bytes, self._store.space()
+        size_bytes = self._deleted.size_bytes
+        space = self._store.space()
         new_bytes = min(abs(size_bytes - self._tried_bytes), size_bytes)
         if space is not None and new_bytes >= WORTHWHILE_SHARE * space.total_bytes:
             return True
@@ -105,15 +111,18 @@ class BacklogWatch:
 
     def problems(self) -> list[Problem]:
         """Return a warning for each job that has fallen behind."""
-        me, found = self._cluster.me, []
+        me = self._cluster.me
+        found = []
         for backlog in self._collection, self._compaction:
             if not backlog.is_late:
                 continue
-            size, hours = human_size(backlog.size_bytes), backlog.age_s / 3600
+            size = human_size(backlog.size_bytes)
+            hours = backlog.age_s / 3600
             text = f"{backlog.job} is falling behind: {size} of deleted data waits, some of it for {hours:.0f} h"
             action = f"run `dynafs space reclaim`; `dynafs jobs --node {me}` shows what holds the job back"
             if backlog is self._collection and (awaited := self._deleted.awaited):
                 # The problem of that member has the next step.
-                text, action = f"{text}; it needs {', '.join(awaited)}", ""
+                text = f"{text}; it needs {', '.join(awaited)}"
+                action = ""
             found.append(Problem("warning", text, action))
         return found

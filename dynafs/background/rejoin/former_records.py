@@ -38,8 +38,12 @@ class FormerRecords:
         settings: Settings,
     ) -> None:
         """policy: quorum of the records of buckets."""
-        self._store, self._disk, self._fence, self._clock = store, disk, fence, clock
-        self._records, self._policy = records, policy
+        self._store = store
+        self._disk = disk
+        self._fence = fence
+        self._clock = clock
+        self._records = records
+        self._policy = policy
         self._grace_ms = int(1000 * settings.healing.tombstone_grace_s)
         self._skew_ms = settings.cluster.max_clock_skew_ms
 

@@ -150,7 +150,9 @@ class ReturnReview:
     """One review of a node's records."""
 
     def __init__(self, services: ReviewServices, progress: Progress) -> None:
-        self._services, self._cluster, self._store = services, services.cluster, services.store
+        self._services = services
+        self._cluster = services.cluster
+        self._store = services.store
         self._unconfirmed = UnconfirmedRecords(services.cluster, services.store, services.window, progress)
         #: whether so many nodes have lost their disks that the heads of versioned files may have forked
         self._may_have_forked = False
@@ -180,12 +182,15 @@ class ReturnReview:
 
     async def _ask_others(self, key: bytes) -> _Others:
         """Read a record at the other owners. Raises ReadQuorumLost unless they make a quorum with this node."""
-        view, record = self._cluster.view, EMPTY
+        view = self._cluster.view
+        record = EMPTY
         asked = await self._cluster.ask_all(self._owners(key), ReadRecord(key, whole=True, ring_version=view.version))
         for answer in asked.replies.values():
             record = merge_records(key, record, decode_record(answer.body))
-        replied, failures = list(asked.replies), asked.codes
-        others, readers = _Others(record, replied, failures), view.readers(file_hash(key))
+        replied = list(asked.replies)
+        failures = asked.codes
+        others = _Others(record, replied, failures)
+        readers = view.readers(file_hash(key))
         r = self._services.buckets.own_quorum.at(len(readers)).readers
         # An owner that refills may be waiting for this node, but says nothing about what a silent one has.
         count = len(replied) if others.silent else len(replied) + len(failures)
@@ -284,7 +289,9 @@ class ReturnReview:
         own: this node's record before the review.
         """
         theirs = others.record.newest
-        name, buckets, skew_ms = FileName.from_key(key), self._services.buckets, self._services.max_clock_skew_ms
+        name = FileName.from_key(key)
+        buckets = self._services.buckets
+        skew_ms = self._services.max_clock_skew_ms
         if name.file.bucket and name.file.bucket not in SYSTEM_BUCKETS:
             if (bucket := await self._bucket(name.file.bucket)) is None:
                 return None  # like a recovery, keep the files of a bucket whose record is lost
@@ -329,9 +336,13 @@ class ReturnReview:
     async def _bucket(self, name: str) -> Version | None:
         """Return the record of a bucket, which may be a tombstone; None if too few owners know. Raises DynafsError
         while it is being changed."""
-        key, services, view = FileName.of_bucket(name).key, self._services, self._cluster.view
-        others, r = await self._ask_others(key), services.buckets.own_quorum.at(view.n).readers
-        record, count = others.record, len(others.replied)
+        key = FileName.of_bucket(name).key
+        services = self._services
+        view = self._cluster.view
+        others = await self._ask_others(key)
+        r = services.buckets.own_quorum.at(view.n).readers
+        record = others.record
+        count = len(others.replied)
         if count < r and self._cluster.me in view.readers(file_hash(key)):
             record = merge_records(key, record, stored_record(self._store.latest_record(key)))
             count += 1
@@ -353,7 +364,8 @@ class ReturnReview:
         """Secure the chunks of a version against collection; return False if one is gone. Raises DynafsError."""
         if version.manifest is None:
             return True
-        services, size_bytes = self._services, version.manifest.chunk_size_bytes
+        services = self._services
+        size_bytes = version.manifest.chunk_size_bytes
         claim = ChunkClaim(file_key(key), version.upload_id, services.buckets.own_quorum, (), size_bytes, is_copy=True)
         try:
             async for ids in all_chunk_ids(services.files, key, version):

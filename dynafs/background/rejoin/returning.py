@@ -27,8 +27,12 @@ class Return:
     """Brings one node back in."""
 
     def __init__(self, services: ReviewServices, gate: CommitGate, jobs: JobRegistry) -> None:
-        self._services, self._cluster, self._consensus = services, services.cluster, services.consensus
-        self._disk, self._gate, self._jobs = services.disk, gate, jobs
+        self._services = services
+        self._cluster = services.cluster
+        self._consensus = services.consensus
+        self._disk = services.disk
+        self._gate = gate
+        self._jobs = jobs
         #: loop time at which this node started, or was last away
         self._away_s = self._cluster.loop.time()
         self.job = jobs.add("return", self._work, None)
@@ -37,7 +41,9 @@ class Return:
 
     def wake(self) -> None:
         """Follow the current ring state."""
-        view, me, now_s = self._cluster.view, self._cluster.me, self._cluster.loop.time()
+        view = self._cluster.view
+        me = self._cluster.me
+        now_s = self._cluster.loop.time()
         if me in view.away:
             self._away_s = now_s
             self.job.run_soon()
@@ -49,7 +55,8 @@ class Return:
             self.job.run_soon(left_s)
 
     async def _work(self, job: Job) -> None:
-        cluster, me = self._cluster, self._cluster.me
+        cluster = self._cluster
+        me = self._cluster.me
         if me not in cluster.view.away:
             self.wake()
             return

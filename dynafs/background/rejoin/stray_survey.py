@@ -42,7 +42,8 @@ class StraySurvey:
         now_s = self._cluster.loop.time()
         if view is not self._view or now_s >= self._until_s:
             self._holders = await self._survey(view)
-            self._view, self._until_s = view, now_s + self._cluster.limits.survey_s
+            self._view = view
+            self._until_s = now_s + self._cluster.limits.survey_s
         return self._holders
 
     async def _survey(self, view: RingView) -> dict[int, list[str]]:

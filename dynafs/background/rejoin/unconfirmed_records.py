@@ -51,7 +51,9 @@ class UnconfirmedRecords:
     """One search through a node's records."""
 
     def __init__(self, cluster: Cluster, store: Store, window: Window, progress: Progress) -> None:
-        self._cluster, self._store, self._progress = cluster, store, progress
+        self._cluster = cluster
+        self._store = store
+        self._progress = progress
         # Without a job, because this node serves nothing until the search has ended.
         self._trees = TreeReader(None, cluster, store, window, is_durable=True)
         #: the leaves before this one are done
@@ -109,7 +111,8 @@ class UnconfirmedRecords:
             keys = await self._keys_in(batch, job)
             for first in range(0, len(keys), PAGE_RECORDS):
                 await work(keys[first : first + PAGE_RECORDS])
-            before, self._next_leaf = self._next_leaf, max(batch.peers) + 1
+            before = self._next_leaf
+            self._next_leaf = max(batch.peers) + 1
             self._progress.advance(self._next_leaf - before)
             if job is not None:
                 await job.step()
@@ -119,7 +122,8 @@ class UnconfirmedRecords:
 
     async def _plan(self, view: RingView, owners_of: OwnersOf) -> dict[str, list[int]]:
         """Return {node: partitions to compare with it}. This node stands for the lack of any other."""
-        span, partitions_of = leaves_per_partition(view.partition_count), dict[str, list[int]]()
+        span = leaves_per_partition(view.partition_count)
+        partitions_of: dict[str, list[int]] = {}
         firsts = range(self._next_leaf - self._next_leaf % span, LEAF_COUNT, span)
         for first in await self._own_sums(firsts, span):
             owners = owners_of(partition := first // span)
@@ -187,7 +191,8 @@ class UnconfirmedRecords:
         return sum(map(len, leaves.values())) * LEAF_COUNT // len(sample)
 
     async def _differing(self, rows: Sequence[tuple[bytes, bytes]], owners_of: OwnersOf) -> list[bytes]:
-        asked, keys = dict[str, list[tuple[bytes, bytes]]](), list[bytes]()
+        asked: dict[str, list[tuple[bytes, bytes]]] = {}
+        keys: list[bytes] = []
         for key, data in rows:
             if (partition := self._cluster.view.partition_of(file_hash(key))) in self._to_scan:
                 owners = owners_of(partition)

@@ -62,7 +62,9 @@ class ZombieSweep:
         self._disk = disk
         self._clock = clock
         self._grace_s = grace_s
-        self._rescue, self._new_search, self._removed = rescue, new_search, 0
+        self._rescue = rescue
+        self._new_search = new_search
+        self._removed = 0
         self._unconfirmed = new_search()
 
     @property
@@ -97,7 +99,8 @@ class ZombieSweep:
 
     async def _survey(self) -> tuple[dict[str, NodeStatus], int]:
         """Return the peers with intact disks, and the time of the newest tombstone that one of them has reaped."""
-        intact, reaped_ms = {}, 0
+        intact = {}
+        reaped_ms = 0
         for node in self._cluster.witnesses:
             status = (await self._cluster.call(node, AskStatus())).message
             if not status.is_checked:

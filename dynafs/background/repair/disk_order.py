@@ -27,7 +27,9 @@ class DiskOrder:
     """A list of local chunks for one run of a job. size_bytes: the plain size of all that were found."""
 
     def __init__(self, job: Job, store: Store) -> None:
-        self._job, self._store, self._sorter = job, store, store.sorter(BATCH_ROWS)
+        self._job = job
+        self._store = store
+        self._sorter = store.sorter(BATCH_ROWS)
         self.size_bytes = 0
         #: the id up to which `collect` has yielded every due chunk, empty if it has not
         self.yielded_until = b""
@@ -39,7 +41,8 @@ class DiskOrder:
         listed = 0
         while page := await self._store.scan_chunks(after, PAGE_CHUNKS):
             await self._job.step()
-            due, after = list(filter(is_due, page)), page[-1].chunk_id
+            due = list(filter(is_due, page))
+            after = page[-1].chunk_id
             self.size_bytes += sum(one.size_bytes for one in due)
             rows = (_ROW.pack(one.segment, one.offset, one.chunk_id, one.size_bytes, one.stored_bytes) for one in due)
             refused = await self._sorter.add(rows)

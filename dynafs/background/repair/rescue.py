@@ -41,8 +41,12 @@ class RescueGuard:
         self, cluster: Cluster, register: RingRegister, consensus: RingConsensus, store: Store, lost_writes: LostWrites
     ) -> None:
         self._lost_writes = lost_writes
-        self._cluster, self._register, self._consensus, self._store = cluster, register, consensus, store
-        self._first_version, self._saw_leave = cluster.view.version, False
+        self._cluster = cluster
+        self._register = register
+        self._consensus = consensus
+        self._store = store
+        self._first_version = cluster.view.version
+        self._saw_leave = False
         #: held while the store is set aside
         self._lock = asyncio.Lock()
         self._is_old_disk_kept = self._has_warned = False

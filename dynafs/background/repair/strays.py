@@ -24,8 +24,11 @@ class StraySpace:
 
     def __init__(self, store: Store, clock: Clock, handoff: JobStatus, free: Callable[[int], Awaitable[None]]) -> None:
         """free: has compaction free so many bytes."""
-        self._store, self._now_s, self._free = store, clock.monotonic_s, free
-        self._handoff, self._dropped_s = handoff, -math.inf
+        self._store = store
+        self._now_s = clock.monotonic_s
+        self._free = free
+        self._handoff = handoff
+        self._dropped_s = -math.inf
         self._held_bytes = self._dropped_bytes = 0
         #: the jobs that look for strays, each with the runs that it had begun when the ring changed
         self._searches: list[tuple[JobStatus, int]] = []
@@ -66,5 +69,6 @@ class StraySpace:
     async def pass_on(self) -> None:
         """Have compaction free what was dropped. Raises StoreError."""
         if self._dropped_bytes >= FREEING_BYTES_MIN:
-            size_bytes, self._dropped_bytes = self._dropped_bytes, 0
+            size_bytes = self._dropped_bytes
+            self._dropped_bytes = 0
             await self._free(size_bytes)

@@ -72,8 +72,12 @@ class Transfers:
         run_apart: Callable[..., Awaitable[Any]],
     ) -> None:
         """run_apart: see `Ground`."""
-        self._run_apart, self._computing = run_apart, asyncio.Lock()
-        self._cluster, self._store, self.chunks, self.window = cluster, store, chunks, window
+        self._run_apart = run_apart
+        self._computing = asyncio.Lock()
+        self._cluster = cluster
+        self._store = store
+        self.chunks = chunks
+        self.window = window
         #: how often the disk had no room for a piece
         self.refusals = 0
 
@@ -117,7 +121,8 @@ class Transfers:
     async def fetch_chunk(self, job: Job, node: str, offered: OfferedChunk) -> int:
         """Copy a chunk and all its references from a node; when they are durable, return the bytes fetched. Raises
         DynafsError."""
-        first, size_bytes = offered.references[0], 0
+        first = offered.references[0]
+        size_bytes = 0
         await load_rows(self._store.load_chunks, [first.chunk_id])
         if self._store.chunk_state(first.chunk_id) != "present":
             size_bytes = await self._fetch_body(node, first)
@@ -153,10 +158,12 @@ async def offered_chunks(
     """Return those of a page of chunks to which a node has references, after an upload id. The times of the references
     tell only whether they are released. Raises DynafsError."""
     answer = await cluster.call(node, FindReferences(b"".join(chunk_ids), after))
-    reply, released = answer.message, set(answer.message.released)
+    reply = answer.message
+    released = set(answer.message.released)
     pages: dict[bytes, list[Reference]] = {}
     for number, (row, key) in enumerate(reply_rows(answer.body, "reference and key")):
-        chunk_id, upload_id = row[:CHUNK_ID_SIZE_BYTES], row[CHUNK_ID_SIZE_BYTES:]
+        chunk_id = row[:CHUNK_ID_SIZE_BYTES]
+        upload_id = row[CHUNK_ID_SIZE_BYTES:]
         since_ms = 0 if number in released else GUESSED_MS + 1
         pages.setdefault(chunk_id, []).append(Reference(chunk_id, upload_id, key, since_ms))
     sizes = dict(zip(chunk_ids, reply.sizes_bytes, strict=False))
@@ -177,7 +184,8 @@ async def _later_references(cluster: Cluster, node: str, last: Reference) -> Asy
 
 async def add_references(store: Store, references: Iterable[Reference]) -> None:
     """Store references to local chunks; released ones stay released. Raises StoreError."""
-    references, writes = list(references), []
+    references = list(references)
+    writes = []
     for one in references:
         await load_rows(partial(store.load_chunks, upload_id=one.upload_id), [one.chunk_id])
     for one in references:

@@ -37,7 +37,8 @@ class UploadLookup:
 
     def __init__(self, cluster: Cluster, job: Job) -> None:
         """job: notes the error of each node that does not answer."""
-        self._cluster, self._job = cluster, job
+        self._cluster = cluster
+        self._job = job
 
     async def find(self, uploads: Iterable[Upload], nodes_of: Callable[[bytes], Sequence[str]]) -> Found:
         """Look up uploads at the nodes that `nodes_of` returns for the hash of each file's key, then in the rows of all

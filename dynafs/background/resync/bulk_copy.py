@@ -38,11 +38,15 @@ class BulkCopy:
 
     def __init__(self, job: Job, stream: RecordStream, trees: TreeReader, on_reply: OnReply | None = None) -> None:
         """on_reply: as in `RecordStream.copy`; it may raise RingChanged, which ends the copy."""
-        self._job, self._stream, self._trees, self._on_reply = job, stream, trees, on_reply
+        self._job = job
+        self._stream = stream
+        self._trees = trees
+        self._on_reply = on_reply
 
     async def run(self, sources: Mapping[int, Sequence[str]], partition_count: int) -> None:
         """Copy {partition: the nodes that have it}."""
-        span, leaves_of = leaves_per_partition(partition_count), dict[str, list[int]]()
+        span = leaves_per_partition(partition_count)
+        leaves_of: dict[str, list[int]] = {}
         for partition, nodes in sources.items():
             leaves = range(partition * span, (partition + 1) * span)
             leaves_of.setdefault(nodes[partition % len(nodes)], []).extend(leaves)

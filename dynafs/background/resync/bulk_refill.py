@@ -96,7 +96,8 @@ class BulkRefill:
 
     def _sources(self) -> dict[int, list[str]]:
         """Return {partition of this node: its other owners that are up}, without those that have none."""
-        view, me = self._cluster.view, self._cluster.me
+        view = self._cluster.view
+        me = self._cluster.me
         owned = {one: view.owners_of(one) for one in range(view.partition_count) if me in view.owners_of(one)}
         found = {
             one: [node for node in owners if node != me and self._cluster.is_up(node)] for one, owners in owned.items()

@@ -71,19 +71,25 @@ class FetchQueue:
     """What one pull has put off. count: of those pieces."""
 
     def __init__(self, job: Job, cluster: Cluster, store: Store, window: Window) -> None:
-        self._job, self._cluster, self._store, self._window = job, cluster, store, window
+        self._job = job
+        self._cluster = cluster
+        self._store = store
+        self._window = window
         self._view = cluster.view
         self._sources: dict[str, _Source] = {}
         self._fetching: set[bytes] = set()
-        self._direct_left, self._renewed_s = 0, -math.inf
-        self.count, self._progress = 0, 0.0
+        self._direct_left = 0
+        self._renewed_s = -math.inf
+        self.count = 0
+        self._progress = 0.0
 
     def split(self, count: int, part: float) -> int:
         """Return how many of some pieces that were just found to fetch at once. The caller adds the others. part: of
         the job's progress for each."""
         now_s = self._cluster.loop.time()
         if now_s - self._renewed_s >= DIRECT_INTERVAL_S:
-            self._direct_left, self._renewed_s = PAGE_CHUNKS, now_s
+            self._direct_left = PAGE_CHUNKS
+            self._renewed_s = now_s
         direct = min(count, self._direct_left)
         self._direct_left -= direct
         self.count += count - direct
@@ -99,7 +105,8 @@ class FetchQueue:
             self._sources[node] = _Source(node, self._store.sorter(2 * BATCH_ROWS // len(self._view.nodes)))
         ids = list(pieces)
         for first in range(0, len(ids), ROWS_MAX):
-            page, places = ids[first : first + ROWS_MAX], {}
+            page = ids[first : first + ROWS_MAX]
+            places = {}
             # Nodes up to 0.3.0 do not tell, and are read in the order of ids.
             with suppress(DynafsError):
                 ask = partial(self._cluster.call, node, LocateChunks(b"".join(page)), is_bulk=True)
@@ -133,7 +140,8 @@ class FetchQueue:
 
     async def _next_run(self, source: _Source) -> list[Wanted]:
         """Claim the next pieces that are neither here nor on their way. Raises StoreError."""
-        run, run_bytes = list[Wanted](), 0
+        run: list[Wanted] = []
+        run_bytes = 0
         # Else the first source would take all of a short queue.
         length = min(self.count / BATCHES_MAX, PAGE_CHUNKS)
         while len(run) < length and run_bytes < RUN_BYTES and (source.rows or await self._read_on(source)):

@@ -80,8 +80,13 @@ class Fill:
 
     def __init__(self, job: Job, cluster: Cluster, store: Store, transfers: Transfers, ring_version: int = 0) -> None:
         """ring_version: that sources must have, 0 for any."""
-        self._job, self._cluster, self._store, self._transfers = job, cluster, store, transfers
-        self._view, self._window, self._ring_version = cluster.view, transfers.window, ring_version
+        self._job = job
+        self._cluster = cluster
+        self._store = store
+        self._transfers = transfers
+        self._view = cluster.view
+        self._window = transfers.window
+        self._ring_version = ring_version
         self._incomplete: set[int] = set()
         #: the partitions with gaps in the queue, and {node: its number there}
         self._queued, self._numbers = set[int](), dict[str, int]()
@@ -104,7 +109,8 @@ class Fill:
     async def _fill_run(self, run: range, queue: FetchQueue | None) -> None:
         view = self._view
         nodes = sorted({node for partition in run for node in view.holders_of(partition)})
-        after, before = self._start_of(run.start), self._start_of(run.stop)
+        after = self._start_of(run.start)
+        before = self._start_of(run.stop)
         while after < before:
             if (version := self._cluster.view.version) != view.version:
                 raise RingChanged(version)
@@ -126,7 +132,8 @@ class Fill:
         self, nodes: Sequence[str], request: ListFragments
     ) -> tuple[dict[str, ListedFragments], dict[bytes, list[Place]]]:
         """Return the replies, and {stripe: where its fragments are}."""
-        replies, stripes = dict[str, ListedFragments](), dict[bytes, list[Place]]()
+        replies: dict[str, ListedFragments] = {}
+        stripes: dict[bytes, list[Place]] = {}
 
         async def list_at(node: str) -> None:
             try:
@@ -151,7 +158,8 @@ class Fill:
         return len(intact) >= DATA_SLOTS or all(node in replies or node in state.lost for node in holders)
 
     def _gap(self, stripe: bytes, listed: list[Place], replies: Mapping[str, ListedFragments]) -> _Gap:
-        places, found = self._view.slots(stripe), {one.piece_id for one in listed}
+        places = self._view.slots(stripe)
+        found = {one.piece_id for one in listed}
         wanted = [one.piece_id for one in places if one.node == self._cluster.me and one not in listed]
         if len(found) >= DATA_SLOTS or found.issuperset(wanted):
             return _Gap(wanted, listed)
@@ -176,7 +184,8 @@ class Fill:
         if not gaps:
             self._job.progress.advance(share)
             return
-        part, gaps_at = share / len(gaps), dict[str, list[_Gap]]()
+        part = share / len(gaps)
+        gaps_at: dict[str, list[_Gap]] = {}
         if queue is not None:
             direct = queue.split(len(gaps), part)
             await self._put_off(gaps[direct:], queue)

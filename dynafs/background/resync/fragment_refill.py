@@ -36,8 +36,12 @@ class FragmentRefill:
         jobs: JobRegistry,
         settings: HealingSettings,
     ) -> None:
-        self._cluster, self._store, self._disk = cluster, store, disk
-        self._transfers, self._scrubber, self._settings = transfers, scrubber, settings
+        self._cluster = cluster
+        self._store = store
+        self._disk = disk
+        self._transfers = transfers
+        self._scrubber = scrubber
+        self._settings = settings
         self.job = jobs.add("fragments", self._run, None, UNLIMITED)
         self._is_lost = disk.is_lost and store.fact(REFILLED_FACT) != disk.generation.encode()
         self._begin()
@@ -91,7 +95,8 @@ class FragmentRefill:
         await self._scrubber.retry_quarantined(job)
 
     async def _fill(self, job: Job) -> None:
-        cluster, began_s = self._cluster, self._cluster.loop.time()
+        cluster = self._cluster
+        began_s = self._cluster.loop.time()
         if self._is_lost:
             # The slots may be other ones by now.
             await cluster.catch_up([node for node in cluster.others if cluster.is_up(node)])

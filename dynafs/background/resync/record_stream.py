@@ -124,7 +124,8 @@ class RecordStream:
         answer = await self._cluster.call(node, PullRecords(after, limit, self._disk.generation, leaves), is_bulk=True)
         if on_reply is not None:
             await on_reply(node, answer.message)
-        rows, following = reply_rows(answer.body, "key and record"), answer.message.after
+        rows = reply_rows(answer.body, "key and record")
+        following = answer.message.after
         if last is not None:
             rows = [row for row in rows if row[0] <= last]
             following = None if following is None or following >= last else following
@@ -186,10 +187,13 @@ class RecordStream:
 
     async def _page(self, peer: str, request: PullRecords) -> RecordScan:
         """Return the next records that the peer may want. A stream keeps the order in which it began."""
-        view, after, limit = self._cluster.view, request.after, min(request.limit, PAGE_RECORDS)
+        view = self._cluster.view
+        after = request.after
+        limit = min(request.limit, PAGE_RECORDS)
         if not limit or not (after.startswith(_IN_TREE) if after else self._wants_little(peer, request.leaves)):
             return await self._store.scan_records(after, limit)
-        after, span = after.removeprefix(_IN_TREE), leaves_per_partition(view.partition_count)
+        after = after.removeprefix(_IN_TREE)
+        span = leaves_per_partition(view.partition_count)
         first = leaf_of(file_hash(after)) if after else 0
         # All its partitions, because this node may hold records for their owners.
         owned = [one * span for one in range(first // span, view.partition_count) if peer in view.owners_of(one)]
@@ -214,7 +218,8 @@ class RecordStream:
 
     async def _look_up(self, keys: Sequence[bytes]) -> list[tuple[bytes, bytes]]:
         """Return the first keys with their records, as many as fit into a page."""
-        rows, size_bytes = list[tuple[bytes, bytes]](), 0
+        rows: list[tuple[bytes, bytes]] = []
+        size_bytes = 0
         for start in range(0, len(keys), SLICE_RECORDS):
             some = keys[start : start + SLICE_RECORDS]
             await (self._store.load_records(some) or asyncio.sleep(0))

@@ -75,8 +75,11 @@ class Refill:
         self._trees = trees
         self._disk = disk
         self._consensus = consensus
-        self._bulk, self._headway = bulk, bulk.job.progress.headway
-        self._note_loss, self._zombies, self._founding = note_loss, zombies, founding
+        self._bulk = bulk
+        self._headway = bulk.job.progress.headway
+        self._note_loss = note_loss
+        self._zombies = zombies
+        self._founding = founding
         disk.observe(self._restart)
         self._founds_alone = disk.is_blank and not cluster.others and not founding.has_unknown_peers
         if self._founds_alone:
@@ -217,7 +220,8 @@ class Refill:
     async def _wanted_leaves(self, node: str) -> bytes:
         """Return the leaves that differ in the partitions that both nodes own, and all leaves of the others: the peer
         decides which ones this node owns, and may hold records for other owners."""
-        view, both = self._cluster.view, {self._cluster.me, node}
+        view = self._cluster.view
+        both = {self._cluster.me, node}
         shared = [one for one in range(view.partition_count) if both.issubset(view.owners_of(one))]
         span = leaves_per_partition(view.partition_count)
         others = partition_bits(set(range(view.partition_count)).difference(shared), span)

@@ -64,8 +64,13 @@ class TreePull:
         """merge: merges a peer's record into the local one. ring_version: that sources must have, 0 for any. stream:
         for records, if many are missing."""
         self._stream = stream
-        self._job, self._cluster, self._transfers, self._merge = job, cluster, transfers, merge
-        self._store, self._view, self._window = store, cluster.view, transfers.window
+        self._job = job
+        self._cluster = cluster
+        self._transfers = transfers
+        self._merge = merge
+        self._store = store
+        self._view = cluster.view
+        self._window = transfers.window
         self._trees = TreeReader(job, cluster, store, transfers.window, ring_version)
         #: {source: partitions in which something could not be copied}
         self._failed: dict[str, set[int]] = {}
@@ -93,7 +98,8 @@ class TreePull:
         try:
             await self._trees.in_batches("records", sources, self._pull_leaves, self._give_up)
         except _MostAreMissing:
-            stream, self._stream = self._stream, None
+            stream = self._stream
+            self._stream = None
             assert stream is not None
             holders: dict[int, list[str]] = {}
             for node in (one for one in sources if one not in self.errors):
@@ -165,7 +171,8 @@ class TreePull:
                         failed.pop(entry, None)
                     else:
                         failed.setdefault(entry, []).append(node)
-            holders, part = {entry: nodes for entry, nodes in holders.items() if nodes}, 0.0
+            holders = {entry: nodes for entry, nodes in holders.items() if nodes}
+            part = 0.0
         for entry, nodes in failed.items():
             for node in nodes:
                 self._failed[node].add(self._view.partition_of(place_of(kind, entry.item)))

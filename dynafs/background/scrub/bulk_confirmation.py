@@ -37,12 +37,16 @@ class BulkConfirmation:
     """Asks on behalf of a job. It repairs nothing but references."""
 
     def __init__(self, cluster: Cluster, window: Window, job: Job) -> None:
-        self._cluster, self._window, self._job = cluster, window, job
+        self._cluster = cluster
+        self._window = window
+        self._job = job
 
     async def unsettled(self, files: Sequence[tuple[bytes, Version]]) -> set[bytes]:
         """Return the keys of those versions that are too large, or of which a node that is up did not confirm a copy or
         fragment that it should have."""
-        view, keys, uses = self._cluster.view, set[bytes](), list[_Use]()
+        view = self._cluster.view
+        keys: set[bytes] = set()
+        uses: list[_Use] = []
         for key, version in files:
             if (manifest := version.manifest) is None:
                 continue

@@ -12,7 +12,8 @@ from dynafs.ports import Store
 T = TypeVar("T")
 
 WALK_FACT = "walk_progress"
-SCRUB_CURSOR_FACT, SCRUB_BEGAN_FACT = "scrub_cursor", "scrub_began"
+SCRUB_CURSOR_FACT = "scrub_cursor"
+SCRUB_BEGAN_FACT = "scrub_began"
 #: Up to 0.3.0, the scrub went by ids.
 SCRUB_ID_FACT = "scrub_position"
 

@@ -30,7 +30,10 @@ class FutureFiles:
     """The count of one node's last walk."""
 
     def __init__(self, store: Store, clock: Clock, peers: PeerClocks, stamps: StampSource) -> None:
-        self._store, self._clock, self._peers, self._stamps = store, clock, peers, stamps
+        self._store = store
+        self._clock = clock
+        self._peers = peers
+        self._stamps = stamps
         self._counted = self._counting = FutureCount()
         with suppress(msgspec.DecodeError):  # never stored, or damaged: the next walk counts again
             self._counted = msgspec.json.decode(store.fact(FUTURE_FACT) or b"", type=FutureCount)

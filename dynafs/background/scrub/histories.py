@@ -58,9 +58,15 @@ class HistoryRepair:
         store: Store,
         jobs: JobRegistry,
     ) -> None:
-        self._buckets, self._lister, self._records, self._committer = buckets, lister, records, committer
-        self._cluster, self._disk, self._forked = cluster, disk, forked
-        self._store, self._requests = store, 0
+        self._buckets = buckets
+        self._lister = lister
+        self._records = records
+        self._committer = committer
+        self._cluster = cluster
+        self._disk = disk
+        self._forked = forked
+        self._store = store
+        self._requests = 0
         self.job = jobs.add("recount", self._recount_all, None)
         forked.on_kept = self._run_again
         if store.fact(DUE_FACT) or forked.are_expected:
@@ -83,7 +89,8 @@ class HistoryRepair:
                 await self._committer.finish_note(key, await self._buckets.quorum_of(FileName.from_key(key)))
 
     async def _recount_all(self, job: Job) -> None:
-        requests, is_complete = self._requests, True
+        requests = self._requests
+        is_complete = True
         if self._forked.are_expected and (not self._disk.is_complete or self._cluster.me in self._cluster.view.away):
             job.run_soon(START_S)
             return
@@ -123,7 +130,8 @@ class HistoryRepair:
             after = page.after
 
     async def _send_differing(self, node: str, rows: list[tuple[bytes, bytes]]) -> None:
-        digests, records = [(key, record_digest(data)) for key, data in rows], dict(rows)
+        digests = [(key, record_digest(data)) for key, data in rows]
+        records = dict(rows)
         for key in await differing_keys(self._cluster, node, digests):
             await self._cluster.call(node, StoreRecord(key), records[key], is_bulk=True)
 
@@ -132,13 +140,17 @@ class HistoryRepair:
         async for bucket, record in self._listed(""):
             if not versioning_of(record.metadata).is_versioned:
                 continue
-            heads, rows = self._listed(bucket), self._listed(rows_bucket(bucket))
+            heads = self._listed(bucket)
+            rows = self._listed(rows_bucket(bucket))
             next_head, next_row = await anext(heads, None), await anext(rows, None)
             while next_head or next_row:
-                path, head = min(one[0].partition("\0")[0] for one in (next_head, next_row) if one), None
+                path = min(one[0].partition("\0")[0] for one in (next_head, next_row) if one)
+                head = None
                 if next_head and next_head[0] == path:
                     head, next_head = next_head[1], await anext(heads, None)
-                tally, history, has_rows = Tally(head), (head and head.history) or History(), False
+                tally = Tally(head)
+                history = (head and head.history) or History()
+                has_rows = False
                 while next_row and next_row[0].startswith(f"{path}\0"):
                     tally.add(next_row[1])
                     has_rows, next_row = True, await anext(rows, None)

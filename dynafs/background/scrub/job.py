@@ -64,7 +64,9 @@ class Scrubber:
     """Scrubs one node's chunks."""
 
     def __init__(self, store: Store, chunks: ReplicatedChunks, jobs: JobRegistry, period_s: float) -> None:
-        self._store, self._chunks, self._period_s = store, chunks, period_s
+        self._store = store
+        self._chunks = chunks
+        self._period_s = period_s
         self._cycle_s = CYCLE_SHARE * period_s
         self.job = jobs.add(
             "scrub", self._scrub, period_s / 100, RATE_BYTES_PER_S_MIN, within_s=period_s, promised_s=period_s
@@ -75,9 +77,11 @@ class Scrubber:
     async def _scrub(self, job: Job) -> None:
         job.backdate(job.schedule.delay_s)
         await self.retry_quarantined(job)
-        usages, cursor = await segment_usage(self._store, job), _cursor(job)
+        usages = await segment_usage(self._store, job)
+        cursor = _cursor(job)
         # Plain sizes set the pace: decompressing and hashing take their time, however little is read.
-        self._total_bytes, self._done_bytes = sum(one.stored_bytes + one.saved_bytes for one in usages), 0
+        self._total_bytes = sum(one.stored_bytes + one.saved_bytes for one in usages)
+        self._done_bytes = 0
         open_ends = {one.number: one.size_bytes for one in usages if one.is_open}
         # Segments that begin during the listing are only partly in it, so the cursor stays before them.
         end = max((one.number for one in usages), default=0) + 1, 0
@@ -177,4 +181,5 @@ def _batches(job: Job, chunks: Sequence[StoredChunk]) -> Iterator[Sequence[Store
         size_bytes += chunk.size_bytes
         if after == len(chunks) or size_bytes >= min(BATCH_BYTES_MAX, job.status.bytes_per_s_max or 0):
             yield chunks[first:after]
-            first, size_bytes = after, 0
+            first = after
+            size_bytes = 0

@@ -124,10 +124,18 @@ class RecordWalk:
         shortlist: Shortlist,
     ) -> None:
         """check_window: for confirmations, which restore no copy and must not hold up the moves that do."""
-        self._cluster, self._store, self._future = cluster, store, future
-        self._handoff, self._reaper, self._histories = handoff, reaper, histories
-        self._files, self._transfers, self._window = files, transfers, transfers.window
-        self._clock, self._interval_s, self._check_window = clock, interval_s, check_window
+        self._cluster = cluster
+        self._store = store
+        self._future = future
+        self._handoff = handoff
+        self._reaper = reaper
+        self._histories = histories
+        self._files = files
+        self._transfers = transfers
+        self._window = transfers.window
+        self._clock = clock
+        self._interval_s = interval_s
+        self._check_window = check_window
         self.job = jobs.add("walk", self._walk, interval_s, UNLIMITED, within_s=interval_s)
         self._shortlist, self._bulk = shortlist, BulkConfirmation(cluster, check_window, self.job)
         #: whether the first walk since the start has left tombstones because a member was down
@@ -156,7 +164,8 @@ class RecordWalk:
 
     async def _walk(self, job: Job) -> None:
         """Finish an interrupted walk, or make a new one. Failures are noted and retried in the next walk."""
-        position, view = _position(job), self._cluster.view
+        position = _position(job)
+        view = self._cluster.view
         # An operator expects a whole walk, and under another ring the visited records may have other owners.
         after = b"" if job.is_requested or position.ring_version != view.version else position.after
         await self._try(self._future.begin())
@@ -192,8 +201,10 @@ class RecordWalk:
 
     async def _visit_all(self, start: bytes, ring_version: int) -> list[bytes]:
         """Read all records after a key. Return the keys for the shortlist, until they are too many."""
-        job, keys = self.job, list[bytes]()
-        view, strays = None, frozenset[int]()
+        job = self.job
+        keys: list[bytes] = []
+        view = None
+        strays = frozenset[int]()
         job.progress.begin("records", self._store.estimated_rows("records"))
         after: bytes | None = start
         while after is not None:
@@ -234,7 +245,8 @@ class RecordWalk:
         await gather_bounded(map(self._repair_file, keys), min(len(keys), FILES_AT_ONCE))
 
     def _triage(self, rows: Sequence[tuple[bytes, bytes]]) -> _Work:
-        cluster, work = self._cluster, _Work()
+        cluster = self._cluster
+        work = _Work()
         for key, data in rows:
             place = file_hash(key)
             if cluster.me not in cluster.owners(place):

@@ -31,7 +31,9 @@ class Shortlist:
     """The stored list of one node."""
 
     def __init__(self, store: Store, clock: Clock, lifetime_s: float) -> None:
-        self._store, self._clock, self._lifetime_ms = store, clock, 1000 * lifetime_s
+        self._store = store
+        self._clock = clock
+        self._lifetime_ms = 1000 * lifetime_s
 
     def keys(self, tree_digest: bytes) -> list[bytes] | None:
         """Return the keys to visit while the tree has this digest, None if all records must be read."""

@@ -130,7 +130,8 @@ async def run_steps(what: str, steps: Sequence[Step]) -> Outcome:
 
     Raises ServerUnreachable at once, since the other steps would fail, too.
     """
-    results, errors = dict[str, object](), dict[str, DynafsError | OSError]()
+    results: dict[str, object] = {}
+    errors: dict[str, DynafsError | OSError] = {}
     total_bytes = sum(step.size_bytes for step in steps)
     with transfer_bar() if total_bytes else item_bar() as bar:
         shown = bar.add_task(
@@ -143,7 +144,8 @@ async def run_steps(what: str, steps: Sequence[Step]) -> Outcome:
             except ServerUnreachable:
                 raise
             except (DynafsError, OSError) as error:
-                results[step.name], errors[step.name] = error_json(error), error
+                results[step.name] = error_json(error)
+                errors[step.name] = error
                 _complain_of(step.name, error)
             if not total_bytes:
                 bar.advance(shown, 1)

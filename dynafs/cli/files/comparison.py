@@ -73,12 +73,15 @@ class Comparison:
     """Compares files by size and checksum. Reads a local file only when its checksum is unknown."""
 
     def __init__(self, client: DynafsClient, folder: Folder, policy: BucketPolicy, checksums: Checksums) -> None:
-        self._client, self._folder, self._checksums = client, folder, checksums
+        self._client = client
+        self._folder = folder
+        self._checksums = checksums
         self._chunk_size_bytes = policy.chunk_size_bytes
 
     async def equal_names(self, local: Mapping[str, LocalFile], remote: Mapping[str, ListedFile]) -> set[str]:
         """Return the names whose files are equal. Raises DynafsError."""
-        equal, doubtful = set[str](), list[str]()
+        equal: set[str] = set()
+        doubtful: list[str] = []
         for name, file in local.items():
             other = remote.get(name)
             if other is not None and other.size_bytes == file.size_bytes:

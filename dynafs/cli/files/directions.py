@@ -55,12 +55,18 @@ class Up:
         policy: BucketPolicy,
     ) -> None:
         """listed: the folder's files, by name."""
-        self._client, self._folder, self._files, self._checksums = client, folder, files, checksums
-        self._listed, self._policy = listed, policy
+        self._client = client
+        self._folder = folder
+        self._files = files
+        self._checksums = checksums
+        self._listed = listed
+        self._policy = policy
 
     async def transfer(self, name: str, on_progress: Progress) -> None:
         """Upload a file."""
-        bucket, path, file = self._folder.bucket, self._folder.prefix + name, Path(self._files[name].path)
+        bucket = self._folder.bucket
+        path = self._folder.prefix + name
+        file = Path(self._files[name].path)
         if (context := await self._context(name)) is None:
             stored = await upload_file(self._client, file, bucket, path, on_progress)
         else:
@@ -97,7 +103,8 @@ class SparingUp(Up):
 
     async def _transfer_if(self, name: str, on_progress: Progress) -> None:
         bucket, prefix, _ = self._folder
-        file, listed = self._files[name], self._listed.get(name)
+        file = self._files[name]
+        listed = self._listed.get(name)
         with on_condition():
             stored = await replace_file(
                 self._client, Path(file.path), bucket, prefix + name, listed.etag if listed else None, on_progress
@@ -142,8 +149,12 @@ class Down:
     ) -> None:
         """listed: the folder's files and folder markers, by name. check: raises if a local file has to stay."""
         self._check = check
-        self._listed, self._marked = listed, {root / name for name in listed if is_marker(name)}
-        self._client, self._folder, self._root, self._checksums = client, folder, root, checksums
+        self._listed = listed
+        self._marked = {root / name for name in listed if is_marker(name)}
+        self._client = client
+        self._folder = folder
+        self._root = root
+        self._checksums = checksums
 
     async def transfer(self, name: str, on_progress: Progress) -> None:
         """Download a file. It appears when it is complete."""

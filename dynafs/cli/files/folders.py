@@ -141,7 +141,8 @@ async def _usage_in(client: DynafsClient, target: str, *, is_summary: bool) -> l
 
 async def _add_up(files: AsyncIterator[ListedFile], name_of: Callable[[str], str]) -> list[Usage]:
     """Return the usage under each name, without keeping the files. name_of: takes a path."""
-    counts, sizes_bytes = Counter[str](), Counter[str]()
+    counts = Counter[str]()
+    sizes_bytes = Counter[str]()
     with listing_counter() as count_one:
         async for one in files:
             name = name_of(one.path)

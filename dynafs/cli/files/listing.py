@@ -50,7 +50,8 @@ def ls(
     if null and connection.as_json:
         fail("--null and --json: use one of them", EXIT_USAGE)
     bucket, _, prefix = target.partition("/")
-    delimiter, gaps = "" if recursive else "/", Gaps()
+    delimiter = "" if recursive else "/"
+    gaps = Gaps()
     if (versions or at is not None) and not bucket:
         fail("--versions and --at need a bucket", EXIT_USAGE)
     if versions:
@@ -131,7 +132,8 @@ def stat(
 
     async def work(client: DynafsClient) -> FileMetadata:
         found = await client.stat(bucket, path, version_id=version_id, at=at)
-        chunks, more = found.chunks, found
+        chunks = found.chunks
+        more = found
         while more.next is not None:
             more = await client.stat(bucket, path, first=more.next, version_id=version_id, at=at)
             chunks = chunks + more.chunks

@@ -63,8 +63,11 @@ class LocalTree(NamedTuple):
 
 def scan(root: Path, under: str = "") -> LocalTree:
     """Return the files of a folder. under: goes before all names. Raises OSError when it cannot be read at all."""
-    tree, top = LocalTree({}, {}, {}), os.path.realpath(root)
-    folders, seen, links = [""], set[str](), set[str]()
+    tree = LocalTree({}, {}, {})
+    top = os.path.realpath(root)
+    folders = [""]
+    seen: set[str] = set()
+    links = set[str]()
     while folders:
         folder = folders.pop()
         seen.add(under + folder)
@@ -168,7 +171,8 @@ def place_in(root: Path, name: str) -> Path:
     one of a file in this folder."""
     if problem := name_problem(name):
         raise OSError(errno.EINVAL, problem, name)
-    path, top = root / name, os.path.realpath(root)
+    path = root / name
+    top = os.path.realpath(root)
     if not _is_inside(os.path.realpath(path), top):
         raise OSError(errno.EPERM, "a symbolic link leads out of the folder", str(path))
     if Path(os.path.realpath(path.parent)) != Path(top, name).parent:

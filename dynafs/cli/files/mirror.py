@@ -78,7 +78,8 @@ async def mirror(direction: Direction, found: Findings, wish: Wish) -> tuple[Rep
     """Transfer what differs, and delete what is too much. Return what was done, and the exit code."""
     changes = [name for name in sorted(found.source) if name not in found.equal and name not in found.failed]
     deletes = sorted(set(found.target).difference(found.source)) if wish.deletes else []
-    failed, code = dict(found.failed), EXIT_USAGE if found.failed else 0
+    failed = dict(found.failed)
+    code = EXIT_USAGE if found.failed else 0
     for name, reason in found.failed.items():
         if reason != Gaps.REASON:
             complain(f"{name}: {reason}")
@@ -87,10 +88,12 @@ async def mirror(direction: Direction, found: Findings, wish: Wish) -> tuple[Rep
     if not wish.is_dry_run:
         first = in_the_way(deletes, changes) if direction.has_folders and not failed else []
         outcome = await direction.delete(first)
-        failed, code = failed | _reasons(outcome), max(code, outcome.code)
+        failed = failed | _reasons(outcome)
+        code = max(code, outcome.code)
         steps = [Step(name, found.source[name], _transfer(direction, name)) for name in changes]
         outcome = await run_steps("transfer", steps)
-        failed, code = failed | _reasons(outcome), max(code, outcome.code)
+        failed = failed | _reasons(outcome)
+        code = max(code, outcome.code)
         if len(deletes) > len(first) and failed:
             noun = "file" if direction.has_folders else "object"
             kept = counted(len(deletes) - len(first), f"{noun} is", f"{noun}s are")
@@ -98,7 +101,8 @@ async def mirror(direction: Direction, found: Findings, wish: Wish) -> tuple[Rep
             deletes = first
         last = sorted(set(deletes).difference(first))
         outcome = await direction.delete(last)
-        failed, code = failed | _reasons(outcome), max(code, outcome.code)
+        failed = failed | _reasons(outcome)
+        code = max(code, outcome.code)
     done = [name for name in changes if name not in failed]
     replaced = [name for name in done if name in found.target]
     report = Report(
@@ -116,7 +120,8 @@ async def mirror(direction: Direction, found: Findings, wish: Wish) -> tuple[Rep
 
 def in_the_way(deletes: Collection[str], changes: Collection[str]) -> list[str]:
     """Return the files where a change needs a folder, and those in a folder where a change needs a file."""
-    files, folders = set(changes), {folder for name in changes for folder in folders_of(name)}
+    files = set(changes)
+    folders = {folder for name in changes for folder in folders_of(name)}
     return [name for name in deletes if name in folders or not files.isdisjoint(folders_of(name))]
 
 

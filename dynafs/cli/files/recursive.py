@@ -24,7 +24,8 @@ def folder_of(text: str) -> Folder:
 
 async def put_folders(client: DynafsClient, sources: Sequence[str], target: str) -> tuple[Report, int]:
     """Upload folders and files. Behind a target that ends in /, they keep their names. Raises OSError, DynafsError."""
-    whole, under = LocalTree({}, {}, {}), list[str]()
+    whole = LocalTree({}, {}, {})
+    under: list[str] = []
     for source in sources:
         start, tree = _named_tree(Path(source), keeps_name=target.endswith("/"))
         under.append(start)

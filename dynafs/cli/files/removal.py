@@ -164,7 +164,8 @@ async def _print_deletions(found: Selection[ListedFile], client: DynafsClient, *
     count = size_bytes = 0
     async for name, one in found.files(client):
         out.say(f"delete   {name}")
-        count, size_bytes = count + 1, size_bytes + one.size_bytes
+        count = count + 1
+        size_bytes = size_bytes + one.size_bytes
     out.say(f"{count} objects would be deleted; {human_size(size_bytes)}")
 
 

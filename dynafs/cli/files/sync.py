@@ -45,10 +45,12 @@ def sync(
     """
     if delete and not (source and target):  # an unset shell variable must not stand for the working directory
         fail("an argument is empty; write . for the working directory", EXIT_USAGE)
-    source, target = expand_home(source), expand_home(target)
+    source = expand_home(source)
+    target = expand_home(target)
     wish = Wish(dry_run, delete, spares_changes=True)
     is_upload = _is_local(source, target)
-    source, target = without_scheme(source), without_scheme(target)
+    source = without_scheme(source)
+    target = without_scheme(target)
 
     async def work(client: DynafsClient) -> tuple[Report, int]:
         if not is_upload:

@@ -207,7 +207,8 @@ def get(
     """Download an object. The local file appears only when it is complete and verified."""
     if destination:
         refuse_url(destination, [source], destination, is_recursive=recursive)
-    target, destination = without_scheme(source), destination and expand_home(destination)
+    target = without_scheme(source)
+    destination = destination and expand_home(destination)
     at = understood(at, version_id)
     if recursive:
         if version or version_id is not None or destination == "-":

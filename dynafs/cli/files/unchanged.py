@@ -51,7 +51,8 @@ class LocalCheck:
 
     def __call__(self, name: str) -> None:
         """Raise TargetChanged if a regular file was written or created since the scan. Raises OSError."""
-        place, scanned = self._root / name, self._states.get(name)
+        place = self._root / name
+        scanned = self._states.get(name)
         try:
             if not stat.S_ISREG(place.lstat().st_mode):
                 return

@@ -43,7 +43,8 @@ class Purge(NamedTuple):
     async def _listing(self, client: DynafsClient, target: str) -> AsyncIterator[tuple[FileName, list[VersionEntry]]]:
         bucket, path = target.partition("/")[::2] if self.is_recursive else split_target(target)
         check_bucket(bucket)
-        wanted, is_empty = None if self.version_id is None else check_version_id(self.version_id), True
+        wanted = None if self.version_id is None else check_version_id(self.version_id)
+        is_empty = True
         if self.is_recursive:
             listed = histories(stream_permitted(partial(client.list_versions, bucket), path))
         else:
@@ -104,5 +105,6 @@ async def print_purges(found: Histories, client: DynafsClient, *, as_json: bool)
         files += 1
         for one in versions:
             out.say("  ".join([f"purge    {name}", one.version_id, *locks_of(one)]))
-            count, size_bytes = count + 1, size_bytes + one.size_bytes
+            count = count + 1
+            size_bytes = size_bytes + one.size_bytes
     out.say(f"{_amount(count, files, size_bytes)} would be permanently removed, unless they are locked")

@@ -57,7 +57,8 @@ def restore(
     bucket, _, path = target.partition("/")
     if absolute is None or not bucket:
         fail("name a bucket and a time, as in: dynafs restore BUCKET --at 2h", EXIT_USAGE)
-    gaps, is_wary = Gaps(), strict or is_attended()
+    gaps = Gaps()
+    is_wary = strict or is_attended()
 
     async def work(narrator: _Tally, client: DynafsClient, *, is_dry_run: bool) -> RestoreReport:
         # A dry run prints its lines instead: under a spinner, standard output would be redirected to the terminal.
@@ -95,7 +96,9 @@ class _Tally:
     """Counts what a restore does, and warns of a time that is too early. is_wary: it refuses such a time."""
 
     def __init__(self, target: str, gaps: Gaps, *, is_wary: bool) -> None:
-        self._target, self._gaps, self._is_wary = target, gaps, is_wary
+        self._target = target
+        self._gaps = gaps
+        self._is_wary = is_wary
         self._examined = self._changed = self._absent = 0
 
     def begin(self, report: RestoreReport) -> None:
@@ -142,7 +145,8 @@ class _Narrator(_Tally):
 
     def __init__(self, target: str, gaps: Gaps, context: typer.Context, *, as_json: bool, is_wary: bool) -> None:
         super().__init__(target, gaps, is_wary=is_wary)
-        self._context, self._as_json = context, as_json
+        self._context = context
+        self._as_json = as_json
         self._logged_s = time.monotonic()
         self.changes: list[RestoreChange] = []
         self.unavailable: list[str] = []

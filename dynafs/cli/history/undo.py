@@ -87,7 +87,8 @@ async def undo_times(client: DynafsClient, targets: Iterable[str], written_ms: i
 
     written_ms: of their latest write, which a node with a fast clock dates ahead of the cluster's time.
     """
-    times, of_bucket = dict[str, int](), dict[str, int | None]()
+    times: dict[str, int] = {}
+    of_bucket: dict[str, int | None] = {}
     for target in targets:
         bucket = target.partition("/")[0]
         if bucket not in of_bucket:

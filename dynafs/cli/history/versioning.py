@@ -52,7 +52,8 @@ def versioning(
         fail(f"{switch!r}: use on or suspend; versioning cannot be turned off", EXIT_USAGE)
     with usage_errors():
         days = UNSET if keep is None else None if keep == "forever" else parse_days(keep, "--keep")
-    review, proposal = Review(connection, dry_run, now, yes), RuleProposal(_STATUS[switch], days)
+    review = Review(connection, dry_run, now, yes)
+    proposal = RuleProposal(_STATUS[switch], days)
     if dry_run:
         review.count(bucket, proposal, print_rules)
         return

@@ -39,7 +39,8 @@ def logs(
     """
     if (level := level.lower()) not in LOG_LEVELS:
         raise typer.BadParameter(f"{excerpt(level)}: use {', '.join(LOG_LEVELS)}", param_hint="--level")
-    since, until = _for_node(since, "--since"), _for_node(until, "--until")
+    since = _for_node(since, "--since")
+    until = _for_node(until, "--until")
     found = connection.talk(lambda client: client.logs(node, level=level, since=since, until=until, limit=limit))
     connection.show(found, _print_logs)
     exit_if_incomplete(found.silent)

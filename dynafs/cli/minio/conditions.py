@@ -47,7 +47,8 @@ _OTHER_DIFFERENCE = "MinIO tests each request's headers as sent; dynafs tests th
 
 def with_conditions(statement: Statement, given: Iterable[Condition], note: Note) -> Statement:
     """Return a statement with MinIO's conditions; without resources if it is left out."""
-    left_out, kept = statement._replace(resources=frozenset()), dict[tuple[str, str], Condition]()
+    left_out = statement._replace(resources=frozenset())
+    kept: dict[tuple[str, str], Condition] = {}
     for condition in given:
         subject = f"the condition {condition.operator} on {condition.key}"
         found = _equivalent(condition)
@@ -100,5 +101,6 @@ def _difference(condition: Condition) -> str:
 
 
 def _holds(condition: Condition, values: Sequence[str]) -> bool:
-    operator, key = compiled.Operator.parse(condition.operator), normal_key(condition.key)
+    operator = compiled.Operator.parse(condition.operator)
+    key = normal_key(condition.key)
     return compiled.Condition(operator, key, sorted(condition.values)).holds(values, "user")

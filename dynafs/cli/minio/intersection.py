@@ -101,7 +101,8 @@ def _common(one: list[str], other: list[str]) -> set[str]:
             return {"".join(other[j:])}
         if other[j:] == ["*"]:
             return {"".join(one[i:])}
-        a, b = "".join(one[i : i + 1]), "".join(other[j : j + 1])
+        a = "".join(one[i : i + 1])
+        b = "".join(other[j : j + 1])
         steps = []  # (what both consume, where each continues)
         if a == b == "*":
             steps = [("*", i + 1, j), ("*", i, j + 1)]

@@ -28,7 +28,9 @@ class KeyImport:
 
     def __init__(self, archive: Archive, existing: Mapping[str, str], root_user: str = "") -> None:
         """existing: {id: name} of the cluster's keys. root_user: MinIO's, which the export does not name."""
-        self._archive, self._existing, self._root_user = archive, existing, root_user
+        self._archive = archive
+        self._existing = existing
+        self._root_user = root_user
         self._translated: dict[str, list[Statement]] = {}
         self.keys: dict[str, KeySpec] = {}
         self.skipped: dict[str, str] = {}
@@ -61,7 +63,8 @@ class KeyImport:
         self.notes.setdefault(subject, set()).add(message)
 
     def _flatten_groups(self) -> None:
-        groups, attachments = self._archive.groups, self._archive.group_policies
+        groups = self._archive.groups
+        attachments = self._archive.group_policies
         for name in attachments.keys() - groups.keys():
             self._note(f"group {name}", "its members are not in the export, so its policies are not applied")
         for name, group in groups.items():
@@ -96,7 +99,9 @@ class KeyImport:
     def _key(self, key_id: str, holder: User) -> KeySpec:
         note = partial(self._note, f"key {key_id}")
         user = holder.parent if isinstance(holder, ServiceAccount) else key_id
-        name, expires, statements = "user", None, self._statements_of(user)
+        name = "user"
+        expires = None
+        statements = self._statements_of(user)
         if isinstance(holder, ServiceAccount):
             name = f"{holder.name or 'service account'} of {user}"
             expires = holder.expiration if holder.expiration and holder.expiration > DISABLED else None

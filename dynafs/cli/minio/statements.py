@@ -65,7 +65,8 @@ def policy_text(*statements: Statement) -> str:
 
 
 def _merged(alike: list[Statement]) -> dict[str, Any]:
-    first, origins = alike[0], ", ".join(dict.fromkeys(one.origin for one in alike))
+    first = alike[0]
+    origins = ", ".join(dict.fromkeys(one.origin for one in alike))
     found: dict[str, Any] = {
         "Sid": origins[:60],
         "Effect": "Allow" if first.is_allow else "Deny",

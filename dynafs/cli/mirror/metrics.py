@@ -12,7 +12,8 @@ class MirrorMetrics:
     """Serves the metrics at an address, writes them to a file, both or neither. Raises RequestInvalid."""
 
     def __init__(self, source: str, target: str, address: str, file: Path | None) -> None:
-        self._registry, self._file = CollectorRegistry(), file
+        self._registry = CollectorRegistry()
+        self._file = file
 
         def gauge(name: str, text: str) -> Gauge:
             labelled = Gauge(f"dynafs_mirror_{name}", text, ("source", "target"), registry=self._registry)

@@ -63,7 +63,9 @@ def run_mirror(
 
 @contextmanager
 def _progress(report: Report) -> Iterator[None]:
-    done, started_s, counts = Event(), time.monotonic(), report.counts
+    done = Event()
+    started_s = time.monotonic()
+    counts = report.counts
     with err.waiting("listing") as update:
         show, period_s = (update, TERMINAL_S) if err.is_terminal else (err.say, LOG_S)
 

@@ -34,7 +34,8 @@ def certificate_files(data: Path) -> CertificateFiles:
 
 def prepare_certificate(data: Path, now: datetime | None = None) -> CertificateFiles:
     """Return the files of a valid certificate; make one if there is none. Raises OSError."""
-    files, now = certificate_files(data), now or datetime.now(UTC)
+    files = certificate_files(data)
+    now = now or datetime.now(UTC)
     if _lasts(files, now):
         return files
     authority = new_authority()

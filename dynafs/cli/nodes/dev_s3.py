@@ -11,7 +11,8 @@ from dynafs.api.keys import NewKey
 from dynafs.cli.nodes.dev_settings import read_plan, s3_port
 
 KEY_ID = "dev"
-CREATED, EXISTS = 201, 409
+CREATED = 201
+EXISTS = 409
 
 
 async def s3_lines(data: Path, authority: Path | None, number: int = 1) -> list[str]:

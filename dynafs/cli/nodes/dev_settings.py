@@ -89,7 +89,8 @@ def prepare(
 
 def add_websites(data: Path) -> str:
     """Let n1 of a prepared cluster serve websites if their port is free, and return what to tell the user."""
-    plan, path = read_plan(data), data / "n1.toml"
+    plan = read_plan(data)
+    path = data / "n1.toml"
     port = plan.port + SITE_PORT_OFFSET
     if port == plan.shared_port or bind_error(f"127.0.0.1:{port}"):
         return f"websites are off, because port {port} is in use"
@@ -195,7 +196,8 @@ def node_settings(plan: DevPlan, number: int, data: Path) -> str:
     else:
         members = "".join(_member(i, plan) for i in range(1, plan.nodes + 1))
         cluster = f"n = {n}\nr = {majority}\nw = {majority}\n{members}"
-    data_dir, zone = _quoted(str((data / f"n{number}").resolve())), _quoted(plan.zone_of(number))
+    data_dir = _quoted(str((data / f"n{number}").resolve()))
+    zone = _quoted(plan.zone_of(number))
     listen = f'listen = "{peer_address(number, plan.port)}"\nzone = {zone}\n' if number > plan.nodes else ""
     shared = f'shared_listen = "127.0.0.1:{plan.shared_port}"\n' if plan.shared_port else ""
     tls = ""

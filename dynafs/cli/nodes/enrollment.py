@@ -41,7 +41,9 @@ class Enrollment:
 
     def check(self, settings: Settings) -> None:
         """Refuse a token of another cluster than the one that the directory or the settings name."""
-        token, managed, cluster = self._token, self._managed, settings.cluster
+        token = self._token
+        managed = self._managed
+        cluster = settings.cluster
         if token is None:
             return
         is_foreign = not hmac.compare_digest(token.key, token_key(cluster.secret, token.id))
@@ -60,7 +62,8 @@ class Enrollment:
     def complete(self, settings: Settings) -> None:
         """Redeem a pending token for the node with these settings."""
         managed = self._managed
-        key_file, join_file = managed.data / KEY_FILE, managed.path / JOIN_FILE
+        key_file = managed.data / KEY_FILE
+        join_file = managed.path / JOIN_FILE
         with _undone_if_refused(key_file, join_file, *join_file.parents), managed.locked():
             if (token := self.pending) is None:
                 return
@@ -80,7 +83,8 @@ class Enrollment:
             self._store(token, grant, settings)
 
     def _store(self, token: JoinToken, grant: Grant, settings: Settings) -> None:
-        managed, node = self._managed, settings.node
+        managed = self._managed
+        node = settings.node
         managed.write(SECRET_FILE, grant.secret)
         if grant.http_token:
             managed.write(TOKEN_FILE, grant.http_token)

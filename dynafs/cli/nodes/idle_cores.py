@@ -31,7 +31,8 @@ def idle_cores(before: Unused, after: Unused, passed_s: float) -> float:
 def _idle_s() -> float:
     allowed = {f"cpu{number}" for number in os.sched_getaffinity(0)}
     rows = [line.split() for line in PROCESSORS.read_text().splitlines() if line.partition(" ")[0] in allowed]
-    idle, waiting_for_disk = 4, 5
+    idle = 4
+    waiting_for_disk = 5
     return sum(int(row[idle]) + int(row[waiting_for_disk]) for row in rows) / os.sysconf("SC_CLK_TCK")
 
 

@@ -46,7 +46,8 @@ class InstalledVersion:
 
     def __init__(self, launch: Launch, settings: Settings) -> None:
         """settings: those that the node runs with."""
-        self._launch, self._node = launch, settings.node.name
+        self._launch = launch
+        self._node = settings.node.name
         self._data_dir = str(Path(settings.node.data_dir).resolve())
         self._ports = {split_address(address)[1] for address in listening_addresses(settings)}
         self._one_at_a_time = asyncio.Lock()

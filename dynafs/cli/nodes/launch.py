@@ -171,7 +171,8 @@ class Launch(msgspec.Struct, frozen=True):
         return from_assignments([*self.assignments, *(["http.insecure=true"] if self.is_insecure else [])], problems)
 
     def _plan(self, managed: ManagedDirectory) -> _Plan:
-        problems, file = Problems(), self.config or managed.data / SETTINGS_FILE
+        problems = Problems()
+        file = self.config or managed.data / SETTINGS_FILE
         given = self._given(self._file_in(managed), problems)
         if seat := self.seat or seat_in(managed.data):
             given = merged(given, {"node": {"name": seat.node}})
@@ -187,7 +188,8 @@ class Launch(msgspec.Struct, frozen=True):
             and len((cluster := draft_settings(tables).cluster).members) < cluster.n
         ):
             problems.add("cluster.n", f"remove it; a new machine keeps {cluster.n} replicas with --copies {cluster.n}")
-        environment, new = dict(os.environ), dict[str, str]()
+        environment = dict(os.environ)
+        new: dict[str, str] = {}
         for variable, name in GENERATED.items():
             section, field = SECRETS[variable]
             table = getattr(draft_settings(tables), section)
@@ -235,7 +237,8 @@ class Launch(msgspec.Struct, frozen=True):
         if not managed.has_data and kept["cluster"].pop("members", None):
             kept["cluster"].pop("n", None)  # an interrupted first start has not founded a cluster
         draft = draft_settings(merged({} if managed.has_data else {"node": {"zone": _host_name()}}, kept, given))
-        node, cluster = draft.node, draft.cluster
+        node = draft.node
+        cluster = draft.cluster
         name = node.name or name_in(managed.data) or self.default_name
         kept = merged(kept, {"node": {"name": name, "zone": node.zone}, "cluster": {"id": cluster.id}})
         if cluster.members or cluster.seeds or (managed.has_data and cluster.n == 1):
@@ -250,7 +253,8 @@ class Launch(msgspec.Struct, frozen=True):
         self, managed: ManagedDirectory, kept: Tables, given: Tables, seat: Seat | None, problems: Problems
     ) -> Tables:
         """Return all settings except generated secrets."""
-        name, offset = kept["node"]["name"], self.port_offset
+        name = kept["node"]["name"]
+        offset = self.port_offset
         draft = draft_settings(merged(kept, given))
         if draft.node.data_dir and user_path(draft.node.data_dir).resolve() != managed.data.resolve():
             problems.add("node.data_dir", f"is {draft.node.data_dir}, but --data is {managed.data}")

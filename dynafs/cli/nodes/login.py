@@ -44,7 +44,8 @@ def print_credentials(data: Path, *, is_local: bool, as_json: bool) -> None:
     """
     try:
         endpoint = read_endpoint(data)
-        token, key = endpoint.token(os.environ), provisions_of(ManagedDirectory(data), os.environ).key
+        token = endpoint.token(os.environ)
+        key = provisions_of(ManagedDirectory(data), os.environ).key
     except (DynafsError, OSError) as error:
         fail(message_of(error), EXIT_USAGE)
     local = endpoint.machine_url or endpoint.url, endpoint.s3_url

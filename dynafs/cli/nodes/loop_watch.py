@@ -62,7 +62,8 @@ class Counters(NamedTuple):
 
 def counters_of(jobs: JobRegistry) -> Counters:
     """Return the counters of this process. Call it on the event loop."""
-    http, totals = metrics.http, metrics.http.totals()
+    http = metrics.http
+    totals = metrics.http.totals()
     busy = [job.status for job in jobs.by_name.values() if job.status.state == "busy" and not job.is_routine]
     return Counters(
         time.monotonic(),
@@ -78,7 +79,9 @@ def counters_of(jobs: JobRegistry) -> Counters:
 
 def is_saturated_by_reads(before: Counters, after: Counters) -> bool:
     """Return whether small reads kept the loop busy between two readings."""
-    loop_s, reads, writes = after.loop_s - before.loop_s, after.reads - before.reads, after.writes - before.writes
+    loop_s = after.loop_s - before.loop_s
+    reads = after.reads - before.reads
+    writes = after.writes - before.writes
     others = after.requests - before.requests - reads - writes
     return (
         loop_s >= BUSY_SHARE_MIN * (after.at_s - before.at_s)
@@ -117,7 +120,8 @@ class LoopWatch:
     """Keeps `Services.more_nodes` up to date."""
 
     def __init__(self, launch: Launch, settings: Settings) -> None:
-        self._launch, self._settings = launch, settings
+        self._launch = launch
+        self._settings = settings
         self._latest = deque[MoreNodes | None](maxlen=INTERVALS_KEPT)
         #: at the end of the previous interval, if the loop was saturated in that
         self._unused: Unused = {}
@@ -143,7 +147,8 @@ class LoopWatch:
         return found[-1] if len(found) >= INTERVALS_MIN else None
 
     def _look_for_room(self, now_s: float, passed_s: float) -> MoreNodes | None:
-        before, self._unused = self._unused, unused_s(now_s)
+        before = self._unused
+        self._unused = unused_s(now_s)
         with suppress(DynafsError, OSError):  # the verdict reports a disk that fails
             return more_nodes(self._launch, self._settings, idle_cores(before, self._unused, passed_s))
         return None

@@ -30,9 +30,14 @@ from dynafs.errors import StoreRefused
 from dynafs.storage.directory import CA_KEY_FILE, IDENTITY_FILE, is_in_use, make_durably, write_durably
 from dynafs.storage.first_start import check_absent
 
-KEPT_FILE, SECRET_FILE, TOKEN_FILE = "settings.json", "cluster-secret", "http-token"
-ACCESS_KEY_FILE, PROVISIONED_FILE = "access-key", "provisioned.json"
-JOIN_FILE, MACHINE_FILE, PROBE_FILE = "join.json", "machine.json", "probe"
+KEPT_FILE = "settings.json"
+SECRET_FILE = "cluster-secret"  # noqa: S105
+TOKEN_FILE = "http-token"  # noqa: S105
+ACCESS_KEY_FILE = "access-key"
+PROVISIONED_FILE = "provisioned.json"
+JOIN_FILE = "join.json"
+MACHINE_FILE = "machine.json"
+PROBE_FILE = "probe"
 HOST_FILE = "host.json"
 LOGIN_FILE = "login"
 _CURES = {
@@ -53,7 +58,8 @@ class ManagedDirectory:
 
     def __init__(self, data: Path) -> None:
         """Nothing is created before `locked`."""
-        self.data, self.path = data, data / MANAGED_FOLDER
+        self.data = data
+        self.path = data / MANAGED_FOLDER
 
     @property
     def has_data(self) -> bool:
@@ -108,6 +114,7 @@ class ManagedDirectory:
 
     def write(self, name: str, text: str) -> None:
         """Replace a private file atomically. An unchanged one is not written, so that a node starts on a full disk."""
-        path, data = self.path / name, f"{text}\n".encode()
+        path = self.path / name
+        data = f"{text}\n".encode()
         if not exists(path) or path.read_bytes() != data:
             write_durably(path, data)

@@ -43,7 +43,8 @@ def _listed_here(settings: Settings) -> int:
 
 
 def _needed_bytes(settings: Settings) -> int:
-    limits, storage = settings.limits, settings.storage
+    limits = settings.limits
+    storage = settings.storage
     budgets = (
         limits.upload_seat_bytes,
         limits.upload_send_bytes,

@@ -33,7 +33,8 @@ def origins_of(launch: Launch, settings: Settings) -> dict[str, Origin]:
 def _files(launch: Launch) -> Iterator[Layer]:
     file = launch.config
     if launch.data is not None:
-        managed, file = ManagedDirectory(launch.data), file or launch.data / SETTINGS_FILE
+        managed = ManagedDirectory(launch.data)
+        file = file or launch.data / SETTINGS_FILE
         yield Origin("file", str(managed.path.absolute() / KEPT_FILE)), managed.kept()
     assert file is not None
     with suppress(ConfigError):  # a data directory need not have one

@@ -31,12 +31,17 @@ from dynafs.services import Services
 
 log = get_logger()
 
-ID_VARIABLE, SECRET_VARIABLE, BUCKETS_VARIABLE = "DYNAFS_ACCESS_KEY_ID", "DYNAFS_SECRET_ACCESS_KEY", "DYNAFS_BUCKETS"
-MODE_VARIABLE, ONCE, ALWAYS = "DYNAFS_PROVISION", "once", "always"
+ID_VARIABLE = "DYNAFS_ACCESS_KEY_ID"
+SECRET_VARIABLE = "DYNAFS_SECRET_ACCESS_KEY"  # noqa: S105
+BUCKETS_VARIABLE = "DYNAFS_BUCKETS"
+MODE_VARIABLE = "DYNAFS_PROVISION"
+ONCE = "once"
+ALWAYS = "always"
 RETRY_S = 0.2
 #: How long S3 waits for a founder that does not answer, or for a quorum if all has been created before.
 WAIT_S = 10.0
-_KEY, _BUCKET = "key ", "bucket "
+_KEY = "key "
+_BUCKET = "bucket "
 #: In the record while the variables, and not the generated key, are the administrator.
 _DECLARED = "declared"
 
@@ -89,7 +94,8 @@ def new_access_key() -> str:
 
 def provisions_of(managed: ManagedDirectory, environment: Mapping[str, str]) -> Provisions:
     """Return what the environment asks for, with the generated key if it names none. Raises ConfigError, OSError."""
-    problems, path = Problems(), managed.path / ACCESS_KEY_FILE
+    problems = Problems()
+    path = managed.path / ACCESS_KEY_FILE
     wanted = Provisions.of(environment, problems)
     problems.raise_if_any()
     if not exists(path):
@@ -206,7 +212,8 @@ def _as_administrator(key: AccessKey) -> AccessKey:
 
 async def _await_founder(services: Services, managed: ManagedDirectory, wanted: Provisions) -> None:
     """Wait for the first node of the machine. Only it knows whether something is yet to be created."""
-    founder, deadline_s = services.status.first_copies.founder, services.clock.monotonic_s() + WAIT_S
+    founder = services.status.first_copies.founder
+    deadline_s = services.clock.monotonic_s() + WAIT_S
     is_due = founder not in ("", services.cluster.me) and not _is_recorded(managed, wanted)
     while is_due and services.clock.monotonic_s() < deadline_s:
         with suppress(DynafsError):

@@ -79,7 +79,8 @@ class Seat(msgspec.Struct, frozen=True):
 
         Node 1 keeps the peer ports of a single node, which can therefore grow into a machine.
         """
-        node, shift = machine.node, self.number - 1
+        node = machine.node
+        shift = self.number - 1
         tables = merged(
             {
                 "node": {

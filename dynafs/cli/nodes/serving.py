@@ -112,8 +112,10 @@ async def _serve(settings: Settings, launch: Launch) -> bool:
     on_started = _review_login if managed is None else partial(_welcome, managed, is_new=not managed.has_data)
     alongside = SupervisorLink(stopped.set).admit_local_nodes if is_supervised() else None
     seat = seat_in(launch.data) if launch.data is not None and is_supervised() else None
-    check, first_copies = InstalledVersion(launch, settings).check, seat.roster.first_copies if seat else None
-    watch, origins = LoopWatch(launch, settings).run, origins_of(launch, settings)
+    check = InstalledVersion(launch, settings).check
+    first_copies = seat.roster.first_copies if seat else None
+    watch = LoopWatch(launch, settings).run
+    origins = origins_of(launch, settings)
     return await serve_node(
         settings,
         stopped,

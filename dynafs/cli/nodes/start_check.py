@@ -172,7 +172,9 @@ async def _check_peers(settings: Settings, identity: Identity, found: StartCheck
     hello = Hello(WIRE_VERSION, cluster.id, settings.node.name, "control", ring_of(settings).digest if members else b"")
     # The previous secret first: a peer that saw the new one would report that the running node already has it.
     secrets = [secret.encode() for secret in (cluster.secret_previous, cluster.secret) if secret]
-    current, refusals, silent = set[str](), dict[str, str](), set[str]()
+    current: set[str] = set()
+    refusals: dict[str, str] = {}
+    silent: set[str] = set()
 
     async def connect(peer: str) -> None:
         for secret in secrets:

@@ -22,7 +22,9 @@ class SupervisorLink:
 
     def __init__(self, stop: Callable[[], None]) -> None:
         """stop: called if the supervisor is killed. A node left behind would keep the next one from its disk."""
-        self._stop, self._latest, self._has_news = stop, b"", asyncio.Event()
+        self._stop = stop
+        self._latest = b""
+        self._has_news = asyncio.Event()
         asyncio.get_running_loop().add_reader(SUPERVISOR_FD, self._read)
 
     def _read(self) -> None:

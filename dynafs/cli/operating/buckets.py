@@ -161,7 +161,8 @@ def _parse_count(text: str) -> int:
 
 
 def _print_quota(found: Bucket) -> None:
-    limits, size_bytes = found.quota, found.size_bytes
+    limits = found.quota
+    size_bytes = found.size_bytes
     most_files = "no limit" if limits.files_max is None else f"at most {limits.files_max:,}"
     most_bytes = "no limit" if limits.size_bytes_max is None else f"at most {human_size(limits.size_bytes_max)}"
     out.say(f"objects  {'unknown' if found.files is None else f'{found.files:,}'}  ({most_files})")

@@ -89,7 +89,8 @@ async def _count(client: DynafsClient, on_progress: Callable[[JobStatus], None],
             raise CensusFailed(status.last_error or "the node restarted during the census")
         on_progress(status)
         await asyncio.sleep(pause_s)
-        last, pause_s = status, min(2 * pause_s, POLL_S)
+        last = status
+        pause_s = min(2 * pause_s, POLL_S)
     if status.failures > last.failures:
         raise CensusFailed(status.last_error)
     with _suppress_refusal(NotFound):  # nodes before wire version 7 show only their own census
@@ -135,11 +136,15 @@ def survival_in_words(survives: Survival, hardware: Tolerance | None = None, n: 
     """Return the rest of a sentence that begins with a file. hardware, n: as in `Census`."""
     if n == 1 and not survives.disks:
         return "is lost if its disk fails"
-    disks, zones, remark = survives.disks, survives.zones, ", assuming separate hardware"
+    disks = survives.disks
+    zones = survives.zones
+    remark = ", assuming separate hardware"
     if hardware is not None:
         if disks > 0 and not hardware.disks:
             return "may not survive the loss of one disk, because nodes share it"
-        disks, zones, remark = min(disks, hardware.disks), min(zones, hardware.machines), ""
+        disks = min(disks, hardware.disks)
+        zones = min(zones, hardware.machines)
+        remark = ""
     if disks <= 0:
         return "cannot be read from the nodes that answer" if disks else "may not survive the loss of another disk"
     of_zones = f" or {counted(zones, 'zone')}" if zones else ", but not of a zone"

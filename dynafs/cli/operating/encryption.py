@@ -49,7 +49,8 @@ _STATES = {
 @encryption_app.command("new-key")
 def new_key(file: Annotated[Path, typer.Argument(help="A new file outside the data directories.")]) -> None:
     """Write a random master key to a file that only you can read."""
-    key, path = os.urandom(KEY_SIZE_BYTES), user_path(file)
+    key = os.urandom(KEY_SIZE_BYTES)
+    path = user_path(file)
     try:
         with open(path, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as new:
             new.write(b64encode(key) + b"\n")

@@ -24,7 +24,8 @@ def run_restore(settings: Settings, name: str, *, is_confirmed: bool) -> None:
             "other nodes have this node's records; use `dynafs storage rebuild-index`, and add "
             "--from-scratch only if that finds the index beyond repair"
         )
-    data, state = Path(settings.node.data_dir), ring_on_disk(settings)
+    data = Path(settings.node.data_dir)
+    state = ring_on_disk(settings)
     is_alone = state is not None and len(state.nodes) == 1
     checkpoint = _choose(data, name)
     for effect, subject in changes_undone(data, index_home_of(settings), checkpoint.path):

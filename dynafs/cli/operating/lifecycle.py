@@ -106,7 +106,8 @@ def lifecycle(
     rules = found.lifecycle.changed(files, **changes) if changes else found.lifecycle
     if cancel:
         rules = connection.talk(lambda client: _earlier_rules(client, found))
-    review, proposal = Review(connection, dry_run, now, yes), RuleProposal(rules=rules.rules)
+    review = Review(connection, dry_run, now, yes)
+    proposal = RuleProposal(rules=rules.rules)
     if dry_run:
         review.count(bucket, proposal, print_rules)
         return

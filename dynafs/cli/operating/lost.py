@@ -48,7 +48,9 @@ def lost(
 
 async def _search(client: DynafsClient, *, limit: int, after: str | None, accepts: bool) -> LostObjects:
     take_step = client.accept_lost_objects if accepts else client.lost_objects
-    objects, checked, silent = list[LostObject](), 0, dict[str, str]()
+    objects: list[LostObject] = []
+    checked = 0
+    silent: dict[str, str] = {}
     with waiting_bar("searching") as update:
         while after is not None and len(objects) < limit:
             step = await take_step(after=after, limit=min(limit - len(objects), STEP_OBJECTS_MAX))

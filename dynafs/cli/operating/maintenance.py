@@ -153,7 +153,8 @@ def restart(
 async def _restart(client: DynafsClient, node: str, timeout_s: float) -> None:
     """Restart one node and wait until all data has all its copies, within the timeout. Raises DynafsError."""
     status = await client.ring_status()
-    before, wait = _member(status, node), _Wait(client, node, timeout_s)
+    before = _member(status, node)
+    wait = _Wait(client, node, timeout_s)
     if len(status.nodes) == 1:
         err.warn(f"{node} is the only node: requests fail until it is back")
     else:
@@ -206,7 +207,9 @@ class _Wait:
 
     def __init__(self, client: DynafsClient, node: str, timeout_s: float, nodes: Sequence[str] = ()) -> None:
         self._nodes = nodes or [node]
-        self._client, self._node, self._timeout_s = client, node, timeout_s
+        self._client = client
+        self._node = node
+        self._timeout_s = timeout_s
         self._deadline_s = time.monotonic() + timeout_s
         #: the condition that is not met yet
         self._missing = ""
@@ -251,7 +254,8 @@ class _Wait:
         """Return whether no node stores hints for this one, and all data has all its copies."""
         kept = [row for row in (await self._client.hints()).hints if row.target in self._nodes]
         if kept:
-            count, keepers = sum(row.count for row in kept), ", ".join(sorted({row.keeper for row in kept}))
+            count = sum(row.count for row in kept)
+            keepers = ", ".join(sorted({row.keeper for row in kept}))
             self._missing = f"is back, but {keepers} still store {counted(count, 'hint')} for it"
             return False
         report = await census_with_bar(self._client)

@@ -27,7 +27,8 @@ def print_secret(made: MadeKey, endpoints: Endpoints | None, *, for_s3: bool = F
 
     is_chosen: the user has the secret, so it stays off the screen.
     """
-    key_id, is_read = made.key.id, sys.stdout.isatty()
+    key_id = made.key.id
+    is_read = sys.stdout.isatty()
     place = "AWS_SECRET_ACCESS_KEY" if for_s3 else f"DYNAFS_TOKEN, after '{key_id}.'"
     secret = f"(kept out of this log; it is in {place})" if _has_own_log() else made.secret
     rows = {

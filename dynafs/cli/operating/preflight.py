@@ -80,7 +80,8 @@ def _version_conflicts(checks: list[RestartCheck]) -> list[str]:
     versions = {f"the installation of {one.node}": one.wire_version for one in checks if one.is_checked}
     if len(versions) < len(checks):
         versions |= {f"dynafs {SECOND_RELEASE}": _UNCHECKED_WIRE_VERSION, f"dynafs {__version__}": WIRE_VERSION}
-    oldest, newest = min(versions, key=versions.__getitem__), max(versions, key=versions.__getitem__)
+    oldest = min(versions, key=versions.__getitem__)
+    newest = max(versions, key=versions.__getitem__)
     if versions[newest] - versions[oldest] <= VERSIONS_APART_MAX:
         return []
     return [

@@ -272,7 +272,8 @@ def history(connection: Connection) -> None:
 def _print_history(found: RingHistory) -> None:
     table = Table("epoch", "began", "ended", "outcome", "changes", box=None, pad_edge=False)
     for past in found.rings:
-        began, ended = _when(past.began_unix_ms), _when(past.ended_unix_ms)
+        began = _when(past.began_unix_ms)
+        ended = _when(past.ended_unix_ms)
         table.add_row(str(past.epoch), began, ended, past.outcome, ", ".join(past.changes))
     out.print(table)
 

@@ -294,7 +294,8 @@ def _print_risks(found: RingPlan) -> None:
 
 def _loss_warnings(found: RingPlan) -> Iterator[str]:
     """Yield the warnings of nodes and zones whose loss would leave fewer copies than a write needs."""
-    names, counts = defaultdict[str, list[str]](list), set[int]()
+    names = defaultdict[str, list[str]](list)
+    counts: set[int] = set()
     for loss in found.losses:
         below = sum(count for left, count in loss.copies.items() if left < found.w)
         if loss.kind == "zone" and set(loss.copies) == {0}:

@@ -150,7 +150,8 @@ def _background(found: ClusterStatus) -> list[str]:
     if found.coding is not None and not found.coding.is_converted:
         lines.append(conversion_in_words(found.coding))
     if freeing := [one for one in found.background if one.frees_bytes]:
-        size, where = human_size(sum(one.frees_bytes for one in freeing)), sorted({one.node for one in freeing})
+        size = human_size(sum(one.frees_bytes for one in freeing))
+        where = sorted({one.node for one in freeing})
         lines.append(f"{size} of moved data is yet to be freed on {', '.join(where)}")
     nodes_of: dict[str, list[str]] = {}
     progress_of: dict[str, dict[str, RunningTransfer]] = {}

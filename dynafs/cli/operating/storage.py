@@ -91,7 +91,8 @@ def move(
 
     try:
         settings = _stopped_node(context, data, config, assignments)
-        former, home = move_index(settings, token_hex(4)), index_home_of(settings)
+        former = move_index(settings, token_hex(4))
+        home = index_home_of(settings)
     except (DynafsError, OSError) as error:
         fail(message_with_cure(error), EXIT_USAGE)
     out.say(f"the index is already in {home}" if former is None else f"moved the index from {former} to {home}")
@@ -165,7 +166,8 @@ def export(
     from dynafs.admin.export.run import export_files  # noqa: PLC0415
     from dynafs.admin.export.target import REPORT_FILE  # noqa: PLC0415
 
-    counts, size_bytes = Counter[str](), 0
+    counts = Counter[str]()
+    size_bytes = 0
     try:
         master_keys = [*map(read_key, master_key_files or ())] or [*master_keys_in(os.environ)]
         customer_keys = [*map(read_key, customer_key_files or ())]

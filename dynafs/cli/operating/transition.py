@@ -132,17 +132,20 @@ async def _wait(client: DynafsClient, found: RingTransfers, *, is_quiet: bool) -
 
 
 async def _wait_converted(client: DynafsClient, found: RingTransfers, *, is_quiet: bool) -> RingTransfers:
-    polls, most_bytes = 0, 1
+    polls = 0
+    most_bytes = 1
     with waiting_bar("converting") as update:
         while found.coding and not found.coding.is_converted:
-            text, left_bytes = conversion_in_words(found.coding), found.coding.left_bytes
+            text = conversion_in_words(found.coding)
+            left_bytes = found.coding.left_bytes
             most_bytes = max(most_bytes, left_bytes or 0)
             update(text, None if left_bytes is None else 1 - left_bytes / most_bytes)
             # A log gets lines in place of the bar.
             if not (is_quiet or sys.stderr.isatty()) and polls % POLLS_PER_LINE == 0:
                 err.say(text)
             await asyncio.sleep(POLL_S)
-            found, polls = await client.transfers(), polls + 1
+            found = await client.transfers()
+            polls = polls + 1
     if not (found.coding or is_quiet):
         out.say("all data is stored as whole replicas")
     return found

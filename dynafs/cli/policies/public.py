@@ -83,7 +83,8 @@ def close(
 
     Public ACLs and grants are withdrawn. Statements for "*" get the condition that the caller has a key.
     """
-    screen, dynafs = err if connection.as_json else out, shlex.join(["dynafs", *given_connection(context)])
+    screen = err if connection.as_json else out
+    dynafs = shlex.join(["dynafs", *given_connection(context)])
 
     def tell(part: PublicClosure) -> None:
         for entry in part.withdrawn:

@@ -73,7 +73,8 @@ def was_changed(response: Response) -> bool:
 
 def unexpected(response: Response) -> StepFailed:
     """Return the failure for a response that a working address does not give."""
-    method, code = response.request.method, response.text_of("Code")
+    method = response.request.method
+    code = response.text_of("Code")
     if SCHEME in response.headers:
         return StepFailed("this port serves HTTPS", "use https:// instead of http://")
     if not response.is_from_node:

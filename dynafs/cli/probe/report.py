@@ -17,7 +17,9 @@ class StepFailed(Exception):
 
     def __init__(self, text: str, cure: str, step: Step | None = None) -> None:
         super().__init__(text)
-        self.text, self.cure, self.step = text, cure, step
+        self.text = text
+        self.cure = cure
+        self.step = step
 
 
 class Address(msgspec.Struct):

@@ -38,7 +38,9 @@ class Visit:
     """The steps at one address. number: tells its objects from those of other addresses."""
 
     def __init__(self, session: aiohttp.ClientSession, address: Address, space: Workspace, number: int) -> None:
-        self._session, self._address, self._space = session, address, space
+        self._session = session
+        self._address = address
+        self._space = space
         self._bucket = f"/{space.bucket}"
         self._folder = f"{self._bucket}/{space.run}/{number}"
         #: what a node's native API has named as its S3 address
@@ -157,10 +159,12 @@ class Visit:
         await self._read_and_delete(path, CONTENT, METADATA)
 
     async def _store_parts(self) -> None:
-        path, content = f"{self._folder}/multipart", os.urandom(PART_SIZE_BYTES + 1)
+        path = f"{self._folder}/multipart"
+        content = os.urandom(PART_SIZE_BYTES + 1)
         self._space.has_begun_upload = True
         begun = await self._expect(200, Request("POST", path, {"uploads": ""}))
-        upload, parts = {"uploadId": begun.text_of("UploadId")}, []
+        upload = {"uploadId": begun.text_of("UploadId")}
+        parts = []
         for number, body in enumerate((content[:PART_SIZE_BYTES], content[PART_SIZE_BYTES:]), 1):
             stored = await self._expect(200, Request("PUT", path, {**upload, "partNumber": str(number)}, body=body))
             _check_headers(stored, {"etag": None})

@@ -47,7 +47,9 @@ class Workspace:
 
     def __init__(self, connection: Connection, client: DynafsClient, stack: AsyncExitStack) -> None:
         """client: with the command's token. stack: closes what is opened here."""
-        self._connection, self._owner, self._stack = connection, client, stack
+        self._connection = connection
+        self._owner = client
+        self._stack = stack
         #: with the key of the probe
         self._client = client
         self._started_s = 0
@@ -72,7 +74,8 @@ class Workspace:
             self.problems.append(Problem("warning", f"the probe has written no object: {reason}", _STANDING_CURE))
 
     async def _get_key(self) -> None:
-        session, token = await self._owner.session(), self._connection.token
+        session = await self._owner.session()
+        token = self._connection.token
         self._is_operator = "operate" in session.rights
         if not self._is_operator:
             self.key = _key_in(token, session.id)
@@ -94,7 +97,8 @@ class Workspace:
     async def _get_bucket(self, ring: RingStatus | None) -> str:
         """Return why there is no bucket to write to, empty if there is one."""
         if await self._has_standing_bucket():
-            self.bucket, self.can_write = STANDING_BUCKET, True
+            self.bucket = STANDING_BUCKET
+            self.can_write = True
             return ""
         if ring is None:
             return f"the key may not use the bucket {STANDING_BUCKET}, or see whether another could be deleted again"

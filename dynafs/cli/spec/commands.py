@@ -108,7 +108,8 @@ def _confirm(shown: SpecOutcome, compare_again: Callable[[], SpecOutcome]) -> No
 
 
 def _read(name: str) -> SpecFile:
-    path, shown = user_path(name), "standard input" if name == "-" else name
+    path = user_path(name)
+    shown = "standard input" if name == "-" else name
     try:
         if name == "-":
             data = sys.stdin.buffer.read(SPEC_SIZE_BYTES_MAX + 1)

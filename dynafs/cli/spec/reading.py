@@ -50,13 +50,16 @@ class SpecFile:
 
     def __init__(self, name: str, text: str, folder: Path) -> None:
         """folder: where relative paths begin."""
-        self._name, self._text, self._folder = name, text, folder
+        self._name = name
+        self._text = text
+        self._folder = folder
         self.problems: list[SpecRemark] = []
         try:
             tables = tomllib.loads(text)
         except (ValueError, RecursionError) as error:
             self._refuse((), f"not valid TOML: {error}")
-            self._text, tables = "", {}
+            self._text = ""
+            tables = {}
         # A table, because a bare key would end up in the last table of another file when files are concatenated.
         header = tables.pop("spec", {})
         if header not in ({}, {"format": 2}):
@@ -77,7 +80,8 @@ class SpecFile:
 
     def describe(self, remarks: Iterable[SpecRemark]) -> list[str]:
         """Return remarks as FILE:LINE: PLACE: MESSAGE, in the order of the file."""
-        lines, found = line_numbers(self._text), []
+        lines = line_numbers(self._text)
+        found = []
         for one in remarks:
             # Not as far up as the section: what is to be pruned has no line.
             places = [one.at, *(one.at[:size] for size in range(len(one.at) - 1, 1, -1))]
@@ -96,7 +100,8 @@ class SpecFile:
         return self._entry(("cluster",), table, ClusterSpec) if table else msgspec.UNSET
 
     def _section(self, tables: dict[str, Any], section: str, kind: type[S]) -> dict[str, S]:
-        entries, found = tables.pop(section, {}), {}
+        entries = tables.pop(section, {})
+        found = {}
         advice = f"use a table for each one: [{section}.NAME]"
         if not isinstance(entries, dict):
             self._refuse((section,), advice)
@@ -185,7 +190,8 @@ def _plain(at: Place, field: str, value: Any) -> Any:
 
 def _with_ids(rules: list[Any]) -> list[Any]:
     """Number the rules without an id. Not as `dynafs lifecycle` does, or one could be taken for a rule made there."""
-    taken, named = [str(rule["id"]) for rule in rules if isinstance(rule, dict) and "id" in rule], [*rules]
+    taken = [str(rule["id"]) for rule in rules if isinstance(rule, dict) and "id" in rule]
+    named = [*rules]
     for index, rule in enumerate(rules):
         if isinstance(rule, dict) and "id" not in rule:
             taken.append(free_id(taken, "applied"))

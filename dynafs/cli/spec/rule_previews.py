@@ -20,7 +20,8 @@ class SpecRules:
     """Reviews the buckets whose rules or versioning a spec changes, and with --now all to which it gives rules."""
 
     def __init__(self, review: Review, spec: Spec, planned: SpecOutcome, *, prune: bool) -> None:
-        self._review, self._prune = review, prune
+        self._review = review
+        self._prune = prune
         self._places = {one.at[1:3] for one in planned.changes if one.at[0] == "buckets"}
         self._buckets = {
             name: one

@@ -48,7 +48,8 @@ def line_numbers(text: str) -> dict[Place, int]:
     table: Place = ()
     lengths = Counter[Place]()
     for number, is_header, parsed in _statements(text):
-        place, rest = () if is_header else table, parsed
+        place = () if is_header else table
+        rest = parsed
         while isinstance(rest, dict) and len(rest) == 1:
             ((key, rest),) = rest.items()
             place = (*place, key)
@@ -65,7 +66,8 @@ def line_numbers(text: str) -> dict[Place, int]:
 
 def _statements(text: str) -> Iterator[tuple[int, bool, Any]]:
     """Yield (first line, whether it is a table header, its value). A statement ends where it begins to parse."""
-    first, statement = 1, ""
+    first = 1
+    statement = ""
     for number, line in enumerate(text.split("\n"), 1):
         statement += f"{line}\n"
         try:
@@ -73,4 +75,5 @@ def _statements(text: str) -> Iterator[tuple[int, bool, Any]]:
         except tomllib.TOMLDecodeError:
             continue
         yield first, statement.lstrip().startswith("["), parsed
-        first, statement = number + 1, ""
+        first = number + 1
+        statement = ""

@@ -39,7 +39,8 @@ def spec_text(spec: Spec, secret_files: Mapping[str, str]) -> str:
 
 def change_lines(change: SpecChange) -> Iterator[str]:
     """Yield a change as a diff. Of rules and tables, only the entries that differ."""
-    place, field = dotted(change.at), str(change.at[-1])
+    place = dotted(change.at)
+    field = str(change.at[-1])
     entries = _policy_entries if change.at[2:] == ("policy",) else _entries
     before, after = (entries(place, _readable(field, value)) for value in (change.before, change.after))
     if set(before) == set(after):

@@ -48,7 +48,8 @@ class RequestLines:
     """Prints requests. count: at most so many."""
 
     def __init__(self, count: int | None, *, as_json: bool, is_verbose: bool) -> None:
-        self._left, self._is_verbose = count, is_verbose
+        self._left = count
+        self._is_verbose = is_verbose
         self._text_of = json_line if as_json else self._readable
         self._widths: dict[int, int] = {}
 

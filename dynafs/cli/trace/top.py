@@ -55,7 +55,8 @@ def showing_top(order: Order, *, as_json: bool, has_end: bool) -> Iterator[Calla
 def _report(top: Top, order: Order) -> list[str]:
     total = top.total
     sizes = f"{human_size(total.received_bytes)} in, {human_size(total.sent_bytes)} out"
-    requests, errors = counted(total.requests, "request"), counted(total.errors, "error")
+    requests = counted(total.requests, "request")
+    errors = counted(total.errors, "error")
     lines = [f"{requests} in {top.duration_s:.0f} s, {errors}, {sizes}"]
     if absent := sorted(node for node, state in top.nodes.items() if state in (DOWN, TOO_OLD)):
         lines.append(f"not followed: {', '.join(absent)}")

@@ -200,7 +200,8 @@ class Connection:
             timeout = aiohttp.ClientTimeout(limits.total_s, sock_connect=limits.connect_s, sock_read=STANDSTILL_S_MAX)
         loop = asyncio.get_running_loop()
         began_s = loop.time()
-        watch, response = self._liveness.begin(base, limits.idle_s if limits else None), None
+        watch = self._liveness.begin(base, limits.idle_s if limits else None)
+        response = None
         try:
             async with watch.deadline:
                 body = watch.sending(request.data()) if callable(request.data) else request.data

@@ -26,7 +26,9 @@ class Watch:
     """One request, until its response has arrived whole. deadline: around the wait for the head of the response."""
 
     def __init__(self, base: str, timeout_s: float) -> None:
-        self.base, self.timeout_s, self.silent_s = base, timeout_s, 0.0
+        self.base = base
+        self.timeout_s = timeout_s
+        self.silent_s = 0.0
         self.deadline = asyncio.timeout(None)
         self.response: aiohttp.ClientResponse | None = None
         self._received_bytes = 0
@@ -36,10 +38,12 @@ class Watch:
         """Yield the pieces of the request's body; each is progress."""
         self._waits_for_source = True
         async for piece in pieces:
-            self._waits_for_source, self.silent_s = False, 0.0
+            self._waits_for_source = False
+            self.silent_s = 0.0
             yield piece
             self._waits_for_source = True
-        self._waits_for_source, self.silent_s = False, 0.0
+        self._waits_for_source = False
+        self.silent_s = 0.0
 
     def count(self, elapsed_s: float) -> None:
         """Count time as silence, unless the request has made progress."""
@@ -48,7 +52,8 @@ class Watch:
         elif self.response.content.total_bytes == self._received_bytes:
             self.silent_s += elapsed_s
         else:
-            self._received_bytes, self.silent_s = self.response.content.total_bytes, 0.0
+            self._received_bytes = self.response.content.total_bytes
+            self.silent_s = 0.0
 
     def fail(self) -> None:
         """Raise TimeoutError in the task that waits for the response."""
@@ -63,7 +68,8 @@ class Liveness:
 
     def __init__(self, trust: ssl.SSLContext | bool, timeout_s: float) -> None:  # noqa: FBT001
         """trust: as aiohttp takes it. timeout_s: of a request that has no shorter one."""
-        self._trust, self._timeout_s = trust, timeout_s
+        self._trust = trust
+        self._timeout_s = timeout_s
         self._watches: set[Watch] = set()
         self._probes: dict[str, asyncio.Task[None]] = {}
         self._timer: asyncio.TimerHandle | None = None
@@ -81,7 +87,9 @@ class Liveness:
         if response is None or response.content.is_eof():
             self._watches.discard(watch)
         else:
-            watch.response, watch.timeout_s, watch.silent_s = response, self._timeout_s, 0.0
+            watch.response = response
+            watch.timeout_s = self._timeout_s
+            watch.silent_s = 0.0
             self._watches.add(watch)
             response.content.on_eof(partial(self._watches.discard, watch))
 

@@ -27,7 +27,8 @@ class Placement:
         nodes: {name: those that accept requests}.
         is_source_serving: False if that node asks clients to go elsewhere, as when it is drained or has no master key.
         """
-        self._ring, self._nodes = ring, nodes
+        self._ring = ring
+        self._nodes = nodes
         self.is_source_serving = is_source_serving
 
     @classmethod

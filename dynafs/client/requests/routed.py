@@ -170,7 +170,8 @@ class RoutedConnection(Connection):
         self, address: Address, request: Outgoing, limits: Patience | None = None
     ) -> aiohttp.ClientResponse:
         """Send a request to an address, and report the outcome to the routing. Raises as `_send`."""
-        routing, node = self._routing, address.node
+        routing = self._routing
+        node = address.node
         if routing is None or node is None:
             return await self._send(address.base, request, limits)
         try:

@@ -71,15 +71,19 @@ class Routing:
 
     def __init__(self, given: str, network: Network) -> None:
         """given: http://HOST:PORT of the node that the caller named."""
-        self._given, self._network = given, network
+        self._given = given
+        self._network = network
         self._loop = asyncio.get_running_loop()
         self._placement: Placement | None = None
-        self._learned_s, self._learn_from_s, self._is_outdated = 0.0, 0.0, False
+        self._learned_s = 0.0
+        self._learn_from_s = 0.0
+        self._is_outdated = False
         self._learning: asyncio.Task[None] | None = None
         #: Of the nodes of the placement. A node with another address or instance is another key.
         self._reachability: dict[OwnerNode, _Reachability] = {}
         self._probes: set[asyncio.Task[None]] = set()
-        self._requests, self._turns = 0, count()
+        self._requests = 0
+        self._turns = count()
         #: False while the node at the given address asks clients to go elsewhere.
         self.is_given_serving = True
 
@@ -145,7 +149,8 @@ class Routing:
         except DynafsError:
             self.note_failed(node)
         else:
-            found.is_proven, found.backoff_s = True, BACKOFF_MIN_S
+            found.is_proven = True
+            found.backoff_s = BACKOFF_MIN_S
         finally:
             found.probe = None
 
@@ -158,7 +163,8 @@ class Routing:
 
     async def _learn(self) -> None:
         """Fetch the owners from the given node, or else from one that passed its probe."""
-        pause_s, self._is_outdated = LEARN_FAILED_PAUSE_S, False
+        pause_s = LEARN_FAILED_PAUSE_S
+        self._is_outdated = False
         proven = [base_url(self._given, node) for node, found in self._reachability.items() if found.is_proven]
         try:
             for base in (self._given, *proven[:OWNERS_TRIED_MAX]):

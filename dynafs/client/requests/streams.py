@@ -17,7 +17,8 @@ class StreamCalls(Connection):
 
     async def _events_in(self, response: aiohttp.ClientResponse, shape: type[T]) -> AsyncGenerator[T, None]:
         """Yield events. Raises ServerRefused or ServerUnreachable at the end of the stream."""
-        status, rest = 0, b""
+        status = 0
+        rest = b""
         try:
             # aiohttp's own lines are too short for some events.
             async for piece in response.content.iter_any():

@@ -29,7 +29,8 @@ class PurgeBatch:
         self._awaited = count
         self._purges: list[Purge] = []
         self._commit: _Commit | None = None
-        self._complete, self._decided = asyncio.Event(), asyncio.Event()
+        self._complete = asyncio.Event()
+        self._decided = asyncio.Event()
         self._receipts: dict[str, Receipt] = {}
         self._error: DynafsError | None = None
 

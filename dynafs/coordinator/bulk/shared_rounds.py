@@ -85,7 +85,10 @@ class SharedRounds:
 
     def __init__(self, cluster: Cluster, store: Store, reads: PeerLatency, promises: PeerLatency) -> None:
         """reads, promises: the latencies of earlier waves."""
-        self._cluster, self._store, self._reads, self._promises = cluster, store, reads, promises
+        self._cluster = cluster
+        self._store = store
+        self._reads = reads
+        self._promises = promises
         self._view = cluster.view
         self._is_supported = cluster.all_support(PrepareRecords, unknown="old")
         #: False after the wave: tasks that a delete has started keep its context
@@ -103,7 +106,9 @@ class SharedRounds:
         return self._owners[key, policy] is not None
 
     def _owners_of(self, key: bytes, policy: QuorumPolicy) -> _Owners | None:
-        cluster, view, place = self._cluster, self._view, file_hash(key)
+        cluster = self._cluster
+        view = self._view
+        place = file_hash(key)
         nodes = view.owners(place)
         # The records of buckets merge by rules of their own (`replica.remade_buckets`).
         if key.startswith(b"\0") or cluster.me not in nodes or cluster.me in view.away:
@@ -129,7 +134,8 @@ class SharedRounds:
     ) -> "asyncio.Future[T | None]":
         owners = self._owners[key, policy]
         assert owners is not None
-        batch, size_bytes = self._batches.get((kind, owners)), size_bytes + len(key) + ROW_SIZE_BYTES
+        batch = self._batches.get((kind, owners))
+        size_bytes = size_bytes + len(key) + ROW_SIZE_BYTES
         if (
             batch is None
             or batch.is_sent
@@ -186,7 +192,8 @@ class SharedRounds:
         return asked, [None if number in differing else stored_record(data) for number, data in enumerate(held)]
 
     async def _accept(self, owners: _Owners, keys: list[bytes], records: list[bytes]) -> list[WriteFold]:
-        fold, request = WriteFold(owners.policy.w, owners.nodes), AcceptWrites(self._view.version)
+        fold = WriteFold(owners.policy.w, owners.nodes)
+        request = AcceptWrites(self._view.version)
         body = msgspec.msgpack.encode(list(zip(keys, records, strict=True)))
         await store_record_at(self._cluster, request, body, fold, partial(tuple, owners.fallbacks))
         return [fold] * len(keys)

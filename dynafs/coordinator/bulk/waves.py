@@ -57,8 +57,11 @@ class BulkDeleter:
     """What the waves of one node share."""
 
     def __init__(self, cluster: Cluster, store: Store, batches: BatchDeleter) -> None:
-        self.cluster, self.store, self.batches = cluster, store, batches
-        self._reads, self._promises = PeerLatency(cluster.loop.time), PeerLatency(cluster.loop.time)
+        self.cluster = cluster
+        self.store = store
+        self.batches = batches
+        self._reads = PeerLatency(cluster.loop.time)
+        self._promises = PeerLatency(cluster.loop.time)
         #: the weight of all running waves
         self.running = 0
 
@@ -109,7 +112,8 @@ class Waves:
 
     def __init__(self, node: BulkDeleter, width: int = NARROW) -> None:
         """width: the weight of the first wave."""
-        self._node, self._width = node, width
+        self._node = node
+        self._width = width
         self._waiting: dict[bytes, deque[Deletion]] = {}
         #: deletes that have not begun
         self.count = 0
@@ -145,11 +149,13 @@ class Waves:
             # Deletes that wait for the disk one by one would fall out of step.
             await loading
         wave, weight = self._take(keys)
-        began_s, used_s = cluster.loop.time(), tickets.used_s()
+        began_s = cluster.loop.time()
+        used_s = tickets.used_s()
         with self._node.sharing(weight):
             await _together(self._run_batch(some) if some[1:] else some[0].run() for some in wave)
         wanted_s = ROUND_TRIPS * cluster.longest_round_trip_s() + QUEUED_SHARE * cluster.timeout_s
-        took_s, used_s = cluster.loop.time() - began_s, tickets.used_s() - used_s
+        took_s = cluster.loop.time() - began_s
+        used_s = tickets.used_s() - used_s
         self._adapt(weight, took_s / min(wanted_s, cluster.timeout_s))
         if tickets.is_shared() and used_s > 0:
             fitting = round(weight * SHARED_LOOP_SHARE * took_s / used_s)
@@ -157,7 +163,9 @@ class Waves:
 
     def _take(self, keys: Sequence[bytes]) -> tuple[list[list[Deletion]], int]:
         """Return the deletes of each file of the next wave, and their weight."""
-        weights, weight, width = dict[bytes, int](), 0, min(self._width, self.room)
+        weights: dict[bytes, int] = {}
+        weight = 0
+        width = min(self._width, self.room)
         for key in keys:
             if weight >= width:
                 break

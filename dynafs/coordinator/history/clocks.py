@@ -17,7 +17,9 @@ class OwnerClocks:
     """Compares the clocks of owners."""
 
     def __init__(self, cluster: Cluster, peers: PeerClocks, max_clock_skew_ms: int) -> None:
-        self._cluster, self._peers, self._skew_ms = cluster, peers, max_clock_skew_ms
+        self._cluster = cluster
+        self._peers = peers
+        self._skew_ms = max_clock_skew_ms
 
     async def agree(self, key: bytes, known: Mapping[str, int]) -> AgreedTime:
         """Return the time of a majority. Locks do not end by a jump that this node doubts, or has not made itself.
@@ -28,7 +30,8 @@ class OwnerClocks:
     async def _of_majority(self, key: bytes, known: Mapping[str, int]) -> AgreedTime:
         """Return the time of a majority, asking more owners only if the known clocks are too few or disagree."""
         sets = self._cluster.view.writers(file_hash(key))
-        count, clocks = max(map(len, sets)), dict(known)
+        count = max(map(len, sets))
+        clocks = dict(known)
         if (now := agreed_time(clocks.values(), count, self._skew_ms)) is not None:
             return now
         others = sorted({node for owners in sets for node in owners} - clocks.keys())

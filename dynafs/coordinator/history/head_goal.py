@@ -55,7 +55,10 @@ class HeadGoal(Goal):
     ) -> None:
         """settled: a head that is known to have taken effect."""
         super().__init__(name.key, policy, keep)
-        self._services, self._name, self._change, self._versioning = services, name, change, versioning
+        self._services = services
+        self._name = name
+        self._change = change
+        self._versioning = versioning
         self.is_upkeep = change is None
         self._settled = None if settled is None else settled.stamp
         # An unversioned write that failed before versioning was turned on must not surface above a head.
@@ -82,7 +85,10 @@ class HeadGoal(Goal):
             raise WriteQuorumLost(error.needed, error.answered, error.failures, outcome) from error
 
     async def _next_head(self, promised: PromisedState, stamp: Stamp) -> Version | None:
-        name, head, change, rows = self._name, promised.version, self._change, self._services.rows
+        name = self._name
+        head = promised.version
+        change = self._change
+        rows = self._services.rows
         if head is not None and head.history is not None:
             if not self._is_settled(promised):
                 return None
@@ -112,7 +118,8 @@ class HeadGoal(Goal):
 
     async def _archive(self, version: Version, stamp: Stamp, *, is_delete: bool) -> None:
         """Store the row of a version that becomes noncurrent."""
-        rows, row = self._services.rows, self._name.row(version.internal_id)
+        rows = self._services.rows
+        row = self._name.row(version.internal_id)
         try:
             await rows.store(row, version, stamp, self.policy)
         except WriteQuorumLost as error:
@@ -128,7 +135,8 @@ class HeadGoal(Goal):
         return promised.is_at_write_quorum or (promised.version is not None and promised.version.stamp == self._settled)
 
     async def _changed(self, rule: Rule, head: Version | None, row_id: str, change: Change | PurgeMany) -> HistoryStep:
-        name, rows = self._name, self._services.rows
+        name = self._name
+        rows = self._services.rows
         if isinstance(change, Recount):
             return rule.recount(change, await rows.read(name.row(row_id), self.policy))
         assert head is not None

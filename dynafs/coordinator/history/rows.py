@@ -43,7 +43,9 @@ class Rows:
     """The rows of files, for the owner that decides their heads. Calls raise QuorumError."""
 
     def __init__(self, records: ReplicatedRecords, decider: Decider, next_row: NextRow) -> None:
-        self._records, self._decider, self._next_row = records, decider, next_row
+        self._records = records
+        self._decider = decider
+        self._next_row = next_row
 
     async def read(self, row: FileName, policy: QuorumPolicy) -> Version | None:
         """Return a row as it is stored, whatever its head says."""

@@ -42,7 +42,10 @@ class HistoryWriter:
     """Changes the heads and rows of files."""
 
     def __init__(self, reader: ReplicatedRecords, store: Store, decider: Decider, services: HeadServices) -> None:
-        self._reader, self._store, self._decider, self._services = reader, store, decider, services
+        self._reader = reader
+        self._store = store
+        self._decider = decider
+        self._services = services
         self._turns = WeakValueDictionary[bytes, Turns]()
 
     async def write(

@@ -34,7 +34,10 @@ class StripeReader:
     """Reads coded chunks for one node. Methods add the places that they find without a good fragment to `lacking`."""
 
     def __init__(self, cluster: Cluster, store: Store, latency: HedgeDelay) -> None:
-        self._cluster, self._store, self._latency, self._suspects = cluster, store, latency, Suspects(cluster)
+        self._cluster = cluster
+        self._store = store
+        self._latency = latency
+        self._suspects = Suspects(cluster)
         self._decoding = ByteBudget("decode", DECODING_BYTES_MAX, SLOTS * cluster.timeout_s)
         #: {chunk id: a lock that is held while it is decoded}
         self._locks = WeakValueDictionary[bytes, asyncio.Lock]()
@@ -84,12 +87,14 @@ class StripeReader:
         return memoryview(b"".join(parts))
 
     async def _read_part(self, request: ReadChunk, lacking: list[Place]) -> memoryview:
-        cluster, piece_id = self._cluster, request.chunk_id
+        cluster = self._cluster
+        piece_id = request.chunk_id
         if cluster.me in cluster.owners(piece_id):
             with suppress(DynafsError):
                 if (part := self._store.read_range_now(piece_id, request.start, request.stop)) is not None:
                     return part
-        read, started_s = HedgedRangeRead(cluster, self._store, request, self._latency.hedge_s), cluster.loop.time()
+        read = HedgedRangeRead(cluster, self._store, request, self._latency.hedge_s)
+        started_s = cluster.loop.time()
         try:
             async with asyncio.timeout(None) as deadline:
                 with closing(_Watch(read, deadline, self._late_s)):
@@ -147,7 +152,8 @@ class StripeReader:
 
     def _by_cost(self, ids: Sequence[bytes]) -> list[int]:
         """Return the slots of a stripe in the order in which to fetch them."""
-        cluster, holders = self._cluster, [self._cluster.owners(one) for one in ids]
+        cluster = self._cluster
+        holders = [self._cluster.owners(one) for one in ids]
         everyone = list(dict.fromkeys(chain(*holders)))
         far = cluster.membership.far_among(everyone)
         avoided = {node for node in everyone if node in self._suspects}
@@ -192,7 +198,9 @@ class _Watch:
     """Lets a deadline expire when a read has taken `late_s`, or a multiple of that, and is not moving."""
 
     def __init__(self, read: HedgedChunkRead, deadline: asyncio.Timeout, late_s: float) -> None:
-        self._read, self._deadline, self._late_s = read, deadline, late_s
+        self._read = read
+        self._deadline = deadline
+        self._late_s = late_s
         self._loop = asyncio.get_running_loop()
         self._timer = self._loop.call_later(late_s, self._look)
 

@@ -39,7 +39,9 @@ class StripeWriter:
     """Stores the chunks of uploads as fragments."""
 
     def __init__(self, cluster: Cluster, store: Store) -> None:
-        self._cluster, self._store, self._suspects = cluster, store, Suspects(cluster)
+        self._cluster = cluster
+        self._store = store
+        self._suspects = Suspects(cluster)
         #: of complete stripes
         self._latency = PeakLatency(cluster.loop.time)
 

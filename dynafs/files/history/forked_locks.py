@@ -15,7 +15,8 @@ from dynafs.files.version import Version
 
 def with_lock_of(winner: Version, loser: Version, now_ms: int) -> Version | None:
     """Return the later write of a version with the lock that it must have, None if it has that."""
-    won, lost = winner.history, loser.history
+    won = winner.history
+    lost = loser.history
     if won is None or lost is None or won.lock == lost.lock or not (winner.is_file and loser.is_file):
         return None
     if winner.internal_id != loser.internal_id:

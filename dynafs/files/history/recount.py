@@ -11,7 +11,8 @@ class Tally:
     def __init__(self, head: Version | None) -> None:
         self._history = (head and head.history) or History()
         self._head_id = self._newest_id = self._null_id = ""
-        self._count, self._has_row = 0, False
+        self._count = 0
+        self._has_row = False
         if head is not None and head.is_version:
             self.add(head)
             self._head_id = head.internal_id

@@ -129,15 +129,20 @@ class Rule:
     """Judges a change of one head, which has no note and is no plain file."""
 
     def __init__(self, name: FileName, head: Version | None, versioning: Versioning, now: AgreedTime) -> None:
-        self._name, self._versioning, self._now = name, versioning, now
+        self._name = name
+        self._versioning = versioning
+        self._now = now
         self._head = head or Version(UNSTAMPED, VersionKind.TOMBSTONE)
         before = self._head.history or History()
         self._next = replace(before, revision=now.revision_after(before.revision))
 
     def add(self, draft: Version) -> HistoryStep:
         """Make a draft the current version; a tombstone becomes a delete marker. Raises LockNotEnabled."""
-        head, before, is_null = self._head, self._next, not self._versioning.is_enabled
-        lock, default = draft.lock, self._versioning.default_retention
+        head = self._head
+        before = self._next
+        is_null = not self._versioning.is_enabled
+        lock = draft.lock
+        default = self._versioning.default_retention
         if lock != NO_LOCK:
             check_lockable(self._name.bucket, self._versioning)
         if draft.is_file and lock.retention is None and default is not None:
@@ -156,7 +161,8 @@ class Rule:
             note=note,
             first=before.first or number,
         )
-        version, is_kept = replace(draft, history=history), head.is_version and not (is_null and before.is_null)
+        version = replace(draft, history=history)
+        is_kept = head.is_version and not (is_null and before.is_null)
         return HistoryStep(version, version, row_of(head) if is_kept else None)
 
     def check_purge(self, target: Version, change: Purge) -> None:
@@ -177,7 +183,8 @@ class Rule:
 
     def purge(self, target: Version, successor: Version | None) -> HistoryStep:
         """Remove a version that passed `check_purge`. successor: if it is the current one, the next older version."""
-        row_id, before = target.internal_id, self._next
+        row_id = target.internal_id
+        before = self._next
         # The current version may have a row, too: from an overwrite that failed, or from when it was noncurrent.
         history = replace(
             before,
@@ -226,7 +233,9 @@ class Rule:
         """Change the tags, the ACL or the lock of a version. Raises VersionIsMarker, LockNotEnabled, RetentionInvalid,
         VersionLocked."""
         check_is_file(self._name, target)
-        tags, lock, acl = target.metadata.get(TAGS_FIELD, ""), target.lock, acl_of(target)
+        tags = target.metadata.get(TAGS_FIELD, "")
+        lock = target.lock
+        acl = acl_of(target)
         if not isinstance(change, SetTags | SetAcl):
             check_lockable(self._name.bucket, self._versioning)
         match change:

@@ -60,7 +60,8 @@ class _LinePace:
     """Limits the lines of each address in one log."""
 
     def __init__(self) -> None:
-        self._count, self._pace = RefusalCount(), EventPace()
+        self._count = RefusalCount()
+        self._pace = EventPace()
 
     def admit(self, address: str) -> int | None:
         """Return how many requests before this one have got no line, or None if it gets none either."""
@@ -73,16 +74,22 @@ class AuditLog:
 
     def __init__(self, settings: Settings, logs: AuditLogs, latest: RecentEntries) -> None:
         """latest: gets the entries of changes and refusals, too."""
-        self._http, self._latest = settings.http, latest
-        self._changes, self._reads = logs.changes, logs.reads
-        self.has_reads, self._read_buckets = logs.reads is not None, frozenset(settings.audit.read_buckets)
-        self._wrong_keys, self._changes_pace, self._reads_pace = RefusalCount(), _LinePace(), _LinePace()
+        self._http = settings.http
+        self._latest = latest
+        self._changes = logs.changes
+        self._reads = logs.reads
+        self.has_reads = logs.reads is not None
+        self._read_buckets = frozenset(settings.audit.read_buckets)
+        self._wrong_keys = RefusalCount()
+        self._changes_pace = _LinePace()
+        self._reads_pace = _LinePace()
 
     def add(self, record: RequestRecord) -> None:
         """Add the line of a change or a refusal, unless its client was refused too often."""
         if self._changes is None:
             return
-        address, caller = client_address(self._http, record.peer.address, record.headers), record.caller
+        address = client_address(self._http, record.peer.address, record.headers)
+        caller = record.caller
         is_refused = record.status >= 400 and is_refusal(record.status, record.error)
         is_keyless = (caller is None or not caller.is_known) and _is_futile(record)
         is_paced = is_keyless or ((is_refused or record.status == 507) and _is_futile(record))
@@ -104,13 +111,15 @@ class AuditLog:
         is_wanted = bucket in self._read_buckets if self._read_buckets else bool(bucket)
         # A chunk may belong to any bucket.
         if is_wanted or record.subject.operation == "GetChunk":
-            address, caller = client_address(self._http, record.peer.address, record.headers), record.caller
+            address = client_address(self._http, record.peer.address, record.headers)
+            caller = record.caller
             is_keyless = (caller is None or not caller.is_known) and _is_futile(record)
             if (suppressed := self._reads_pace.admit(address) if is_keyless else 0) is None:
                 return
             entry = _entry_of(record, address, KEYLESS_PATH_SIZE_MAX if is_keyless else PATH_SIZE_MAX)
             entry.suppressed = suppressed
-            entry.error, entry.sent_bytes = entry.error or record.cut, record.sent_bytes
+            entry.error = entry.error or record.cut
+            entry.sent_bytes = record.sent_bytes
             entry.range = bounded(record.headers.get("Range", ""), FIELD_SIZE_MAX)
             self._reads.add(entry)
 
@@ -125,7 +134,8 @@ class AuditLog:
 
 def _is_futile(record: RequestRecord) -> bool:
     """Return whether a request has left no trace in the store. A form or a bulk delete can fail after it has."""
-    subject, details = record.subject, record.details
+    subject = record.subject
+    details = record.details
     if (
         subject.deleted
         or (isinstance(details, list) and details)
@@ -137,7 +147,8 @@ def _is_futile(record: RequestRecord) -> bool:
 
 
 def _entry_of(record: RequestRecord, address: str, size_max: int) -> AuditEntry:
-    subject, key = record.subject, None if record.caller is None else record.caller.key
+    subject = record.subject
+    key = None if record.caller is None else record.caller.key
     path = record.target.partition("?")[0]
     is_plain = 200 <= record.status < 300 and path.startswith("/") and path.isascii()
     entry = AuditEntry(

@@ -121,7 +121,10 @@ class Callers:
 
     def __init__(self, keys: AccessKeys, clock: Clock, token: str, cluster_secret: str, sessions: Sessions) -> None:
         """token: http.token, empty when requests need none."""
-        self._keys, self._clock, self._token, self._sessions = keys, clock, token, sessions
+        self._keys = keys
+        self._clock = clock
+        self._token = token
+        self._sessions = sessions
         signing = hmac.digest(cluster_secret.encode(), PURPOSE + token.encode(), "sha256").hex()
         self._everything = Caller(ROOT_KEY, signing)
         self._signing_key = signing_key(cluster_secret)
@@ -206,7 +209,8 @@ class Callers:
             error.rule = "the key or token is unknown, or was revoked"
         for key_id in key_ids:
             if own := _UNSTORED_ID.match(key_id):
-                error.claimed_key, rule = own[0], mismatch
+                error.claimed_key = own[0]
+                rule = mismatch
             elif known := self._keys.recent(key_id) if is_wrong else await self._valid_if_readable(key_id):
                 has_expired = known.key.is_expired(self._clock.wall_ms())
                 error.claimed_key, rule = key_id, "the key has expired" if has_expired else mismatch

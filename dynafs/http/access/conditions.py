@@ -21,7 +21,9 @@ Values = Sequence[str] | None
 #: {condition key in lower case: its values}
 Facts = Mapping[str, Values]
 
-VERSION_ID, COPY_SOURCE, DIRECTIVE = "s3:versionid", "s3:x-amz-copy-source", "s3:x-amz-metadata-directive"
+VERSION_ID = "s3:versionid"
+COPY_SOURCE = "s3:x-amz-copy-source"
+DIRECTIVE = "s3:x-amz-metadata-directive"
 IF_MATCH, IF_NONE_MATCH = PRECONDITIONS = ("s3:if-match", "s3:if-none-match")
 AUTH_TYPE = "s3:authtype"
 #: Prefixes of several keys.
@@ -103,7 +105,8 @@ def tag_facts(stored: str) -> Facts:
 
 def lock_facts(lock: Lock) -> Facts:
     """Describe the retention and the legal hold that a request sets."""
-    retention, hold = lock.retention, lock.legal_hold
+    retention = lock.retention
+    hold = lock.legal_hold
     until_ms = 0 if retention is None else min(max(retention.until_ms, 0), UNTIL_MS_MAX)  # validated later
     return {
         "s3:object-lock-mode": () if retention is None else (retention.mode.name,),

@@ -69,7 +69,8 @@ def origin_form(target: str) -> tuple[str, str]:
     if not separator or scheme.lower() not in DEFAULT_PORTS:
         raise RequestInvalid("request target", "use a path, or an absolute http:// or https:// URL")
     end = min((at for at in map(rest.find, "/?#") if at >= 0), default=len(rest))
-    authority, path = rest[:end], rest[end:].partition("#")[0]
+    authority = rest[:end]
+    path = rest[end:].partition("#")[0]
     if authority_of(authority) is None:
         raise RequestInvalid("request target", "the URL names no valid host")
     return authority, path if path.startswith("/") else f"/{path}"
@@ -124,7 +125,8 @@ def _is_same_origin(origin: str, host: str) -> bool:
     """Return whether a page of this origin was served under this host."""
     scheme, _, rest = origin.partition("://")
     scheme = scheme.lower()
-    page, own = authority_of(rest), authority_of(host)
+    page = authority_of(rest)
+    own = authority_of(host)
     if page is None or own is None or scheme not in DEFAULT_PORTS:
         return False
     return page.with_port_of(scheme) == own.with_port_of(scheme)

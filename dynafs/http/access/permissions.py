@@ -81,7 +81,8 @@ class Access(msgspec.Struct, frozen=True):
         self, action: Action, bucket: str = "", path: str | None = None, *, file: Version | None = None
     ) -> None:
         """Raise Forbidden or Unauthorized unless the action is allowed."""
-        authorize, context = self.services.authorize, self.context if file is None else self._context_of(action, file)
+        authorize = self.services.authorize
+        context = self.context if file is None else self._context_of(action, file)
         await self.permit.check(
             (action, bucket, path), lambda key: authorize(key, action, bucket, path, context, file=file)
         )
@@ -111,7 +112,8 @@ class Access(msgspec.Struct, frozen=True):
 
     async def refuse_denied(self, action: Action, name: FileName, file: Version | None = None) -> None:
         """Raise like `require` if a statement denies an action that needs no Allow here."""
-        authorizer, asked = self.services.authorizer, (action, name.bucket, name.path, self._context_of(action, file))
+        authorizer = self.services.authorizer
+        asked = (action, name.bucket, name.path, self._context_of(action, file))
 
         async def check(key: AccessKey) -> None:
             if (await authorizer.decide(key, *asked, file=file)).is_denied:
@@ -152,7 +154,8 @@ class Access(msgspec.Struct, frozen=True):
         preconditions. A statement on both is not decided by either request alone."""
         if await self.tests(session.bucket, *PRECONDITIONS):
             draft = Version(UNSTAMPED, VersionKind.FILE, metadata=session.metadata)
-            tags, lock = session.metadata.get(TAGS_FIELD, ""), session.lock or NO_LOCK
+            tags = session.metadata.get(TAGS_FIELD, "")
+            lock = session.lock or NO_LOCK
             facts = {**metadata_facts(draft.user_metadata), **tag_facts(tags), **lock_facts(lock)}
             others = self.deferring(COPY_SOURCE, *SETTLED).context
 
@@ -172,7 +175,8 @@ class Access(msgspec.Struct, frozen=True):
 
     async def visible_lock(self, name: FileName, version: Version) -> Lock:
         """Return those parts of a version's lock that may be read."""
-        retention, hold = version.lock.retention, version.lock.legal_hold
+        retention = version.lock.retention
+        hold = version.lock.legal_hold
         if retention is not None and not await self.allows(Action.GET_RETENTION, name.bucket, name.path, file=version):
             retention = None
         if hold is not None and not await self.allows(Action.GET_LEGAL_HOLD, name.bucket, name.path, file=version):
@@ -217,7 +221,8 @@ class Access(msgspec.Struct, frozen=True):
             raise
 
     async def _decide(self, action: Action, bucket: str, path: str | None, file: Version | None = None) -> Decision:
-        key, context = await self.permit.key(), self._context_of(action, file)
+        key = await self.permit.key()
+        context = self._context_of(action, file)
         return await self.services.authorizer.decide(key, action, bucket, path, context, file=file)
 
     def _context_of(self, action: Action, file: Version | None) -> RequestContext:

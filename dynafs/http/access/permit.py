@@ -33,7 +33,8 @@ class Permit:
 
     def __init__(self, services: Services, caller: Caller) -> None:
         """caller: as it was just found."""
-        self._services, self.caller = services, caller
+        self._services = services
+        self.caller = caller
         self._found_s = self._checked_s = services.clock.monotonic_s()
         self._passed: dict[Hashable, Check] = {}
 
@@ -47,7 +48,8 @@ class Permit:
         """Return the caller's key as it is now. Raises Unauthorized, ReadQuorumLost."""
         now_s = self._services.clock.monotonic_s()
         if now_s - self._found_s >= RECHECK_S:
-            self.caller, self._found_s = await Callers.of(self._services).again(self.caller), now_s
+            self.caller = await Callers.of(self._services).again(self.caller)
+            self._found_s = now_s
         return self.caller.key
 
     async def check(self, subject: Hashable, check: Check) -> None:
@@ -58,7 +60,8 @@ class Permit:
     async def recheck(self) -> None:
         """Raise what a new request would get, if the caller has lost a right. Raises ReadQuorumLost."""
         if self._services.clock.monotonic_s() - self._checked_s >= RECHECK_S:
-            key, found_s = await self.key(), self._found_s
+            key = await self.key()
+            found_s = self._found_s
             for check in list(self._passed.values()):
                 await check(key)
             self._checked_s = found_s

@@ -32,7 +32,9 @@ class Rate:
 
     def __init__(self, what: str, per_s: int, clients_max: int = CLIENTS_MAX) -> None:
         """what: is limited, for errors. per_s: 0 for no limit."""
-        self.what, self.per_s, self._clients_max = what, per_s, clients_max
+        self.what = what
+        self.per_s = per_s
+        self._clients_max = clients_max
         #: {client: when its debt is paid}, the one that used something last at the end
         self._paid_at_s: OrderedDict[str, float] = OrderedDict()
 
@@ -54,12 +56,14 @@ class RateLimits:
     """The limits of one node."""
 
     def __init__(self, settings: HttpSettings) -> None:
-        address, key = "requests of this address", "requests with this key"
+        address = "requests of this address"
+        key = "requests with this key"
         self._requests = (
             Rate(address, settings.requests_per_s_per_address_max),
             Rate(key, settings.requests_per_s_per_key_max),
         )
-        address, key = "bytes of this address", "bytes with this key"
+        address = "bytes of this address"
+        key = "bytes with this key"
         self._bytes = (
             Rate(address, settings.bytes_per_s_per_address_max),
             Rate(key, settings.bytes_per_s_per_key_max),
@@ -71,7 +75,8 @@ class RateLimits:
         """Count a request. Raises RateLimited."""
         if not self.is_on:
             return
-        now_s, clients = time.monotonic(), _clients(address, caller)
+        now_s = time.monotonic()
+        clients = _clients(address, caller)
         for rates in (self._requests, self._bytes):
             for rate, client in zip(rates, clients, strict=True):
                 if delay_s := rate.delay_s(client, now_s):

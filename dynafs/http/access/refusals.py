@@ -21,7 +21,8 @@ class RefusalCount:
         network = network_of(address)
         began_s, count = self._counts.get(network, (now_s, 0))
         if now_s - began_s >= WINDOW_S:
-            began_s, count = now_s, 0
+            began_s = now_s
+            count = 0
             self._counts.pop(network, None)
         self._counts[network] = (began_s, count + 1)
         if len(self._counts) > ADDRESSES_MAX:

@@ -45,7 +45,9 @@ class ServerCertificate:
 
     def __init__(self, certificate: Path, key: Path, auto: AutoCertificate | None = None) -> None:
         """Load the files. auto: renews them. Raises ConfigError."""
-        self._certificate, self._key, self._auto = certificate, key, auto
+        self._certificate = certificate
+        self._key = key
+        self._auto = auto
         self._looked_at_s = time.monotonic()
         self._state = self._file_state()
         self._current = self._load()

@@ -96,9 +96,13 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
     ) -> None:
         """options: of aiohttp's RequestHandler."""
         super().__init__(server, loop=loop, **options)
-        self.loop, self.ticket = loop, Ticket(scheduler)
+        self.loop = loop
+        self.ticket = Ticket(scheduler)
         self.waking = waking
-        self._limits, self._events, self._settings, self._rejections = limits, events, settings, rejections
+        self._limits = limits
+        self._events = events
+        self._settings = settings
+        self._rejections = rejections
         self._socket: asyncio.Transport | None = None
         self._payload: StreamReader = EMPTY_PAYLOAD
         self._is_admitted = self._is_busy = self._is_counted = self._is_cut = self._is_half_closed = False
@@ -126,8 +130,10 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
 
     def _count(self, transport: asyncio.Transport) -> str:
         """Take a place within the limits; return the limit that allows none, if any."""
-        peer, socket = transport.get_extra_info("peername"), transport.get_extra_info("socket")
-        self.address, self._is_counted = str(peer[0]) if isinstance(peer, tuple) else "", True
+        peer = transport.get_extra_info("peername")
+        socket = transport.get_extra_info("socket")
+        self.address = str(peer[0]) if isinstance(peer, tuple) else ""
+        self._is_counted = True
         now_s = time.monotonic()
         # The kernel may have accepted the connection long ago.
         if (state := tcp_state(transport)) is not None:
@@ -219,8 +225,10 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
         """Parse requests, within the limits for incomplete ones."""
         if self._is_cut:
             return
-        messages, payload = self.queued_requests, self._payload
-        count, body_size_bytes = len(messages), payload.total_bytes
+        messages = self.queued_requests
+        payload = self._payload
+        count = len(messages)
+        body_size_bytes = payload.total_bytes
         in_body = not payload.is_eof()
         super().data_received(data)
         if len(messages) > count:

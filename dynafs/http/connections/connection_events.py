@@ -16,7 +16,8 @@ class ConnectionEvents:
     """Counts and logs rejected and dropped connections."""
 
     def __init__(self) -> None:
-        self._refusals, self._limits = EventPace(), EventPace(LIMIT_EVENT_INTERVAL_S)
+        self._refusals = EventPace()
+        self._limits = EventPace(LIMIT_EVENT_INTERVAL_S)
 
     def malformed(self, reason: str, address: str) -> None:
         """A client sent something that is no request. reason: a kind, never the bytes, which can contain a token."""

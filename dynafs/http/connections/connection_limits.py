@@ -76,7 +76,9 @@ class ConnectionLimits:
     ) -> None:
         """per_address_max: 0 for no limit. descriptor_max: accepted sockets above this number are one too many, so that
         the rest of the process keeps the descriptors it needs."""
-        self._count_max, self._per_address_max, self._descriptor_max = count_max, per_address_max, descriptor_max
+        self._count_max = count_max
+        self._per_address_max = per_address_max
+        self._descriptor_max = descriptor_max
         self._pending_max = headers_pending_size_bytes_max
         self.total = _Group()
         #: {address: its connections}; without loopback, where a proxy may stand for any number of clients

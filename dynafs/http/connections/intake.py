@@ -70,7 +70,8 @@ class Intake(Parser, ABC):
     """One body, which has begun to arrive in a stream."""
 
     def __init__(self, connection: Connection, content: StreamReader) -> None:
-        self._connection, self._content = connection, content
+        self._connection = connection
+        self._content = content
         self._is_holding = self._has_job = False
         #: when the count of recent bytes began, and the size of the body then
         self._since_s, self._since_bytes = 0.0, 0
@@ -94,7 +95,8 @@ class Intake(Parser, ABC):
 
     def release(self) -> None:
         """Let the transport read, as soon as no thread does."""
-        was_holding, self._is_holding = self._is_holding, False
+        was_holding = self._is_holding
+        self._is_holding = False
         if was_holding and not self._has_job:
             self._resume()
 
@@ -104,7 +106,8 @@ class Intake(Parser, ABC):
 
     def _lender(self, wanted_bytes: int) -> Lender | None:
         """Return what lends the socket, if a thread can read it and has enough to do."""
-        transport, content = self._connection.transport, self._content
+        transport = self._connection.transport
+        content = self._content
         if transport is None or not self._connection.is_reading or content.exception() is not None:
             return None
         if wanted_bytes < TAKEN_SIZE_BYTES_MIN or (lender := lender_of(transport)) is None:
@@ -115,7 +118,8 @@ class Intake(Parser, ABC):
     def _recent_bytes(self) -> int:
         """Return what the transport has read in the last moments, and since the last job."""
         if (now_s := time.monotonic()) - self._since_s > RECENT_S:
-            self._since_s, self._since_bytes = now_s, self._content.total_bytes
+            self._since_s = now_s
+            self._since_bytes = self._content.total_bytes
         return self._content.total_bytes - self._since_bytes
 
     def _begin_job(self, lender: Lender, room: memoryview) -> "asyncio.Future[int] | None":
@@ -132,7 +136,8 @@ class Intake(Parser, ABC):
         if job.result() < len(room) or self._content.is_eof():
             self._is_holding = False
         room.release()  # the thread may still refer to it, and a buffer with a view cannot shrink
-        self._has_job, self._since_s = False, 0.0
+        self._has_job = False
+        self._since_s = 0.0
         if not self._is_holding:
             self._resume()
 
@@ -154,7 +159,8 @@ class SizedIntake(Intake):
 
     async def receive(self) -> bytearray | None:
         """Return the next bytes, usually to the end of their chunk. None or empty: read the stream instead."""
-        content, piece_bytes = self._content, self._share_bytes()
+        content = self._content
+        piece_bytes = self._share_bytes()
         buffered_bytes = buffered_size_bytes(content)
         room_bytes = piece_bytes - (content.total_bytes - buffered_bytes) % piece_bytes
         if room_bytes - buffered_bytes < TAKEN_SIZE_BYTES_MIN:
@@ -216,7 +222,8 @@ class ChunkedIntake(Intake):
         """Return the next contents. None or empty: read the stream instead."""
         if self._is_behind:
             await asyncio.sleep(0)  # other requests get a turn while the parser catches up
-        content, wanted_bytes = self._content, self._wanted_bytes()
+        content = self._content
+        wanted_bytes = self._wanted_bytes()
         if content.is_eof() or (lender := self._lender(wanted_bytes)) is None:
             self.release()
             return None
@@ -238,8 +245,10 @@ class ChunkedIntake(Intake):
         return self._share_bytes() if self._content.total_bytes >= UNKNOWN_SIZE_BYTES_MIN else 0
 
     def _take(self, received: memoryview) -> None:
-        content, rest = self._content, received
-        self._contents_bytes, self._is_behind = 0, False
+        content = self._content
+        rest = received
+        self._contents_bytes = 0
+        self._is_behind = False
         while rest and self._is_holding and not self._is_behind and not content.is_eof():
             self._connection.data_received(bytes(rest[:PARSED_SIZE_BYTES]))
             rest = rest[PARSED_SIZE_BYTES:]

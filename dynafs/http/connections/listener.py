@@ -159,7 +159,8 @@ class Listener:
     async def close(self) -> None:
         """Stop listening, and give requests under way time to finish."""
         if self._shared is not None:
-            (port, _, task), self._shared = self._shared, None
+            port, _, task = self._shared
+            self._shared = None
             task.cancel()
             port.close()
             await asyncio.gather(task, return_exceptions=True)

@@ -26,7 +26,8 @@ class SharedPort:
 
     def __init__(self, address: str, adopt: Callable[[socket.socket], None]) -> None:
         """Reserve HOST:PORT without listening. adopt: takes a connection. Raises OSError."""
-        self._adopt, self._loop = adopt, asyncio.get_running_loop()
+        self._adopt = adopt
+        self._loop = asyncio.get_running_loop()
         self._listening: list[socket.socket] = []
         self._beacon: socket.socket | None = None
         try:

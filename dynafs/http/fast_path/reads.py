@@ -27,7 +27,8 @@ _LINE = re.compile(rb"(GET|HEAD) " + FILE_LINE)
 S3_LINE = rb"(/[A-Za-z0-9._~!$&'()*+,;=:@%/?-]+) HTTP/1\.1\r\n"
 _S3_LINE = re.compile(rb"(GET|HEAD) " + S3_LINE)
 _LEFT = FRAMING_FIELDS | {"content-encoding", "if-range"}
-_NATIVE, _S3 = SectionParser({*_LEFT, *CHECKED_FIELDS, SESSION}), SectionParser(_LEFT)
+_NATIVE = SectionParser({*_LEFT, *CHECKED_FIELDS, SESSION})
+_S3 = SectionParser(_LEFT)
 
 
 class FastPathRead(msgspec.Struct, frozen=True):

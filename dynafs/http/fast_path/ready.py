@@ -31,7 +31,9 @@ class ReadyResponse(web.StreamResponse):
         """fields: by their usual names, each once, with the Content-Type of a body; a Content-Length only when it is
         not that of the body."""
         super().__init__(status=status)
-        self.fields, self._whole, self.size_bytes = fields, body, len(body)
+        self.fields = fields
+        self._whole = body
+        self.size_bytes = len(body)
         self._general: web.Response | None = None
         self._is_sent = False
 

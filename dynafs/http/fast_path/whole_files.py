@@ -189,7 +189,8 @@ class WholeFiles(Generic[Read]):
                 return 304, not_modified_fields(fields), b""
         status = 200
         wanted = None
-        start, stop = 0, version.size_bytes
+        start = 0
+        stop = version.size_bytes
         if "Range" in read.headers:
             wanted = _only_range(read, version.size_bytes)
             if wanted is None:

@@ -69,7 +69,9 @@ def parse_s3_write(data: bytes, head_size_bytes_max: int, body_size_bytes_max: i
     section = _S3.parse_repeated(lines) if is_repeated else _S3.parse(lines)
     if section is None:
         return None
-    path, headers, body = line[2].decode(), section.headers, data[head_end:]
+    path = line[2].decode()
+    headers = section.headers
+    body = data[head_end:]
     is_chunked = "Transfer-Encoding" in headers
     if line[1] == b"DELETE":
         has_body = body or is_chunked or "Expect" in headers or headers.get("Content-Length", "0") != "0"

@@ -19,11 +19,13 @@ class AclRoutes:
     """Shows and replaces ACLs and modes."""
 
     def __init__(self, services: Services) -> None:
-        self._services, self._settings = services, services.bucket_settings
+        self._services = services
+        self._settings = services.bucket_settings
 
     async def show(self, call: Call[FileName, AclQuery, None]) -> web.StreamResponse:
         """Show the ACL of a file."""
-        name, version_id = call.target, call.query.version_id
+        name = call.target
+        version_id = call.query.version_id
         version = await self._services.gateway.newest(name, version_id)
         await call.access.confirm(reading_acl(version_id), name, version)
         rules = await self._services.bucket_policies.acl_rules(name.bucket)
@@ -31,7 +33,9 @@ class AclRoutes:
 
     async def replace(self, call: Call[FileName, AclQuery, AclChange]) -> web.StreamResponse:
         """Replace the ACL of a file."""
-        name, version_id, acl = call.target, call.query.version_id, call.body.acl
+        name = call.target
+        version_id = call.query.version_id
+        acl = call.body.acl
         call.request[DETAILS] = {"acl": acl, "version_id": version_id}
         await check_may_set(call.access, name, version_id, acl)  # before any error shows the settings
         settings = await self._settings.read(name.bucket)

@@ -43,7 +43,9 @@ class ArchiveRoutes:
     async def get(self, call: _Call) -> web.StreamResponse:
         """Send an archive, made on the way. Errors up to the first file have a response of their own; a later one cuts
         the connection, so that half an archive does not pass for a whole one."""
-        services, bucket, query = self._services, call.target, call.query
+        services = self._services
+        bucket = call.target
+        query = call.query
         await services.buckets.find(bucket)
         outflow = Outflow.of(call.request, services.settings.http)
         at_ms = None if query.at is None else time_of(services, query.at)
@@ -73,14 +75,19 @@ class _Source:
 
     def __init__(self, services: Services, bucket: str, call: _Call, outflow: Outflow, at_ms: int | None) -> None:
         """at_ms: read them as they were at this time."""
-        self._services, self._bucket, self._access, self._outflow = services, bucket, call.access, outflow
+        self._services = services
+        self._bucket = bucket
+        self._access = call.access
+        self._outflow = outflow
         self._request = call.request
-        self._at_ms, self._action = at_ms, Action.GET_FILE if at_ms is None else Action.GET_VERSION
+        self._at_ms = at_ms
+        self._action = Action.GET_FILE if at_ms is None else Action.GET_VERSION
 
     async def check(self, prefix: str, names: list[str]) -> None:
         """Refuse an archive with a file that is forbidden or cannot be decrypted before it begins, while the client
         can still be told why."""
-        access, count = self._access, 0
+        access = self._access
+        count = 0
         may_be_encrypted = self._services.upgrade.may_be_enabled(features.ENCRYPTION)
         reads_all = not await access.differs_by_file(self._bucket) and await access.allows(
             Action.READ_BUCKET, self._bucket, prefix
@@ -113,7 +120,8 @@ class _Source:
 
     async def archive(self, prefix: str, names: list[str]) -> AsyncGenerator[Data, None]:
         """Yield an archive of these names below a prefix, nothing when none of them exists. Raises DynafsError."""
-        archive, count = ZipStream(), 0
+        archive = ZipStream()
+        count = 0
         chosen: set[str] = set()
         async for path, _ in self._paths(prefix, names):
             if path in chosen:
@@ -152,7 +160,8 @@ class _Source:
             if name and not name.endswith("/"):
                 yield prefix + name, None
                 continue
-            folder, at_ms = prefix + name, self._at_ms
+            folder = prefix + name
+            at_ms = self._at_ms
             async for path, listed in self._listed(folder) if at_ms is None else self._listed_at(folder, at_ms):
                 # A name that ends with "/" keeps an empty folder.
                 if not path.endswith("/"):
@@ -177,7 +186,8 @@ class _Source:
             position = page.after
 
     async def _version(self, access: Access, name: FileName) -> Version:
-        services, at_ms = self._services, self._at_ms
+        services = self._services
+        at_ms = self._at_ms
         version_id = None if at_ms is None else (await services.history.version_at(name, at_ms)).version_id
         async with access.reading(self._action, name):
             version = await services.gateway.newest(name, version_id)

@@ -64,7 +64,8 @@ class BucketRoutes:
 
     async def make(self, call: Call[str, NoQuery, NewBucket]) -> web.StreamResponse:
         """Make a bucket with a policy of its own."""
-        buckets, caller = self._services.buckets, call.caller
+        buckets = self._services.buckets
+        caller = call.caller
         default = buckets.default
         with suppress(NotFound):
             # The request that made a bucket can be repeated after the default has changed.
@@ -162,7 +163,8 @@ class BucketRoutes:
             rights = await services.public_access.shown(names)
             everyone = await services.bucket_access.everyone()
         except ReadQuorumLost:
-            rights, everyone = [None] * len(names), None
+            rights = [None] * len(names)
+            everyone = None
         found = []
         for number, (name, policy) in enumerate(zip(names, policies, strict=True)):
             if isinstance(policy, StoredPolicy):
@@ -217,13 +219,15 @@ class BucketRoutes:
     ) -> tuple[list[str], str | None]:
         """Return a page of the buckets that a caller may read, folded, and the cursor of the next page."""
         after: bytes | None = position_of(cursor)
-        rows, names = limit, list[str]()
+        rows = limit
+        names: list[str] = []
         while after is not None and len(names) < limit:
             # Folded only here, because a prefix must not tell of buckets that the caller may not read.
             page = await self._services.gateway.list_buckets(prefix, "", after, rows)
             listed = await self._services.authorizer.listed(access.key, page.files, access.context)
             names = list(dict.fromkeys([*names, *(common_prefix(one, prefix, delimiter) or one for one, _ in listed)]))
-            after, rows = page.after, self._rows_max
+            after = page.after
+            rows = self._rows_max
         # The cursor must not name a bucket that the caller may not read, either.
         last = None if after is None and len(names) <= limit else start_after(names[limit - 1], prefix, delimiter)
         return names[:limit], cursor_of(last)
@@ -231,7 +235,9 @@ class BucketRoutes:
     @in_listing_slot
     async def list_files(self, call: Call[str, FilesQuery, None]) -> web.StreamResponse:
         """List a bucket's files, a page at a time."""
-        services, bucket, query = self._services, call.target, call.query
+        services = self._services
+        bucket = call.target
+        query = call.query
         limit = query.limit or self._rows_max
         access = call.access.given(listing_facts(query.delimiter, query.limit))
         if query.at is not None:

@@ -36,7 +36,10 @@ class ChunkRoutes:
 
     async def get(self, call: Call[bytes, NoQuery, None]) -> web.StreamResponse:
         """Send a chunk's verified bytes, or one range of them, from a copy or from its fragments."""
-        services, request, wanted, now_s = self._services, call.request, call.target, time.time()
+        services = self._services
+        request = call.request
+        wanted = call.target
+        now_s = time.time()
         if not await services.inspector.may_exist(wanted):
             raise NotFound("chunk", wanted.hex())
         fields = {
@@ -45,7 +48,8 @@ class ChunkRoutes:
             "Accept-Ranges": "bytes",
             "X-Content-Type-Options": "nosniff",
         }
-        current, conditions = Validators(wanted.hex()), conditions_of(request.headers)
+        current = Validators(wanted.hex())
+        conditions = conditions_of(request.headers)
         if conditions is not None and not needs_contents(conditions, current, now_s):
             return not_modified_response(fields)
         outflow = Outflow.of(request, services.settings.http)
@@ -55,9 +59,11 @@ class ChunkRoutes:
             if request.method == "HEAD":
                 return web.Response(headers={**fields, "Content-Length": str(len(body))})
             ranges = None if conditions is None else select_ranges(conditions, current, len(body), now_s)
-            status, part = 200, ByteRange(0, len(body))
+            status = 200
+            part = ByteRange(0, len(body))
             if ranges is not None and len(ranges) == 1:
-                status, part = 206, ranges[0]
+                status = 206
+                part = ranges[0]
                 fields["Content-Range"] = f"bytes {part.start}-{part.stop - 1}/{len(body)}"
             response = web.StreamResponse(status=status, headers=fields)
             response.content_length = part.stop - part.start

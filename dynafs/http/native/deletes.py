@@ -44,7 +44,9 @@ class DeleteRoutes:
 
     async def delete_many(self, call: _Call) -> web.StreamResponse:
         """Delete the files that the body names, and report the outcome of each."""
-        request, bucket, query = call.request, call.target, call.query
+        request = call.request
+        bucket = call.target
+        query = call.query
         # The audit log gets the outcomes instead of the body, which has the same names.
         del request[DETAILS]
         subject_of(request).paths = [one.path for one in call.body.files]
@@ -68,12 +70,17 @@ class _Entry:
 
     def __init__(self, call: _Call, wanted: FileToDelete, *, is_counted: bool) -> None:
         """is_counted: the rate limits have counted it already, as the request itself."""
-        self._call, self._wanted, self._is_counted, self.path = call, wanted, is_counted, wanted.path
+        self._call = call
+        self._wanted = wanted
+        self._is_counted = is_counted
+        self.path = wanted.path
         self.version_id = None if wanted.version_id is UNSET else wanted.version_id
         self._version: Version | None = None
 
     async def admit(self) -> Write | Removal:
-        call, wanted, version_id = self._call, self._wanted, self.version_id
+        call = self._call
+        wanted = self._wanted
+        version_id = self.version_id
         if not self._is_counted and (admit_again := call.request.get(ADMIT_AGAIN)):
             admit_again()
         fields = CIMultiDict[str]({} if wanted.if_match is UNSET else {"If-Match": f'"{wanted.if_match}"'})
@@ -83,7 +90,8 @@ class _Entry:
         )
         if wanted.if_match is not UNSET and not _ETAG.fullmatch(wanted.if_match):
             raise RequestInvalid("if_match", "give one ETag without quotes, such as 0123abcd")
-        name, condition = FileName.parse(call.target, self.path), write_condition_of(fields)
+        name = FileName.parse(call.target, self.path)
+        condition = write_condition_of(fields)
         if version_id is None:
             if wanted.bypass_governance:
                 raise RequestInvalid("bypass_governance", "it applies to the removal of a version; add version_id")
@@ -94,7 +102,8 @@ class _Entry:
         return Removal(name, purge, access.permit.recheck, access.actor)
 
     def end(self, outcome: Version | DynafsError) -> None:
-        request, wanted = self._call.request, self._wanted
+        request = self._call.request
+        wanted = self._wanted
         if isinstance(outcome, DynafsError):
             note_failed(request, self.path, outcome.code)
             note_failure(request, status_of(outcome), outcome)

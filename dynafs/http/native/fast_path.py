@@ -41,7 +41,8 @@ class FastPathFiles:
 
     def __init__(self, services: Services, exchange: Exchange, gatekeeper: Gatekeeper, callers: Callers) -> None:
         reads = NativeReads(services, exchange, gatekeeper, callers)
-        self._reads, self._rates = WholeFiles(services, reads, exchange.requests), exchange.rates
+        self._reads = WholeFiles(services, reads, exchange.requests)
+        self._rates = exchange.rates
         self._writes = NativeWrites(services, exchange, gatekeeper, callers)
 
     def take(self, data: bytes) -> Respond | None:
@@ -58,8 +59,12 @@ class NativeReads:
     dialect = NATIVE
 
     def __init__(self, services: Services, exchange: Exchange, gatekeeper: Gatekeeper, callers: Callers) -> None:
-        self._services, self._exchange, self._gatekeeper, self._callers = services, exchange, gatekeeper, callers
-        self._routes, self._head_size_bytes_max = FileRoutes(services), head_size_bytes_max(services.settings.http)
+        self._services = services
+        self._exchange = exchange
+        self._gatekeeper = gatekeeper
+        self._callers = callers
+        self._routes = FileRoutes(services)
+        self._head_size_bytes_max = head_size_bytes_max(services.settings.http)
 
     def parse(self, data: bytes) -> FastPathRead | None:
         """See `parse_native_read`."""
@@ -113,8 +118,12 @@ class NativeWrites:
     """Stores the files of fast-path writes, without aiohttp's objects."""
 
     def __init__(self, services: Services, exchange: Exchange, gatekeeper: Gatekeeper, callers: Callers) -> None:
-        self._settings, self._size_bytes_max = services.settings.http, services.settings.cluster.inline_limit_bytes
-        self._services, self._exchange, self._gatekeeper, self._callers = services, exchange, gatekeeper, callers
+        self._settings = services.settings.http
+        self._size_bytes_max = services.settings.cluster.inline_limit_bytes
+        self._services = services
+        self._exchange = exchange
+        self._gatekeeper = gatekeeper
+        self._callers = callers
         self._routes, self._head_size_bytes_max = FileRoutes(services), head_size_bytes_max(self._settings)
 
     def take(self, data: bytes) -> Respond | None:
@@ -125,12 +134,14 @@ class NativeWrites:
     async def respond(self, write: FastPathWrite, connection: ClientConnection) -> WholeResponse | None:
         """Store the file and return the response; None when the request is refused, or has no key. Nothing
         was stored then."""
-        requests, began_s = self._exchange.requests, time.monotonic()
+        requests = self._exchange.requests
+        began_s = time.monotonic()
         try:
             name = file_name(write.path[len(_FILES) :])
         except NameInvalid:
             return None  # the router reports a missing right first
-        request_id, subject = requests.next_id(), Subject("PutObject", name.bucket, name.path)
+        request_id = requests.next_id()
+        subject = Subject("PutObject", name.bucket, name.path)
         record = RequestRecord(
             request_id, NATIVE, connection, "PUT", write.path, write.headers, subject, began_s, OBJECTS
         )

@@ -81,12 +81,15 @@ class FormRoutes:
     async def post(self, call: Call[Folder, QuorumQuery, None]) -> web.StreamResponse:
         """Store every file of a form, one after the other. Files stored before an error stay, and the error names
         them."""
-        services, request, (bucket, prefix) = self._services, call.request, call.target
+        services = self._services
+        request = call.request
+        bucket, prefix = call.target
         boundary = boundary_of(request.headers.get("Content-Type", ""))
         _check_request(request.headers)
         pace = Pace(share_of(request), self._settings)
         form = Form(boundary, body_of(request, pace), self._files_max)
-        stored, token = list[StoredFile](), sent_token(request.headers)
+        stored: list[StoredFile] = []
+        token = sent_token(request.headers)
         request[DETAILS] = stored
         try:
             while (part := await form.next_file()) is not None:

@@ -11,7 +11,8 @@ _TEXT = {"type": "string"}
 _TAGS = {"type": "string", "pattern": r'^(\*|"[!#-~]*")$'}
 _PRINTABLE = {"type": "string", "pattern": "^[ -~]*$"}
 _CODING = {"type": "string", "pattern": "^(?!aws-chunked$)[A-Za-z0-9!#$%&'*+.^_`|~-]*$", "examples": ["gzip"]}
-_MD5, _SHA256 = "[A-Za-z0-9+/]{22}==", "[A-Za-z0-9+/]{43}="
+_MD5 = "[A-Za-z0-9+/]{22}=="
+_SHA256 = "[A-Za-z0-9+/]{43}="
 _EMPTY_SHA256 = "47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU="
 
 CONDITIONS = (

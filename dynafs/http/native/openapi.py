@@ -91,7 +91,8 @@ class DocumentRoutes:
 
     def __init__(self, routes: Iterable[AnyRoute], limits: Mapping[str, int]) -> None:
         """limits: see `parameters.QueryParser`."""
-        routes, self._limits = tuple(routes), limits
+        routes = tuple(routes)
+        self._limits = limits
         self._document = cache(lambda **current: document(routes, current))
 
     async def get(self, _: Call[None, NoQuery, None]) -> web.StreamResponse:

@@ -1,6 +1,8 @@
 """The names of native routes in traces and the audit log: those of S3, so that one search finds both APIs."""
 
-_FILE, _BUCKET, _UPLOAD = "{bucket}/{path}", "/v1/buckets/{bucket}", "/v1/uploads/{upload}"
+_FILE = "{bucket}/{path}"
+_BUCKET = "/v1/buckets/{bucket}"
+_UPLOAD = "/v1/uploads/{upload}"
 #: {path: what follows the method in the name, as in GetObject}
 NOUNS = {
     f"/v1/files/{_FILE}": "Object",

@@ -132,7 +132,9 @@ from dynafs.http.responses import EVENT_STREAM
 from dynafs.http.routing.parameters import file_name, limits_of
 from dynafs.http.routing.route import FORM, OCTETS, AnyRoute, JsonBody, Resource, Route
 
-_FILE, _BUCKET, _CHUNK = "/v1/files/{bucket}/{path}", "/v1/files/{bucket}", "/v1/chunks/{id}"
+_FILE = "/v1/files/{bucket}/{path}"
+_BUCKET = "/v1/files/{bucket}"
+_CHUNK = "/v1/chunks/{id}"
 #: Bytes of JSON bodies with grants, rules or metadata.
 LARGE = 256 << 10
 _NOT_MODIFIED = {304: ("not modified", None), 412: ("a condition does not hold", None)}
@@ -257,7 +259,8 @@ LOCKS = Resource(LockRoutes, (
           takes=JsonBody(LegalHoldChange, '{"legal_hold": true}')),
 ))  # fmt: skip
 
-_FILE_TAGS, _BUCKET_TAGS = "/v1/tags/{bucket}/{path}", "/v1/buckets/{bucket}/tags"
+_FILE_TAGS = "/v1/tags/{bucket}/{path}"
+_BUCKET_TAGS = "/v1/buckets/{bucket}/tags"
 _TAGS = JsonBody(Tags, '{"tags": {"project": "lake"}}', size_bytes_max=LARGE)
 _BUSY = {409: ("other writes hide whether this one took effect", None), 412: ("others keep replacing the object", None)}
 TAGS = Resource(TagRoutes, (
@@ -331,7 +334,8 @@ RING = Resource(RingRoutes, (
     Route("POST", "/v1/ring/cancel", Action.OPERATE, RingRoutes.cancel, "Cancel a change that moves", RingTransfers),
 ))  # fmt: skip
 
-_BUCKET_ENCRYPTION, _SAVED_KEY = "/v1/buckets/{bucket}/encryption", '{"fingerprint": "3f9c0a71d2e45b68"}'
+_BUCKET_ENCRYPTION = "/v1/buckets/{bucket}/encryption"
+_SAVED_KEY = '{"fingerprint": "3f9c0a71d2e45b68"}'
 _NOT_ALL_READY = {409: ("a member is down, too old, or lacks the master key", None)}
 _ENCRYPTION_OFF = {501: ("encryption is off", None)}
 _LOST_KEYS = '{"fingerprint": "3f9c0a71d2e45b68", "lost": ["b81d6e02c47a93f5"]}'
@@ -507,7 +511,8 @@ KEYS = Resource(KeyRoutes, (
           takes=JsonBody(KeyExpiry, '{"expires_unix_ms": 1798761600000}')),
 ))  # fmt: skip
 
-_BUCKET_POLICY, _KEY_POLICY = "/v1/buckets/{bucket}/policy", f"{_KEY}/policy"
+_BUCKET_POLICY = "/v1/buckets/{bucket}/policy"
+_KEY_POLICY = f"{_KEY}/policy"
 _STATEMENT = {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::photos/press/*"}
 _OF_KEY, _OF_BUCKET = (
     json.dumps({"policy": json.dumps({"Statement": [one]})}) for one in (_STATEMENT, _STATEMENT | {"Principal": "*"})
@@ -541,7 +546,8 @@ CHECKS = Resource(CheckRoutes, (
           PathAccess, query=queries.AccessQuery),
 ))  # fmt: skip
 
-_FILE_ACL, _ACL_MODE = "/v1/acls/{bucket}/{path}", "/v1/buckets/{bucket}/file-acls"
+_FILE_ACL = "/v1/acls/{bucket}/{path}"
+_ACL_MODE = "/v1/buckets/{bucket}/file-acls"
 ACLS = Resource(AclRoutes, (
     Route("GET", _FILE_ACL, Action.GET_FILE_ACL, AclRoutes.show, "Show an object's ACL", FileAcl, 200, file_name,
           queries.AclQuery, others=_MARKER, version_action=Action.GET_VERSION_ACL),

@@ -60,7 +60,8 @@ class Router:
     """All routes of one node."""
 
     def __init__(self, services: Services) -> None:
-        self._services, self._settings = services, services.settings.http
+        self._services = services
+        self._settings = services.settings.http
         limits = limits_of(services)
         by_path: dict[str, dict[str, _Operation]] = {}
         for resource in RESOURCES:
@@ -93,7 +94,8 @@ class Router:
         request[PERMIT], query = access.permit, without_signature(query)
         if place is None or operation is None:
             return await _without_route(access, place, request.method, path)
-        route, rest = operation.route, path[place.fixed_size :]
+        route = operation.route
+        rest = path[place.fixed_size :]
         request.kind = OBJECTS if route.path == _OBJECT_PATH else route.path
         if route.is_inquiry:
             subject_of(request).is_inquiry = True

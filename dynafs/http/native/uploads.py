@@ -74,7 +74,8 @@ class UploadRoutes:
     """Takes files in parts, and copies them."""
 
     def __init__(self, services: Services) -> None:
-        self._services, self._uploads = services, services.multipart
+        self._services = services
+        self._uploads = services.multipart
 
     async def begin(self, call: Call[None, NoQuery, NewUpload]) -> web.StreamResponse:
         """Begin an upload."""
@@ -100,14 +101,17 @@ class UploadRoutes:
 
     async def put_part(self, call: Call[PartName, NoQuery, None]) -> web.StreamResponse:
         """Store a part, or replace it."""
-        services, request, (wanted, number) = self._services, call.request, call.target
+        services = self._services
+        request = call.request
+        wanted, number = call.target
         session = await self._find(call, wanted, Action.PUT_FILE, is_part=True)
         if session.result:
             raise RequestInvalid("id", "the upload is complete")
         settings = services.settings.http
         pace = Pace(share_of(request), settings)
         info = BodyInfo(request.content_length, expected=expected_digests(request.headers), client=pace)
-        body, recheck = body_of(request, pace), call.access.permit.recheck
+        body = body_of(request, pace)
+        recheck = call.access.permit.recheck
         version = await self._uploads.put_part(wanted, number, session, info, body, recheck)
         return json_response(_part(number, version), 201)
 
@@ -128,7 +132,9 @@ class UploadRoutes:
     @in_listing_slot
     async def list_incomplete(self, call: Call[str, UploadsQuery, None]) -> web.StreamResponse:
         """List a bucket's incomplete uploads, a page at a time."""
-        services, bucket, query = self._services, call.target, call.query
+        services = self._services
+        bucket = call.target
+        query = call.query
         await call.access.given(listing_facts("", None)).require(Action.LIST_UPLOADS, bucket, query.prefix)
         await services.buckets.find(bucket)
         after = resumed(query.cursor, OpenUpload("", "")) if query.cursor else None
@@ -145,7 +151,8 @@ class UploadRoutes:
 
     async def copy(self, call: Call[None, NoQuery, Copy]) -> web.StreamResponse:
         """Copy or move a file. A source that changes while it is moved stays. Conditions are about the target."""
-        services, wanted = self._services, call.body
+        services = self._services
+        wanted = call.body
         token = sent_token(call.request.headers)
         source = FileName.parse(wanted.from_bucket, wanted.from_path)
         target = FileName.parse(wanted.to_bucket, wanted.to_path)

@@ -16,7 +16,8 @@ class WebsiteRoutes:
     """Shows, replaces and removes it. With If-Match, an editor overwrites no rule that it has not seen."""
 
     def __init__(self, services: Services) -> None:
-        self._settings, self._upgrade = services.bucket_settings, services.upgrade
+        self._settings = services.bucket_settings
+        self._upgrade = services.upgrade
 
     async def show(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Show the configuration, which is empty if the bucket is no website."""

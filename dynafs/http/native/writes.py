@@ -48,7 +48,8 @@ async def body_info_of(
     access: Access, write: Write, headers: Headers, size_bytes: int | None, client: Client
 ) -> BodyInfo:
     """Return what a request or a part of a form says about its body. Raises RequestInvalid."""
-    content_type, metadata = content_type_of(headers, write.name.path), metadata_of(headers)
+    content_type = content_type_of(headers, write.name.path)
+    metadata = metadata_of(headers)
     if write.replaces:
         metadata = metadata | await acl_field_of_merge(access, write)
     return BodyInfo(size_bytes, content_type, metadata, expected_digests(headers), client)

@@ -46,7 +46,8 @@ class ZipStream:
         while name in self._archive.NameToInfo:
             name += "_"
         info = ZipInfo(name, min(max(date, _FIRST), _LAST))
-        info.file_size, info.external_attr = size_bytes, _MODE
+        info.file_size = size_bytes
+        info.external_attr = _MODE
         return self._archive.open(info, "w")
 
     def close(self) -> None:

@@ -40,18 +40,22 @@ class WebIdentities:
     def __init__(self, services: Services) -> None:
         self._services = services
         self._known: dict[str, KnownProvider] = {}
-        self._listings, self._until_s = 0, float("-inf")
+        self._listings = 0
+        self._until_s = float("-inf")
         self._pauses = SharedTasks[None]()
 
     def _is_busy(self) -> bool:
         """Return whether the listings of this period are used up."""
         if (now_s := self._services.clock.monotonic_s()) >= self._until_s:
-            self._listings, self._until_s = 0, now_s + LIFETIME_S
+            self._listings = 0
+            self._until_s = now_s + LIFETIME_S
         return self._listings >= LISTINGS_MAX
 
     async def providers(self, *, is_fresh: bool = False) -> list[KnownProvider]:
         """Return all providers, without contacting any. is_fresh: also on a busy node, with the latest changes."""
-        clock, outbound, found = self._services.clock, self._services.settings.outbound, {}
+        clock = self._services.clock
+        outbound = self._services.settings.outbound
+        found = {}
         if self._is_busy() and not is_fresh:
             return list(self._known.values())
         for name, record in (await self._services.roles.providers()).items():
@@ -59,7 +63,8 @@ class WebIdentities:
             old = self._known.get(name)
             kept = old.client if old and old.client.provider == record.provider else None
             found[name] = KnownProvider(name, record, kept or ProviderClient(record.provider, clock, outbound))
-        self._known, self._listings = found, self._listings + 1
+        self._known = found
+        self._listings = self._listings + 1
         return list(found.values())
 
     async def _providers_for(self, is_wanted: Callable[[KnownProvider], bool]) -> list[KnownProvider]:
@@ -80,7 +85,8 @@ class WebIdentities:
 
     async def issuer_of(self, token: Token) -> KnownProvider:
         """Return the provider that a token claims to be from. Raises IdentityTokenInvalid."""
-        providers, said = await self._providers_for(lambda one: token.is_for(one.client.provider)), token.registered
+        providers = await self._providers_for(lambda one: token.is_for(one.client.provider))
+        said = token.registered
         for one in providers:
             if token.is_for(one.client.provider):
                 return one
@@ -115,7 +121,8 @@ class WebIdentities:
         return self._services.sessions.issue([*roles, provider.record], terms)
 
     async def _roles(self, provider: KnownProvider, token: Token, asked: str) -> list[AccessKey]:
-        stored, now_ms = await self._services.roles.all(), self._services.clock.wall_ms()
+        stored = await self._services.roles.all()
+        now_ms = self._services.clock.wall_ms()
         offered = [one for one in stored if one.trust and one.trust.provider == provider.name]
         role_claim = provider.client.provider.role_claim
         roles = [

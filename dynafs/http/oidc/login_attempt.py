@@ -24,7 +24,8 @@ class LoginAttempt:
     """seed: the value of the cookie. redirect_uri: each provider has its own (RFC 9700, section 4.4.2)."""
 
     def __init__(self, cluster_secret: str, seed: str, redirect_uri: str) -> None:
-        self.seed, self.redirect_uri = seed, redirect_uri
+        self.seed = seed
+        self.redirect_uri = redirect_uri
         key = mac_of(cluster_secret.encode(), b"dynafs: console logins, 1")
         self.state, self.nonce, self.verifier = (
             mac_of(key, f"{use} {seed} {redirect_uri}".encode()).hex() for use in ("state", "nonce", "verifier")
@@ -67,5 +68,6 @@ def seeds_in(cookies: str) -> list[str]:
 
 def seed_cookie(seed: str, *, is_secure: bool) -> str:
     """Return the value of Set-Cookie; an empty seed removes it."""
-    lasts_s, secure = LIFETIME_S if seed else 0, "; Secure" if is_secure else ""
+    lasts_s = LIFETIME_S if seed else 0
+    secure = "; Secure" if is_secure else ""
     return f"dynafs-login={seed}; Path=/v1/login; Max-Age={lasts_s}; HttpOnly; SameSite=Lax{secure}"

@@ -63,13 +63,16 @@ class ProviderClient:
     """Caches what a provider publishes. All methods raise ProviderUnavailable."""
 
     def __init__(self, provider: Provider, clock: Clock, outbound: OutboundSettings = DIRECT) -> None:
-        self.provider, self._clock, self._outbound = provider, clock, outbound
+        self.provider = provider
+        self._clock = clock
+        self._outbound = outbound
         self._refreshing: asyncio.Task[None] | None = None
         self._discovery: Discovery | None = None
         self._keys: list[dict[str, Any]] = []
         self._fetched_s = self._tried_s = float("-inf")
         self._failure = ""
-        self._fetching, self._exchanges = asyncio.Lock(), asyncio.Semaphore(EXCHANGES_MAX)
+        self._fetching = asyncio.Lock()
+        self._exchanges = asyncio.Semaphore(EXCHANGES_MAX)
 
     async def discover(self) -> Discovery:
         """Return the endpoints."""
@@ -100,7 +103,9 @@ class ProviderClient:
 
     async def exchange(self, code: str, verifier: str, redirect_uri: str, secret: str) -> Token:
         """Return the ID token for a code, with UserInfo's claims, not yet verified. Raises IdentityTokenInvalid."""
-        found, client_id, headers = await self.discover(), self.provider.client_id, {}
+        found = await self.discover()
+        client_id = self.provider.client_id
+        headers = {}
         form = {"grant_type": "authorization_code", "code": code, "code_verifier": verifier}
         form |= {"redirect_uri": redirect_uri}
         if secret and "client_secret_basic" in found.token_endpoint_auth_methods_supported:

@@ -76,7 +76,8 @@ class Page:
         )
         page = self._assets["index.html"].data.replace(MODULES_MARK, modules.encode())
         page = page.replace(BUILD_MARK, self._assets.build.encode())
-        pattern, warning = html.escape(S3_BUCKET_PATTERN.pattern), html.escape(NOT_FOR_S3.replace("`", ""))
+        pattern = html.escape(S3_BUCKET_PATTERN.pattern)
+        warning = html.escape(NOT_FOR_S3.replace("`", ""))
         page = page.replace(
             S3_NAMES_MARK, f'<meta name="s3-names" content="{pattern}" data-warning="{warning}">'.encode()
         )

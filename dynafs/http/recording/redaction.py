@@ -23,7 +23,8 @@ _HARMLESS = frozenset({
 _NAME = re.compile(r"(?:[a-z]{1,18}[-_]){0,8}(?:[a-z]{1,18}|md5|sha256)|", re.IGNORECASE)
 #: What precedes the code of a character in a URL, in JSON or in a string literal. A shell may drop the backslash.
 _ESCAPE = r"(?:%(?:25){0,3}|(?:\\{0,4}|%(?:25){0,3}5C)(?:u00|x))"
-_SEPARATOR, _EQUALS = rf"(?:[?&;#]|{_ESCAPE}(?:3F|26|3B|23))", rf"(?:=|{_ESCAPE}3D)"
+_SEPARATOR = rf"(?:[?&;#]|{_ESCAPE}(?:3F|26|3B|23))"
+_EQUALS = rf"(?:=|{_ESCAPE}3D)"
 _SENSITIVE = "(?:signature|token|password|secret|credential|keyid|customer-key(?:-md5)?)"
 #: A client that encodes a signed URL once too often sends its query as a part of the path, or of another value.
 _STRAY_FIELD = re.compile(

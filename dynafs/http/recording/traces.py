@@ -18,7 +18,8 @@ NAME_SIZE_MAX = 1100
 
 def traced(record: RequestRecord, seconds: float, settings: Settings) -> TracedRequest:
     """Describe a request that has just ended."""
-    subject, headers = record.subject, record.headers
+    subject = record.subject
+    headers = record.headers
     key = None if record.caller is None else record.caller.key
     key_name = "" if key is None else key.owner_name if isinstance(key, SessionKey) else key.name
     bucket, file, source = record.names(NAME_SIZE_MAX)

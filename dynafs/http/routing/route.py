@@ -17,7 +17,8 @@ T = TypeVar("T")
 Q = TypeVar("Q")
 B = TypeVar("B")
 
-OCTETS, FORM = "application/octet-stream", "multipart/form-data"
+OCTETS = "application/octet-stream"
+FORM = "multipart/form-data"
 
 
 class Call(NamedTuple, Generic[T, Q, B]):

@@ -38,7 +38,8 @@ class Authenticator:
 
     async def find(self, request: S3Request) -> Signer:
         """Return the sender of a request. Raises S3Error, SignatureRefused, ReadQuorumLost."""
-        headers, kind = request.headers, request.headers.get("X-Amz-Content-Sha256")
+        headers = request.headers
+        kind = request.headers.get("X-Amz-Content-Sha256")
         match request.scheme:
             case Scheme.V4_HEADER:
                 return await self._signed(request, header_claim(headers), kind)

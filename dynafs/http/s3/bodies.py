@@ -81,7 +81,8 @@ class DeclaredBody:
         """headers: with those in the URL. metadata: gets the checksum once the body is complete, since that may come
         last. has_checksum: whether X-Amz-Checksum-* is that of the body. declared: algorithm that the body's checksum
         must have, in lower case. Raises S3Error for header fields that contradict each other."""
-        self._headers, self._payload = headers, payload
+        self._headers = headers
+        self._payload = payload
         self.size_bytes = _size_bytes(content_length, headers, payload)
         self._given = _given_checksum(headers) if has_checksum else None
         trailer = headers.get("X-Amz-Trailer", "").strip().lower() if payload.is_framed else ""
@@ -103,7 +104,8 @@ class DeclaredBody:
     @property
     def expected(self) -> tuple[ExpectedDigest, ...]:
         """The digests that the uploader checks: Content-MD5, and the hash that the signature covers."""
-        found, kind = [], self._payload.kind
+        found = []
+        kind = self._payload.kind
         if (text := self._headers.get("Content-MD5")) is not None:
             found.append(ExpectedDigest("Content-MD5", "md5", _decoded(text, 16, "InvalidDigest")))
         if not self._payload.is_framed and kind != UNSIGNED:
@@ -177,7 +179,8 @@ class S3Body(DeclaredBody):
         super().__init__(
             request.content_length, headers, payload, metadata, has_checksum=has_checksum, declared=declared
         )
-        self._request, self._pace = request, pace
+        self._request = request
+        self._pace = pace
 
     async def pieces(self) -> AsyncIterator[bytes]:
         """Yield the contents. Raises S3Error for a wrong checksum, and what `http.bodies.body_of` raises."""

@@ -47,9 +47,12 @@ class BucketOperations:
 
     async def list_buckets(self, call: S3Call) -> web.StreamResponse:
         """List the buckets that the caller may read."""
-        services, query = self._services, call.parsed.query
-        prefix, most = query.get("prefix", ""), call.number("max-buckets", BUCKETS_MAX, BUCKETS_MAX)
-        key, rows = call.sender.caller.key, services.settings.limits.listing_rows_max
+        services = self._services
+        query = call.parsed.query
+        prefix = query.get("prefix", "")
+        most = call.number("max-buckets", BUCKETS_MAX, BUCKETS_MAX)
+        key = call.sender.caller.key
+        rows = services.settings.limits.listing_rows_max
         after: bytes | None = query.get("continuation-token", "").encode()
         region = query.get("bucket-region")
         found: list[tuple[str, int]] = []
@@ -72,10 +75,13 @@ class BucketOperations:
 
     async def create(self, call: S3Call) -> web.StreamResponse:
         """Create a bucket with the cluster's default policy, in any region."""
-        services, bucket, caller = self._services, call.bucket, call.sender.caller
+        services = self._services
+        bucket = call.bucket
+        caller = call.sender.caller
         if not S3_BUCKET_PATTERN.fullmatch(bucket):
             raise S3Error("InvalidBucketName", "use 3 to 63 lower-case letters, digits, '.' and '-'")
-        public, has_lock = public_rights(call.headers), _wants_lock(call)
+        public = public_rights(call.headers)
+        has_lock = _wants_lock(call)
         settings = made_by(caller, bucket) | given_ownership(call.headers)
         if public:
             check_has_acl(settings, "InvalidBucketAclWithObjectOwnership")

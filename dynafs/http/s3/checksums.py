@@ -46,7 +46,9 @@ class _Crc:
     """A checksum that is a number."""
 
     def __init__(self, function: Callable[[bytes, int], int], size_bytes: int) -> None:
-        self._function, self._size_bytes, self._value = function, size_bytes, 0
+        self._function = function
+        self._size_bytes = size_bytes
+        self._value = 0
 
     def update(self, data: bytes, /) -> None:
         """Add bytes."""
@@ -61,7 +63,8 @@ class _XXHash:
     """A checksum of awscrt that is computed at most once."""
 
     def __init__(self, running: Any) -> None:
-        self._running, self._digest = running, b""
+        self._running = running
+        self._digest = b""
 
     def update(self, data: bytes, /) -> None:
         """Add bytes. awscrt takes no writable buffer here."""
@@ -130,7 +133,8 @@ def joined_checksum(algorithm: str, digests: Sequence[bytes], sizes: Sequence[in
         return f"{b64encode(checksum.digest()).decode()}-{len(digests)}"
     if algorithm not in LINEAR:
         return None
-    value, polynomial = 0, _POLYNOMIALS[algorithm]
+    value = 0
+    polynomial = _POLYNOMIALS[algorithm]
     for digest, size_bytes in zip(digests, sizes, strict=True):
         value = joined_crc(value, int.from_bytes(digest, "big"), size_bytes, polynomial)
     return b64encode(value.to_bytes(len(digests[0]), "big")).decode()

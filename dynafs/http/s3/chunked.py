@@ -28,7 +28,9 @@ class ChunkSigner:
 
     def __init__(self, key: bytes, scope: Scope, seed: str) -> None:
         """seed: signature of the request."""
-        self._key, self._scope, self._before = key, scope, seed
+        self._key = key
+        self._scope = scope
+        self._before = seed
         self._hash = sha256()
 
     def update(self, data: memoryview) -> None:
@@ -37,7 +39,8 @@ class ChunkSigner:
 
     def end_chunk(self, signature: str) -> None:
         """Raise SignatureRefused unless this is the signature of the data since the last chunk."""
-        digest, self._hash = self._hash.hexdigest(), sha256()
+        digest = self._hash.hexdigest()
+        self._hash = sha256()
         self._check(f"{ALGORITHM}-PAYLOAD", f"{EMPTY_SHA256}\n{digest}", signature)
 
     def check_trailers(self, trailers: dict[str, str], signature: str) -> None:

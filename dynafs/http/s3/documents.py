@@ -81,7 +81,8 @@ class Element:
     __slots__ = ("children", "name", "text")
 
     def __init__(self, name: str) -> None:
-        self.name, self.text = name, ""
+        self.name = name
+        self.text = ""
         self.children: list[Element] = []
 
     def all(self, name: str) -> "list[Element]":
@@ -127,8 +128,10 @@ def parse(body: bytes) -> Element:
 
     parser = expat.ParserCreate(namespace_separator=" ")
     parser.buffer_text = True
-    parser.StartElementHandler, parser.EndElementHandler = begin, end
-    parser.CharacterDataHandler, parser.StartDoctypeDeclHandler = add, refuse
+    parser.StartElementHandler = begin
+    parser.EndElementHandler = end
+    parser.CharacterDataHandler = add
+    parser.StartDoctypeDeclHandler = refuse
     try:
         parser.Parse(body, True)  # noqa: FBT003  expat takes no keywords
     except (expat.ExpatError, ValueError, LookupError) as error:

@@ -10,7 +10,8 @@ from dynafs.http.errors import status_of
 from dynafs.http.responses import http_date
 from dynafs.http.s3.documents import XmlRefused, document
 
-VERSION_HEADER, MARKER_HEADER = "X-Amz-Version-Id", "X-Amz-Delete-Marker"
+VERSION_HEADER = "X-Amz-Version-Id"
+MARKER_HEADER = "X-Amz-Delete-Marker"
 #: {code: status}, for errors that only this API has. See the error responses in Amazon's S3 API reference.
 STATUS: Mapping[str, int] = {
     "AccessControlListNotSupported": 400,
@@ -84,7 +85,8 @@ class SignatureRefused(errors.Unauthorized):
     def __init__(self, s3_code: str, message: str, seen: Mapping[str, str] | None = None) -> None:
         """seen: further elements of the response. They are no evidence, since they are not for logs."""
         super().__init__(message, is_wrong=True)
-        self.s3_code, self.seen = s3_code, seen or {}
+        self.s3_code = s3_code
+        self.seen = seen or {}
 
 
 class S3Refusal(NamedTuple):

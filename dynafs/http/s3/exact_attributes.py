@@ -56,7 +56,8 @@ async def attributes_in_body(call: S3Call, services: Services) -> tuple[S3Call, 
         raise S3Error("InvalidRequest", f"with {ATTRIBUTES_IN_BODY}, metadata and tags belong in the body")
     body, _ = call.body(services, has_checksum=False)
     fields = _fields_in(await body.whole(services.seats))
-    attributes, tags = attributes_of(fields, is_exact=True), given_field(fields)
+    attributes = attributes_of(fields, is_exact=True)
+    tags = given_field(fields)
     size_bytes_max = max(services.settings.http.headers_total_size_bytes_max, FIELDS_SIZE_BYTES_MAX)
     if sum(len(value.encode()) for value in (attributes.header_fields or {}).values()) > size_bytes_max:
         raise S3Error("MetadataTooLarge", f"the content headers of an object may have {size_bytes_max} bytes")

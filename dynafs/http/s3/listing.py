@@ -106,7 +106,8 @@ class ListingOperations:
     @in_listing_slot
     async def list_objects(self, call: S3Head) -> ReadyResponse:
         """List files, version 1."""
-        query, marker = ListingQuery.of(call), call.parsed.query.get("marker", "")
+        query = ListingQuery.of(call)
+        marker = call.parsed.query.get("marker", "")
         page = await self._page(call, query, query.position_of(marker))
         has_next = page.is_truncated and query.delimiter
         # Client libraries decode all fields of this version but the prefix.
@@ -125,10 +126,12 @@ class ListingOperations:
     @in_listing_slot
     async def list_objects_v2(self, call: S3Head) -> ReadyResponse:
         """List files, version 2."""
-        fields, query = call.parsed.query, ListingQuery.of(call)
+        fields = call.parsed.query
+        query = ListingQuery.of(call)
         if fields["list-type"] != "2":
             raise S3Error("InvalidArgument", "list-type must be 2")
-        token, start = fields.get("continuation-token"), fields.get("start-after", "")
+        token = fields.get("continuation-token")
+        start = fields.get("start-after", "")
         # An empty token stands for the beginning.
         page = await self._page(call, query, _position_in(token) if token else query.position_of(start))
         token_after = _token(query.position_of(page.last)) if page.is_truncated else None

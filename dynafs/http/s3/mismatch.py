@@ -26,7 +26,8 @@ _NO_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 
 def mismatch_of(claim: SignatureV4, request: S3Request, payload: str) -> dict[str, str]:
     """Return the elements of the error for a signature of version 4. payload: as for `is_signed`."""
-    pairs, fields = request.pairs, signed_headers(claim, request)
+    pairs = request.pairs
+    fields = signed_headers(claim, request)
     query = canonical_query([(name, _shown_field(name, value, claim.key_id)) for name, value in pairs])
     shown = {name: _shown_header(name, value) for name, value in fields.items()}
     canonical = canonical_request(request.method, request.path, query, shown, payload)

@@ -145,7 +145,8 @@ def parse_request(method: str, target: str, headers: Headers, known: BucketHosts
         hosts.insert(0, authority)
     path, _, raw_query = target.partition("?")
     query, link_signature = _query_of(raw_query, headers.get("Authorization", ""))
-    scheme, hoisted = query.scheme, query.hoisted
+    scheme = query.scheme
+    hoisted = query.hoisted
     if hoisted and scheme not in (Scheme.V2_HEADER, Scheme.V2_QUERY) and "x-amz-copy-source" not in hoisted:
         # Ignored, as on Amazon: some SDKs presign the checksum of an empty body. Not so in version 2, whose signature
         # would let anyone move a checksum into the query to get rid of it.
@@ -161,11 +162,13 @@ def parse_request(method: str, target: str, headers: Headers, known: BucketHosts
     hosts += forwarded
     if len(hosts) > 1:
         hosts = [one for one in hosts if bucket_of(one, known) == host_bucket]
-    bucket, key = host_bucket, path[1:]
+    bucket = host_bucket
+    key = path[1:]
     if not host_bucket:
         bucket, _, key = key.partition("/")
     if "%" in path or not path.isascii():
-        bucket, key = host_bucket or _name_in(bucket), _name_in(key)
+        bucket = host_bucket or _name_in(bucket)
+        key = _name_in(key)
     return S3Request(
         method,
         path,

@@ -83,7 +83,8 @@ def access_of(
 
 def _facts_with(name: str, request: S3Request, operation: str) -> Facts:
     """Return the group of values that has a condition key. Raises S3Error for a malformed one."""
-    headers, query = request.headers, request.query
+    headers = request.headers
+    query = request.query
     if name.startswith(METADATA):
         is_stored = _is_stored("Metadata", headers, operation)
         return conditions.metadata_facts(attributes_of(headers).metadata or {}) if is_stored else {}

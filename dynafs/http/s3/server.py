@@ -79,13 +79,18 @@ class S3Server:
     """Listens for S3 clients of one node."""
 
     def __init__(self, services: Services, surroundings: S3Surroundings) -> None:
-        self._settings, own = services.settings.s3, surroundings
-        self._services, self._exchange, self._callers = services, own.exchange, own.callers
-        self._authenticator, self._router = Authenticator(own.callers), S3Router(services)
+        self._settings = services.settings.s3
+        own = surroundings
+        self._services = services
+        self._exchange = own.exchange
+        self._callers = own.callers
+        self._authenticator = Authenticator(own.callers)
+        self._router = S3Router(services)
         self._pages, self._hosts = Pages(services), BucketHosts.of(self._settings)
         self._forms = FormUploads(services, own.exchange, own.callers)
         self._sts = sts.StsEndpoint(services, own.exchange, self._authenticator)
-        http, requests = services.settings.http, own.exchange.requests
+        http = services.settings.http
+        requests = own.exchange.requests
         reads, request = (SandboxedS3Reads, _SandboxedRequest) if self._settings.sandbox else (S3Reads, _Request)
         plain = reads(services, own.exchange, own.callers)
         self._reads = WholeFiles(services, plain, requests)
@@ -138,7 +143,8 @@ class S3Server:
             return await probe_response(self._services, parsed)
         if self._services.status.is_provisioning:
             await wait_for_start(self._services)
-        route, subject = route_of(parsed), subject_of(request)
+        route = route_of(parsed)
+        subject = subject_of(request)
         subject.bucket, subject.file = parsed.bucket, parsed.key
         subject.operation = "" if route.operation is None else route.operation.name
         request.kind = OBJECTS if subject.operation in _ON_OBJECTS else subject.operation

@@ -158,7 +158,8 @@ def query_claim(request: S3Request, service: str = "s3") -> SignatureV4:
 @lru_cache(maxsize=QUERY_FIELDS_CACHED_MAX)
 def _link_claim(pairs: Pairs, service: str, *, has_signature: bool) -> SignatureV4:
     """Return the claim of a link without its signature."""
-    fields, code = dict(pairs), "AuthorizationQueryParametersError"
+    fields = dict(pairs)
+    code = "AuthorizationQueryParametersError"
     if has_signature:
         fields["X-Amz-Signature"] = ""
     if missing := [name for name in V4_QUERY_FIELDS if name not in fields]:

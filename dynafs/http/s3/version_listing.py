@@ -25,8 +25,10 @@ class VersionListingOperations:
     @in_listing_slot
     async def list_versions(self, call: S3Call) -> web.StreamResponse:
         """List a page of versions. Each file of an unversioned bucket is a null version."""
-        query, fields = ListingQuery.of(call), call.parsed.query
-        key_marker, id_marker = fields.get("key-marker", ""), fields.get("version-id-marker", "")
+        query = ListingQuery.of(call)
+        fields = call.parsed.query
+        key_marker = fields.get("key-marker", "")
+        id_marker = fields.get("version-id-marker", "")
         page = await self._page(call.bucket, query, key_marker, id_marker)
         return xml_response(
             "ListVersionsResult",
@@ -41,7 +43,8 @@ class VersionListingOperations:
         )
 
     async def _page(self, bucket: str, query: ListingQuery, key_marker: str, id_marker: str) -> VersionListing:
-        services, after = self._services, Position(key_marker)
+        services = self._services
+        after = Position(key_marker)
         await services.buckets.find(bucket)
         if await named_version(services, bucket, id_marker):
             if not key_marker:

@@ -13,7 +13,8 @@ class SiteHosts:
     cookies among all ports of a host."""
 
     def __init__(self, settings: Settings) -> None:
-        self._settings, http = settings.website, settings.http
+        self._settings = settings.website
+        http = settings.http
         addresses = [http.listen, http.shared_listen, http.advertise, settings.node.listen, settings.node.advertise]
         addresses += [*settings.cluster.seeds, *(member.address for member in settings.cluster.members)]
         own = ["localhost", socket.gethostname(), *http.allowed_hosts, *http.tls_names]

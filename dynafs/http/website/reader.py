@@ -34,7 +34,8 @@ class SiteReader(NamedTuple):
 
     async def find(self, key: str) -> SiteFile:
         """Return the current version of a file. Raises what an anonymous GetObject would get."""
-        name, access = FileName.parse(self.bucket, key), self.access.for_one_file()
+        name = FileName.parse(self.bucket, key)
+        access = self.access.for_one_file()
         try:
             await access.require(Action.GET_FILE, self.bucket, key)
             version = await access.services.gateway.newest(name)
@@ -48,7 +49,8 @@ class SiteReader(NamedTuple):
 
     async def send(self, file: SiteFile) -> web.StreamResponse:
         """Send a file or one range of it. Raises like `Sender.respond`."""
-        request, version = self.request, file.version
+        request = self.request
+        version = file.version
         fields = {
             "ETag": f'"{version.etag}"',
             "Last-Modified": http_date(min(version.modified_ms // 1000, int(time.time()))),

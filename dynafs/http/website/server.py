@@ -57,11 +57,15 @@ class WebsiteServer:
     """Listens for the visitors of all sites."""
 
     def __init__(self, services: Services, shared: S3Surroundings) -> None:
-        self._services, self._exchange, self._callers = services, shared.exchange, shared.callers
+        self._services = services
+        self._exchange = shared.exchange
+        self._callers = shared.callers
         # TLS on the node's other ports must not satisfy aws:SecureTransport here.
         http = self._http = msgspec.structs.replace(services.settings.http, tls_certificate="", tls_auto=False)
-        self._hosts, self._cors = SiteHosts(services.settings), Pages(services)
-        self._sender, requests = Sender(services.gateway, http), shared.exchange.requests
+        self._hosts = SiteHosts(services.settings)
+        self._cors = Pages(services)
+        self._sender = Sender(services.gateway, http)
+        requests = shared.exchange.requests
         self._listener = Listener(
             partial(shared.exchange.respond, answer=self._answer, refuse=_built_in_page),
             request_factory(_SiteRequest, requests),
@@ -79,7 +83,8 @@ class WebsiteServer:
             http.header_timeout_s,
             services.settings.timeouts.shutdown_s,
         )
-        self.follow_readiness, self.close = self._listener.follow_readiness, self._listener.close
+        self.follow_readiness = self._listener.follow_readiness
+        self.close = self._listener.close
 
     async def start(self, is_ready: Callable[[], bool]) -> None:
         """Listen. is_ready: whether the node should take visitors from the port that the nodes of a machine share."""
@@ -91,8 +96,11 @@ class WebsiteServer:
             await self._listener.listen(settings.website.listen)
 
     async def _answer(self, request: ClientRequest) -> web.StreamResponse:
-        services, headers, subject = self._services, request.headers, subject_of(request)
-        subject.operation, subject.is_inquiry = "Website", True
+        services = self._services
+        headers = request.headers
+        subject = subject_of(request)
+        subject.operation = "Website"
+        subject.is_inquiry = True
         request.kind = OBJECTS
         if request.has_odd_form:
             self._exchange.check_form(request)
@@ -100,7 +108,8 @@ class WebsiteServer:
         await self._exchange.admit(request, caller)
         if request.method not in _METHODS:
             raise MethodNotAllowed("a website can only be read", allowed=", ".join(_METHODS))
-        host, target = headers.get("Host", ""), request.raw_path
+        host = headers.get("Host", "")
+        target = request.raw_path
         if not target.startswith("/"):
             host, target = origin_form(target)
         bucket = self._hosts.bucket(host)
@@ -154,7 +163,8 @@ def _redirected(redirect: Redirect) -> web.StreamResponse:
 
 
 def _built_in_page(_: ClientRequest, error: DynafsError) -> web.StreamResponse:
-    (status, code, _message), of_s3 = refusal_of(error), error_parts(error)[1]
+    status, code, _message = refusal_of(error)
+    of_s3 = error_parts(error)[1]
     fields: dict[str, str] = {one: of_s3[one] for one in ("Allow", "Content-Range", "Retry-After") if one in of_s3}
     title = f"{status} {HTTPStatus(status).phrase}"
     page = f'<!doctype html>\n<html lang="en"><title>{title}</title><h1>{title}</h1><p>{_HINTS.get(code, code)}</p>\n'

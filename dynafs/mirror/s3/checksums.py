@@ -41,7 +41,8 @@ def checksum_in(headers: Headers) -> Checksum | None:
     names = [name for name in headers if name.startswith(PREFIX) and name != f"{PREFIX}type"]
     if not names:
         return None
-    algorithm, value = names[0].removeprefix(PREFIX), headers[names[0]]
+    algorithm = names[0].removeprefix(PREFIX)
+    value = headers[names[0]]
     # Garage marks a composite checksum neither with the number of parts nor with a type.
     may_be_composite = "-" in headers.get("etag", "") and f"{PREFIX}type" not in headers
     return Checksum(algorithm, value, "-" in value or may_be_composite)

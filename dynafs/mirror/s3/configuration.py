@@ -67,7 +67,10 @@ class Setting:
     operation; empty for a protection, which is never removed."""
 
     def __init__(self, resource: str, root: str = "", delete: str = "") -> None:
-        self._get, self._put, self._root, self._delete = f"get_{resource}", f"put_{resource}", root, delete
+        self._get = f"get_{resource}"
+        self._put = f"put_{resource}"
+        self._root = root
+        self._delete = delete
         self.is_removable = bool(delete)
 
     def read(self, folder: Folder) -> Any:
@@ -204,7 +207,8 @@ class _Acl(Setting):
         document = super().read(folder)
         if unknown := [path for path, _ in clauses(document) if not path.startswith(("Owner", "AccessControlList"))]:
             return f"the element {unknown[0]}"
-        owner, public = at(document, "Owner", "ID"), set()
+        owner = at(document, "Owner", "ID")
+        public = set()
         for grant in each(at(document, "AccessControlList", "Grant")):
             group = at(grant, "Grantee", "URI") or ""
             if group.endswith("/AllUsers"):

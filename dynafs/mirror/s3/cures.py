@@ -68,10 +68,12 @@ def cure_for_other_service(url: str) -> str:
 
 def _needs_tls(url: str) -> bool:
     """Return whether the port of an http:// endpoint answers a handshake. Nothing is sent, so nothing is verified."""
-    address, context = URL(url), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    address = URL(url)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     if address.scheme != "http":
         return False
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
     try:
         with (
             socket.create_connection((address.host, address.port or 80), _HANDSHAKE_TIMEOUT_S) as plain,

@@ -59,7 +59,9 @@ class RequestFailed(MirrorFailed):
 
     def __init__(self, message: str, status: int = 0, code: str = "", headers: Response | None = None) -> None:
         super().__init__(message)
-        self.status, self.code, self.headers = status, code, headers or {}
+        self.status = status
+        self.code = code
+        self.headers = headers or {}
 
     @property
     def is_transient(self) -> bool:
@@ -96,7 +98,8 @@ class Endpoint:
     """Sends requests from any thread. Raises RequestInvalid if the endpoint or its credentials are not configured."""
 
     def __init__(self, location: Location, connections: int, stop: Event) -> None:
-        self.role, self._stop = location.role.lower(), stop
+        self.role = location.role.lower()
+        self._stop = stop
         try:
             self._client, self._fast_path = _connect(location, connections)
         except (ClientError, ResponseParserError) as error:  # the only requests so far were for credentials
@@ -249,7 +252,8 @@ def _take_extras(params: dict[str, Any], context: dict[str, Any], **_: Any) -> N
 
 def _apply_extras(params: dict[str, Any], context: dict[str, Any], **_: Any) -> None:
     """Add what botocore would reject or reformat, such as an `Expires` that is no date."""
-    headers, (more, query, document) = params["headers"], context["extras"]
+    headers = params["headers"]
+    more, query, document = context["extras"]
     body = params["body"] = document or params["body"]
     headers.update(more)
     if query:

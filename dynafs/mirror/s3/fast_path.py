@@ -54,7 +54,9 @@ class FastPath:
     """Takes each bucket's URL and region from the client's GetBucketVersioning, which has to come first."""
 
     def __init__(self, client: Any, credentials: Any, ca_bundle: str | None) -> None:
-        self._meta, self._credentials, config = client.meta, credentials, client.meta.config
+        self._meta = client.meta
+        self._credentials = credentials
+        config = client.meta.config
         # urllib3 applies the connect timeout to the sending of a body too, which a slow target blocks for longer.
         self._http = URLLib3Session(
             verify=ca_bundle or True,
@@ -90,7 +92,8 @@ class FastPath:
 
     def _request(self, method: str, arguments: dict[str, Any]) -> Any:
         base, region = self._routes[arguments.pop("Bucket")]
-        url, body = f"{base}/{quote(arguments.pop('Key'))}", arguments.pop("Body", None)
+        url = f"{base}/{quote(arguments.pop('Key'))}"
+        body = arguments.pop("Body", None)
         if method == "POST":
             url += "?uploads"
         elif query := {field: arguments.pop(name) for name, field in _QUERY.items() if name in arguments}:

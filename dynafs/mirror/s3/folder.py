@@ -153,7 +153,8 @@ class Folder:
                 "VersionIdMarker": page.get("NextVersionIdMarker"),
                 "ContinuationToken": page.get("NextContinuationToken"),
             }
-            previous, position = position, {name: value for name, value in markers.items() if value}
+            previous = position
+            position = {name: value for name, value in markers.items() if value}
             if position in ({}, previous):
                 raise MirrorFailed(f"{self.endpoint.role}: the listing is incomplete, and cannot be continued")
 

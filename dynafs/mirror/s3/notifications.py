@@ -26,7 +26,8 @@ def meaning(document: Document) -> Document:
     """Return the rules without what stores fill in or respell: ids, regions and the names of filters."""
     rules = []
     for rule in each(document.get(_QUEUE)):
-        arn, given = str(at(rule, "Queue")), each(at(rule, "Filter", "S3Key", "FilterRule"))
+        arn = str(at(rule, "Queue"))
+        given = each(at(rule, "Filter", "S3Key", "FilterRule"))
         filters = {str(at(one, "Name")).lower(): value for one in given if (value := at(one, "Value"))}
         rules.append({"Queue": target_of_arn(arn) or arn, "Event": at(rule, "Event"), "Filter": filters})
     return document | {_QUEUE: rules}

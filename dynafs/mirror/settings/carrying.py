@@ -16,7 +16,9 @@ from dynafs.mirror.settings.exposure import may_rely_on_unseen_acls, website_ope
 from dynafs.mirror.settings.protection import at_least, disables_acls, is_amazons_default, switches
 from dynafs.mirror.settings.writing import Outcome, Writer
 
-_ACL, _POLICY, _BLOCK = SettingName.ACL, SettingName.POLICY, SettingName.PUBLIC_ACCESS_BLOCK
+_ACL = SettingName.ACL
+_POLICY = SettingName.POLICY
+_BLOCK = SettingName.PUBLIC_ACCESS_BLOCK
 #: {setting that grants access: (the switch that refuses a public one, the switch that makes it ineffective)}
 _SWITCHES = {_ACL: ("BlockPublicAcls", "IgnorePublicAcls"), _POLICY: ("BlockPublicPolicy", "RestrictPublicBuckets")}
 #: In the ledger, while a trial may have replaced the target's lifecycle rules: a list of those.
@@ -35,8 +37,12 @@ class Carrier:
 
     def __init__(self, context: Context, inventory: Inventory, *, has_target: bool) -> None:
         self._inventory = inventory
-        self._context, self._source, self._target = context, context.source, context.target
-        self._options, self._ledger, self._has_target = context.options, context.ledger, has_target
+        self._context = context
+        self._source = context.source
+        self._target = context.target
+        self._options = context.options
+        self._ledger = context.ledger
+        self._has_target = has_target
         self._settled: dict[SettingName, bool] = {}
         self._expects_files = self._has_failures = self._has_surplus = False
 
@@ -51,7 +57,9 @@ class Carrier:
 
     def carry_all(self, *, expects_files: bool, has_failures: bool, has_surplus: bool) -> None:
         """expects_files: some have failed that a later pass may copy. has_surplus: some are only on the target."""
-        self._expects_files, self._has_failures, self._has_surplus = expects_files, has_failures, has_surplus
+        self._expects_files = expects_files
+        self._has_failures = has_failures
+        self._has_surplus = has_surplus
         with suppress(MirrorFailed):  # a public access block would hide an outdated public ACL, so that goes first
             if _ACL not in self._options.skipped and self._ours(_ACL) is None:
                 self.carry(_ACL)
@@ -81,7 +89,8 @@ class Carrier:
         return self._settled[name]
 
     def _settle(self, name: SettingName) -> bool:
-        setting, ours = SETTINGS[name], self._ours(name)
+        setting = SETTINGS[name]
+        ours = self._ours(name)
         if ours is None and not setting.is_removable and name is not SettingName.DEFAULT_RETENTION:
             return True
         try:
@@ -112,7 +121,8 @@ class Carrier:
         return self._write(name, wanted, theirs)
 
     def _settle_notifications(self) -> bool:
-        name, setting = SettingName.NOTIFICATIONS, SETTINGS[SettingName.NOTIFICATIONS]
+        name = SettingName.NOTIFICATIONS
+        setting = SETTINGS[SettingName.NOTIFICATIONS]
         try:
             ours = notifications.for_webhooks(found := setting.read(self._source))
         except Hidden:
@@ -201,7 +211,8 @@ class Carrier:
             return ""
         if not self._options.dry_run:  # a copy that was replaced has a new date
             self._inventory.replace_target(self._target.pages())
-        histories, now_s = self._inventory.histories(), self._context.now_s()
+        histories = self._inventory.histories()
+        now_s = self._context.now_s()
         if (key := first_endangered(expiries, histories, now_s, may_delete=self._options.delete)) is None:
             return ""
         return (
@@ -232,7 +243,8 @@ class Carrier:
     def _stays_public(self, name: SettingName) -> bool:
         """Return whether the target has a public policy or ACL of its own, which this pass leaves in place."""
         try:
-            ours, theirs = self._ours(name), self._theirs(name)
+            ours = self._ours(name)
+            theirs = self._theirs(name)
         except MirrorFailed:
             return False
         is_own = not (SETTINGS[name].is_same(ours, theirs) or self._is_copy(name, theirs))
@@ -262,7 +274,8 @@ class Carrier:
         nothing, and finds out when the target has learned the setting."""
         if (stored := self._ledger.setting(self._target.bucket, f"{name} outcome")) is None:
             return None
-        known, is_same = Outcome(*stored), SETTINGS[name].is_same
+        known = Outcome(*stored)
+        is_same = SETTINGS[name].is_same
         is_current = is_same(known.wanted, wanted) and is_same(known.kept, theirs)
         return known if is_current and (self._options.dry_run or not known.is_refused) else None
 
@@ -270,7 +283,8 @@ class Carrier:
         if self._options.dry_run:
             report_change(self._context, f"set {name}")
             return True
-        bucket, setting = self._target.bucket, SETTINGS[name]
+        bucket = self._target.bucket
+        setting = SETTINGS[name]
         fallback = None if self._is_harmful_copy(name, theirs) else theirs
         if name is SettingName.LIFECYCLE and not lifecycle.is_on_trial(theirs):
             self._ledger.record_setting(bucket, _BEFORE_TRIAL, [fallback])
@@ -284,7 +298,8 @@ class Carrier:
             if not self._is_blocked(name, wanted):
                 raise
             loss = f"the setting {name}, because the target blocks public access"
-            outcome, theirs = Outcome(wanted, fallback, [loss], is_refused=True), fallback
+            outcome = Outcome(wanted, fallback, [loss], is_refused=True)
+            theirs = fallback
         self._ledger.record_setting(bucket, f"{name} outcome", outcome)
         if not setting.is_same(outcome.kept, theirs):
             self._ledger.record_setting(bucket, name, outcome.kept)

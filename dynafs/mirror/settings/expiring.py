@@ -20,7 +20,8 @@ from dynafs.mirror.s3.lifecycle import respelled, rules_in
 DAY_S = 86_400
 #: The clocks of two stores may differ by this much.
 SKEW_S = 3600
-_CURRENT, _NONCURRENT = "Expiration", "NoncurrentVersionExpiration"
+_CURRENT = "Expiration"
+_NONCURRENT = "NoncurrentVersionExpiration"
 #: MinIO's: all versions go once the newest is a delete marker of some age.
 _DELETED = "DelMarkerExpiration"
 
@@ -45,11 +46,14 @@ class Expiry(NamedTuple):
         versions = history[::-1]
         for place, version in enumerate(versions):
             if self.action == _NONCURRENT:
-                applies, since = place > self.kept, versions[place - 1]
+                applies = place > self.kept
+                since = versions[place - 1]
             elif self.action == _DELETED:
-                applies, since = versions[0].is_marker, versions[0]
+                applies = versions[0].is_marker
+                since = versions[0]
             else:
-                applies, since = place == 0, version
+                applies = place == 0
+                since = version
             yield min(since.modified_s + self.age_s, self.date_s) if applies and self._matches(version) else math.inf
 
     def _matches(self, version: Entry) -> bool:
@@ -73,7 +77,8 @@ def first_endangered(
     for key, originals, copies in histories:
         for expiry in expiries:
             for ours_s, theirs_s in zip_longest(expiry.due_s(originals), expiry.due_s(copies), fillvalue=math.inf):
-                is_due, is_sooner = theirs_s <= now_s, theirs_s + SKEW_S < ours_s
+                is_due = theirs_s <= now_s
+                is_sooner = theirs_s + SKEW_S < ours_s
                 if (is_due and is_sooner) if may_delete else (is_due or is_sooner):
                     return key
     return None
@@ -85,7 +90,8 @@ def _expiries(document: Document | None) -> Iterator[Expiry]:
             continue
         conditions = normalized(at(rule, "Filter", "And") or rule.get("Filter"))
         for action in (_CURRENT, _NONCURRENT, _DELETED):
-            days, date = at(rule, action, "Days") or at(rule, action, "NoncurrentDays"), at(rule, action, "Date")
+            days = at(rule, action, "Days") or at(rule, action, "NoncurrentDays")
+            date = at(rule, action, "Date")
             kept = at(rule, action, "NewerNoncurrentVersions")
             if days or date or kept:
                 age_s, date_s = (math.inf, _unix_s(date)) if date else (_number(days, 0) * DAY_S, math.inf)

@@ -20,7 +20,8 @@ _WAIVER = f"to copy all objects without their ACLs: --skip-setting {SettingName.
 
 def with_acls_checked(context: Context, *, has_target: bool) -> Context:
     """Return the context in which files are copied. Raises MirrorFailed if private ones could become public."""
-    source, target = context.source, context.target
+    source = context.source
+    target = context.target
     if SettingName.FILE_ACLS in context.options.skipped or not (source.follows_acls or target.follows_acls):
         return context
     try:
@@ -65,7 +66,8 @@ def _danger(source: Folder, target: Folder) -> str:
 
 
 def _reason_to_withhold(context: Context) -> str:
-    source, target = context.source, context.target
+    source = context.source
+    target = context.target
     if "BlockPublicAcls" in switches(_setting(target, SettingName.PUBLIC_ACCESS_BLOCK)):
         return "which the target blocks"
     if (source.acl_mode, target.acl_mode) == ("private-only", "on"):

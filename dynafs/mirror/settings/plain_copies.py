@@ -26,7 +26,9 @@ class PlainCopies:
     is_carried: the source's default is meant to become the target's."""
 
     def __init__(self, context: Context, *, has_target: bool, is_carried: bool) -> None:
-        self._context, self._has_target, self._is_carried = context, has_target, is_carried
+        self._context = context
+        self._has_target = has_target
+        self._is_carried = is_carried
         # Other copies wait while the first one finds out, so that none precedes the warning.
         self._lock = Lock()
         self._has_begun = self._is_settled = False

@@ -18,7 +18,8 @@ from dynafs.mirror.s3.names import create_bucket
 from dynafs.mirror.settings.carrying import Carrier, report_change
 from dynafs.mirror.settings.plain_copies import PlainCopies
 
-_VERSIONING, _LOCK = SettingName.VERSIONING, SettingName.OBJECT_LOCK
+_VERSIONING = SettingName.VERSIONING
+_LOCK = SettingName.OBJECT_LOCK
 #: In the ledger: whether the target has turned out not to support a setting.
 _LACKS = "lacks {}"
 
@@ -28,8 +29,12 @@ class BucketSettings:
 
     def __init__(self, context: Context, inventory: Inventory, *, has_target: bool) -> None:
         self._inventory = inventory
-        self._context, self._source, self._target = context, context.source, context.target
-        self._options, self._lock, self.has_target = context.options, Lock(), has_target
+        self._context = context
+        self._source = context.source
+        self._target = context.target
+        self._options = context.options
+        self._lock = Lock()
+        self.has_target = has_target
         self._is_whole = not (self._source.prefix or self._target.prefix)
         self._versioning_before = self._target.versioning
         self._carries_versioning = SettingName.VERSIONING not in self._options.skipped
@@ -66,7 +71,8 @@ class BucketSettings:
 
     def before_files(self) -> None:
         """Create the bucket, with what the files need. Raises MirrorFailed."""
-        source, target = self._source, self._target
+        source = self._source
+        target = self._target
         if not self.has_target:
             create_bucket(source, target, has_lock=self._wants_lock, is_dry_run=self._options.dry_run)
             self.has_target = not self._options.dry_run
@@ -123,7 +129,8 @@ class BucketSettings:
 
     def _enable_lock(self) -> None:
         """Files are copied without it too: a later pass adds their locks."""
-        target, ledger = self._target, self._context.ledger
+        target = self._target
+        ledger = self._context.ledger
         if self._options.dry_run:
             target.has_lock = not ledger.setting(target.bucket, _LACKS.format(_LOCK))
         else:

@@ -41,8 +41,12 @@ class Writer:
     """One setting of one bucket. before: its value. fallback: what it is to have if nothing can be carried."""
 
     def __init__(self, name: SettingName, target: Folder, before: Any, fallback: Any) -> None:
-        self._name, self._setting, self._target = name, SETTINGS[name], target
-        self._shown, self._fallback, self._trials = before, fallback, count(1)
+        self._name = name
+        self._setting = SETTINGS[name]
+        self._target = target
+        self._shown = before
+        self._fallback = fallback
+        self._trials = count(1)
         self._has_written = False
 
     def write(self, wanted: Any) -> Outcome:
@@ -56,10 +60,12 @@ class Writer:
             raise
 
     def _write(self, wanted: Any) -> Outcome:
-        value, losses = wanted, list[str]()
+        value = wanted
+        losses: list[str] = []
         refusal = self._try(value)
         if refusal and (respelled := self._setting.respelled(value)) != value:
-            value, refusal = respelled, self._try(respelled)
+            value = respelled
+            refusal = self._try(respelled)
         if refusal and self._name is SettingName.ENCRYPTION and self._encrypts_anyway(wanted):
             paths = self._setting.lost(wanted, self._shown)
             losses = [f"{', '.join(paths)} of the setting {self._name} ({refusal})"] if paths else []
@@ -116,7 +122,8 @@ class Writer:
 
     def _reduce(self, value: Any, refusal: MirrorFailed) -> tuple[Any, list[str]]:
         """Return the most of a refused value that the target takes, or None, and what is left out."""
-        parts, whole = self._setting.parts(value), f"the setting {self._name}"
+        parts = self._setting.parts(value)
+        whole = f"the setting {self._name}"
         if not parts and not isinstance(refusal, Unsupported):
             raise refusal
         taken: list[Part] = []

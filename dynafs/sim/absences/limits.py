@@ -15,13 +15,16 @@ class EnoughStayIn:
     name: ClassVar[str] = "absences"
 
     def __init__(self, world: World, history: History) -> None:
-        self._world, self._history, self._state = world, history, RingState.first(world.founded)
+        self._world = world
+        self._history = history
+        self._state = RingState.first(world.founded)
 
     def check(self, state: RingState) -> None:
         """Take a state that a node has adopted, and count the steps of absences. Raises PromiseBroken."""
         if state.version <= self._state.version:
             return
-        before, self._state = self._state, state
+        before = self._state
+        self._state = state
         for what, nodes in (
             ("members out", set(state.out) - set(before.out)),
             ("members back in", before.away.keys() - state.away.keys()),

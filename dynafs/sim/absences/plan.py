@@ -42,14 +42,17 @@ def draw_absence_plan(seed: int) -> Plan:
     rng = random.Random(f"{seed} absences")  # noqa: S311
     plan = _with_spare_owner(rng, _draw_base(rng, seed))
     names = [f"n{i}" for i in range(1, (plan.options.founders or plan.options.nodes) + 1)]
-    absent, cause, rebuild_after_s = rng.choice(names), rng.choice(CAUSES), rng.choice(REBUILDS_AFTER_S)
+    absent = rng.choice(names)
+    cause = rng.choice(CAUSES)
+    rebuild_after_s = rng.choice(REBUILDS_AFTER_S)
     away_s = rng.uniform(4.0, 6.0)
     out_s = away_s + OUT_AFTER_S + (0 if cause == "absence" else SILENCE_S)
     course = _Course(away_s, out_s, out_s + rebuild_after_s, out_s + rng.choice(ABSENCES_S) * rng.uniform(0.9, 1.1))
     moved = _draw_acts(rng, course, max(step.at_s for steps in plan.clients for step in steps))
     faults = [*_at(plan.faults, moved), *_draw_absences(rng, plan, names, absent, cause, course)]
     clients = [_at(steps, moved) for steps in plan.clients]
-    buckets, others = dict(plan.buckets), [name for name in names if name != absent]
+    buckets = dict(plan.buckets)
+    others = [name for name in names if name != absent]
     if plan.prelude:
         clients = [_switching_later(rng, steps, others, course) for steps in clients]
         files = [(BUCKET, path) for path in PATHS]
@@ -121,7 +124,8 @@ def _draw_absences(
     rng: random.Random, plan: Plan, names: list[str], absent: str, cause: FaultKind, course: _Course
 ) -> list[Fault]:
     """Draw the absence, of a member or its machine, and perhaps another one that begins before the return has ended."""
-    zones, lasts_s = dict(zip(names, plan.options.zones, strict=False)), round(course.back_s - course.away_s, 3)
+    zones = dict(zip(names, plan.options.zones, strict=False))
+    lasts_s = round(course.back_s - course.away_s, 3)
     is_machine = zones and cause != "pause" and rng.random() < 0.5
     nodes = tuple(name for name in names if zones[name] == zones[absent]) if is_machine else (absent,)
     faults = [Fault(course.away_s, cause, nodes, lasts_s)]

@@ -243,7 +243,8 @@ class NothingWasted:
 
     def check(self, world: World, history: History) -> None:  # noqa: ARG002
         """Read every platter."""
-        living, ring = living_chunks(world), world.ring_state.ring
+        living = living_chunks(world)
+        ring = world.ring_state.ring
         stripes = set(map(stripe_of, living))
         for name in world.names:
             kept = world.nodes[name].platter.index.tables["chunks"]
@@ -344,7 +345,8 @@ def check_limits(world: World) -> None:
     """Raise PromiseBroken if a running node exceeds one of its limits."""
     for name in world.running:
         node = world.nodes[name]
-        services, limits = node.services, node.services.settings.limits
+        services = node.services
+        limits = node.services.settings.limits
         for what, held, most in (
             ("upload seat bytes", services.seats.held_bytes, limits.upload_seat_bytes),
             ("upload send bytes", services.sending.held_bytes, limits.upload_send_bytes),

@@ -35,11 +35,15 @@ class ChunksInUseKept:
 
     def check(self) -> None:
         """Compare the disks with those at the last call. Raises PromiseBroken."""
-        nodes, earlier = self._world.nodes, self._records
+        nodes = self._world.nodes
+        earlier = self._records
         self._records = {name: dict(node.platter.index.tables["records"]) for name, node in nodes.items()}
         for name in self._world.running:
-            services, tables, last = nodes[name].services, nodes[name].platter.index.tables, self._samples.get(name)
-            chunks, runs = frozenset([*tables["chunks"], *tables["quarantine"]]), services.collector.job.status.begun
+            services = nodes[name].services
+            tables = nodes[name].platter.index.tables
+            last = self._samples.get(name)
+            chunks = frozenset([*tables["chunks"], *tables["quarantine"]])
+            runs = services.collector.job.status.begun
             before: Records = {}
             # A restart and a ring change both make a new view.
             # With holders, a conversion removes copies too, and `coding.survival` checks what is left.

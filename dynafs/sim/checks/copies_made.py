@@ -26,11 +26,13 @@ class CopiesMade:
 
     def check(self) -> None:
         """Compare the disks with those under the last stable ring. Raises PromiseBroken."""
-        state, nodes = self._world.ring_state, self._world.nodes
+        state = self._world.ring_state
+        nodes = self._world.nodes
         if state.reading_ring.n > self._ring.n:
             for key, data in sorted({row for records in self._records.values() for row in records.items()}):
                 self._check_record(key, data, state.reading_ring)
-            self._ring, self._records = state.reading_ring, {}
+            self._ring = state.reading_ring
+            self._records = {}
         # The nodes with the newest state may all be down.
         if state.next_ring is None and state.ring.epoch >= self._ring.epoch and len(self._world.running) == len(nodes):
             self._ring = state.ring
@@ -38,7 +40,8 @@ class CopiesMade:
             self._chunks = {name: set(node.platter.index.tables["chunks"]) for name, node in nodes.items()}
 
     def _check_record(self, key: bytes, data: bytes, ring: Ring) -> None:
-        place, files = file_hash(key), decode_record(data).files
+        place = file_hash(key)
+        files = decode_record(data).files
         if not files or any(self._records[node].get(key) != data for node in _owners(self._ring, place)):
             return
         now = {node.platter.index.tables["records"].get(key) for node in self._world.nodes.values()}

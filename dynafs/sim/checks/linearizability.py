@@ -82,7 +82,8 @@ def _candidates(operations: Sequence[Operation], done: int) -> list[int]:
 def first_violation(history: Sequence[Operation], context: int = 8) -> list[Operation]:
     """Return the last operations of the shortest prefix of the history, in order of return, that no order explains."""
     ended = sorted(history, key=lambda one: one.returned)
-    low, high = 0, len(ended)
+    low = 0
+    high = len(ended)
     while low < high:
         middle = (low + high) // 2
         until = ended[middle].returned

@@ -45,7 +45,8 @@ class LocksHold:
     name: ClassVar[str] = "locks"
 
     def __init__(self, world: World, history: History) -> None:
-        self._world, self._history = world, history
+        self._world = world
+        self._history = history
         self._client = SimClient(world, history, "lock checker")
         #: {value: its version}; whoever lifts a lock, or destroys all its replicas, removes the entry
         self.versions: dict[str, Locked] = {}
@@ -59,10 +60,12 @@ class LocksHold:
         self, node: str, name: FileName, value: str, lock: Lock = NO_LOCK, default_days: int = 0, size_bytes: int = 1500
     ) -> Version | None:
         """Write a version and follow it, see `add`. Returns None unless the write is acknowledged."""
-        body, called_s = self._history.new_body(value, size_bytes), self._world.true_s()
+        body = self._history.new_body(value, size_bytes)
+        called_s = self._world.true_s()
 
         async def work(services: Services) -> Version:
-            info, pieces = BodyInfo(len(body), metadata={"value": value}), pieces_of(body, 1024, CLIENT_DELAY_S)
+            info = BodyInfo(len(body), metadata={"value": value})
+            pieces = pieces_of(body, 1024, CLIENT_DELAY_S)
             return (await services.gateway.put(Write(name, lock=lock), info, pieces)).receipt.version
 
         try:

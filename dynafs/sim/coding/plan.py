@@ -44,7 +44,8 @@ def draw_coded_plan(seed: int) -> Plan:
         network=replace(plan.options.network, lost=min(plan.options.network.lost, 0.01)),
     )
     clients = tuple(tuple(map(_adapted, steps)) for steps in plan.clients)
-    end_s, is_coded = max(step.at_s for steps in clients for step in steps), rng.random() < 0.7
+    end_s = max(step.at_s for steps in clients for step in steps)
+    is_coded = rng.random() < 0.7
     changes = _draw_changes(rng, names[: len(founders)], end_s, is_coded=is_coded)
     moments = [
         rng.uniform(0, end_s),
@@ -82,7 +83,8 @@ def _draw_faults(rng: random.Random, plan: Plan, zones: dict[str, str], moments:
         for kind in rng.choices((*LOSSES, "rot"), k=rng.choice([0, 1, 2]))
     ]
     for zone in rng.choices(list(zones.values()), k=rng.choice([0, 1, 2])):
-        machine, at_s = tuple(name for name in names if zones[name] == zone), _soon_after(rng, moments)
+        machine = tuple(name for name in names if zones[name] == zone)
+        at_s = _soon_after(rng, moments)
         faults.append(Fault(at_s, rng.choice(["kill", "power_cut"]), machine, round(rng.expovariate(1 / 2.0), 3)))
     return faults
 

@@ -41,7 +41,9 @@ class _Disk:
     """What one node holds, and what faults have taken from it."""
 
     def __init__(self, node: SimNode, history: History) -> None:
-        self._node, self._history, self._platter = node, history, node.platter
+        self._node = node
+        self._history = history
+        self._platter = node.platter
         self._rows: dict[bytes, bytes] = {}
         self._is_refilling = False
         self.records: dict[bytes, bytes] = {}
@@ -58,19 +60,24 @@ class _Disk:
 
     def look(self, now_s: float, *, after_fault: bool) -> bool:
         """Read the platter; return whether anything has changed."""
-        platter, tables = self._node.platter, self._node.platter.index.tables
+        platter = self._node.platter
+        tables = self._node.platter.index.tables
         if platter is not self._platter:
             self._lost |= {
                 *self._platter.index.tables["chunks"],
                 *self._platter.rotted,
                 *unindexed_pieces(self._platter),
             }
-            self._platter, self._is_refilling, self.damaged_s, self._rotted = platter, False, {}, set()
+            self._platter = platter
+            self._is_refilling = False
+            self.damaged_s = {}
+            self._rotted = set()
         is_changed = self._ends_refill() or tables["records"] != self.records
         self.records = dict(tables["records"])
         if not after_fault and tables["chunks"] == self._rows and platter.rotted == self._rotted:
             return is_changed
-        self._rows, before = dict(tables["chunks"]), self.intact
+        self._rows = dict(tables["chunks"])
+        before = self.intact
         self.intact = {one for one in self._rows if intact_body(platter, one) is not None} | unindexed_pieces(platter)
         for one in self.intact - before:
             if is_fragment(one) and self.is_excused(one):
@@ -79,7 +86,8 @@ class _Disk:
         return True
 
     def _note_damage(self, intact_before: set[bytes], now_s: float) -> None:
-        rotted, quarantine = self._platter.rotted, self._platter.index.tables["quarantine"]
+        rotted = self._platter.rotted
+        quarantine = self._platter.index.tables["quarantine"]
         again = {one for one in rotted & intact_before if one in self._rows or one in quarantine}
         damaged_s = dict.fromkeys((rotted - self._rotted) | again, now_s) | self.damaged_s
         self.damaged_s = {one: at_s for one, at_s in damaged_s.items() if one not in self.intact}
@@ -89,7 +97,8 @@ class _Disk:
         services = self._node.services
         if not self._node.is_running or not services.cluster.view.has_holders:
             return False
-        was_refilling, self._is_refilling = self._is_refilling, services.fragment_refill.is_refilling
+        was_refilling = self._is_refilling
+        self._is_refilling = services.fragment_refill.is_refilling
         if has_ended := was_refilling and not self._is_refilling:
             self._lost = {one for one in self._lost if not is_fragment(one)}
         return has_ended
@@ -107,7 +116,8 @@ class ChunksSurvive:
     name: ClassVar[str] = "survival"
 
     def __init__(self, world: World, history: History) -> None:
-        self._world, self._history = world, history
+        self._world = world
+        self._history = history
         self._disks = {name: _Disk(node, history) for name, node in world.nodes.items()}
         self._state = RingState.first(world.founded)
         #: {chunk in use: the last form that it had alone}, and those that were ever only a stripe
@@ -128,7 +138,8 @@ class ChunksSurvive:
         ring = self._state.reading_ring
         if ring.code != before.reading_ring.code:
             self._history.count(f"code {ring.code or 'off'}")
-        in_use, losses = dict(self._in_use(ring)), promised_losses(ring)
+        in_use = dict(self._in_use(ring))
+        losses = promised_losses(ring)
         self._coded &= in_use.keys()
         self._forms = {one: form for one, form in self._forms.items() if one in in_use}
         self._held = {one: held for one, held in self._held.items() if one in in_use}
@@ -177,7 +188,8 @@ class ChunksSurvive:
 
     def _end_excuses(self, chunk_id: bytes, places: Collection[Place], held: list[Place]) -> None:
         """Stop counting rotten pieces if the nodes have just removed the last of the other form."""
-        before, self._held[chunk_id] = self._held.get(chunk_id, []), held
+        before = self._held.get(chunk_id, [])
+        self._held[chunk_id] = held
         forms = {is_fragment(one.piece_id) for one in held}
         gone = [(self._disks[node], one) for node, one in before if is_fragment(one) not in forms]
         if gone and not any(one in disk.intact or disk.is_excused(one) for disk, one in gone):

@@ -13,13 +13,15 @@ from dynafs.sim.environment.world import World
 from dynafs.sim.operators import operate
 from dynafs.sim.plan import Plan, RingChange
 
-STOCK_FILES, STOCK_SIZE_BYTES = 4, 5_001
+STOCK_FILES = 4
+STOCK_SIZE_BYTES = 5_001
 
 
 async def store_stock(world: World, history: History, plan: Plan) -> Plan:
     """Store files that nobody changes, over a reliable network, so that even a run in which most writes fail has data
     to convert and to lose. Return the plan with its times counted from now."""
-    conditions, world.network.conditions = world.network.conditions, NetworkConditions()
+    conditions = world.network.conditions
+    world.network.conditions = NetworkConditions()
     if plan.stock == "stripes":
         await operate(world, (RingChange(0.0, "code", "n1"),), plan.options.seed)
         await asyncio.sleep(2.0)

@@ -11,7 +11,8 @@ class SimClock:
     """The Clock port of one node. Its wall clock may be off, drift and jump. Random bytes come from the seed."""
 
     def __init__(self, now_s: Callable[[], float], rng: random.Random) -> None:
-        self._now_s, self._rng = now_s, rng
+        self._now_s = now_s
+        self._rng = rng
         #: how far the wall clock is ahead
         self.offset_ms = 0
         #: time that went by while the machine slept

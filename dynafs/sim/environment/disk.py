@@ -48,7 +48,9 @@ class SimDisk:
     """The disk as one life of a node sees it. Operations that are pending when the life ends never return."""
 
     def __init__(self, life: Life, platter: Platter, conditions: DiskConditions, rng: random.Random) -> None:
-        self.platter, self.conditions, self.rng = platter, conditions, rng
+        self.platter = platter
+        self.conditions = conditions
+        self.rng = rng
         self._life = life
         self.loop = asyncio.get_running_loop()
         self.index: Index = _TimedIndex(self)
@@ -137,7 +139,8 @@ class SimWorker:
 
     def __init__(self, disk: SimDisk, life: Life) -> None:
         self.lock: AbstractContextManager[object] = nullcontext()
-        self._loop, self._life = disk.loop, life
+        self._loop = disk.loop
+        self._life = life
         self._greenlet: Any = None
         self._is_waiting = False
         self._ended: asyncio.Future[None] = disk.loop.create_future()
@@ -198,10 +201,14 @@ class _Root:
     """What a platter stores besides index and segments."""
 
     def __init__(self, platter: Platter, run: str) -> None:
-        self._platter, self.run, self.noted, self.doubt = platter, run, platter.noted, platter.doubt
+        self._platter = platter
+        self.run = run
+        self.noted = platter.noted
+        self.doubt = platter.doubt
 
     def note(self, position: Position) -> None:
-        self._platter.noted, self._platter.doubt = position, None
+        self._platter.noted = position
+        self._platter.doubt = None
 
     def sync(self) -> None:
         self._platter.noted_durably = self._platter.noted
@@ -287,7 +294,8 @@ class _TimedFile:
     """A segment file with latencies."""
 
     def __init__(self, disk: SimDisk, file: PlatterFile) -> None:
-        self._disk, self._file = disk, file
+        self._disk = disk
+        self._file = file
 
     def write(self, buffers: Sequence[memoryview], offset: int) -> int:
         written = self._file.write(buffers, offset)
@@ -335,7 +343,8 @@ class _TimedIndex(Index):
     """An index with latencies of writes and loads. Other reads take no time."""
 
     def __init__(self, disk: SimDisk) -> None:
-        self._disk, self._index = disk, disk.platter.index
+        self._disk = disk
+        self._index = disk.platter.index
         #: {(family, key): loop time until which the row stays cached}
         self._kept_until_s: dict[tuple[str, bytes], float] = {}
 

@@ -31,7 +31,8 @@ class Links:
     """Carries segments between nodes, subject to the faults of the network."""
 
     def __init__(self, network: Network, conditions: Mapping[str, LinkConditions], seed: int) -> None:
-        self.network, self._loop = network, asyncio.get_running_loop()
+        self.network = network
+        self._loop = asyncio.get_running_loop()
         #: a node that is not named has a fast link
         self.conditions = dict(conditions)
         self._rng = random.Random(f"{seed} links")  # noqa: S311
@@ -69,7 +70,8 @@ class Links:
 
     def _enqueue(self, node: str, direction: str, size_bytes: int) -> float | None:
         """Return the time until a segment has passed a link, None if the queue is full."""
-        link, now_s = self.of(node), self._loop.time()
+        link = self.of(node)
+        now_s = self._loop.time()
         wait_s = max(self._busy_until_s.get((node, direction), 0.0) - now_s, 0.0)
         wait_s += size_bytes / (link.mbit_per_s * 125_000)
         if wait_s > link.queue_s:

@@ -27,7 +27,8 @@ class Life:
 
     def __init__(self, node: str, number: int) -> None:
         """number: of this life of the node, from 1."""
-        self.node, self.number = node, number
+        self.node = node
+        self.number = number
         self.is_alive = True
         self.context = Context()
         self.context.run(current_life.set, self)

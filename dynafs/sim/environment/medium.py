@@ -49,7 +49,9 @@ class Platter:
     def snapshot(self) -> "Platter":
         """Return a copy as a power cut at this moment would leave it."""
         snapshot = copy.deepcopy(self)
-        snapshot.is_full, snapshot.sync_failures, snapshot.used_share = False, 0, 0.0
+        snapshot.is_full = False
+        snapshot.sync_failures = 0
+        snapshot.used_share = 0.0
         snapshot.cut_power()
         return snapshot
 
@@ -84,7 +86,8 @@ class Platter:
         if chosen is None or place is None:
             return None
         self.rotted.add(chosen)
-        file, offset = self.files[place.segment], place.offset + rng.randrange(max(place.size_bytes, 1))
+        file = self.files[place.segment]
+        offset = place.offset + rng.randrange(max(place.size_bytes, 1))
         for content in (file.content, file.synced):
             if offset < len(content):
                 content[offset] ^= 1 << rng.randrange(8)
@@ -122,7 +125,8 @@ class PlatterFile:
 
     def sync(self) -> None:
         """Make all writes durable. A failing sync loses them permanently and raises OSError."""
-        dirty, self._dirty = self._dirty, []
+        dirty = self._dirty
+        self._dirty = []
         if self._platter.fails_sync():
             raise OSError(errno.EIO, "Input/output error")
         for offset, data in dirty:
@@ -221,7 +225,8 @@ class PlatterIndex(Index):
         if self._platter.fails_sync():
             raise StoreFailed("cannot sync the index: Input/output error")
         kept = min(len(self._log), self.applied_count - count)
-        ready, self._log = self._log[: len(self._log) - kept], self._log[len(self._log) - kept :]
+        ready = self._log[: len(self._log) - kept]
+        self._log = self._log[len(self._log) - kept :]
         for writes in ready:
             _replay(self._synced, writes)
 
@@ -261,7 +266,8 @@ def _replay(tables: dict[str, dict[bytes, bytes]], writes: list[_Write]) -> None
 
 
 def _first_at(keys: list[bytes], start: bytes) -> int:
-    low, high = 0, len(keys)
+    low = 0
+    high = len(keys)
     while low < high:
         middle = (low + high) // 2
         low, high = (middle + 1, high) if keys[middle] < start else (low, middle)

@@ -45,7 +45,9 @@ class Network:
     """All links. Each message names the life it is sent to, as a TCP connection does; 0 means any."""
 
     def __init__(self, seed: int, conditions: NetworkConditions, trace: Trace) -> None:
-        self._seed, self.conditions, self._trace = seed, conditions, trace
+        self._seed = seed
+        self.conditions = conditions
+        self._trace = trace
         self._loop = asyncio.get_running_loop()
         self._endpoints: dict[str, Endpoint] = {}
         self._links: dict[tuple[str, str], random.Random] = {}
@@ -104,8 +106,10 @@ class Network:
         if not source.is_alive:
             return
         link = (source.node, target)
-        rng, conditions = self._link(link), self.conditions
-        fate, repeat = rng.random(), rng.random()
+        rng = self._link(link)
+        conditions = self.conditions
+        fate = rng.random()
+        repeat = rng.random()
         delay_s = self._delay_s(link, rng)
         if self.is_cut(link) or fate < conditions.lost + self.storm:
             self._trace.note(source.node, "message.lost", (target, len(data)))

@@ -68,7 +68,8 @@ def draw_options(seed: int) -> WorldOptions:
     rng = random.Random(f"{seed} options")  # noqa: S311
     nodes = rng.choice([3, 3, 4, 5, 5, 7])
     r, w = rng.choice([(2, 2), (2, 2), (2, 2), (1, 3), (3, 1), (2, 3), (3, 2), (3, 3)])
-    is_lossy, is_late = rng.random() < 0.4, rng.random() < 0.4
+    is_lossy = rng.random() < 0.4
+    is_late = rng.random() < 0.4
     network = NetworkConditions(
         delay_s=rng.choice([0.0005, 0.002, 0.02]),
         jitter_s=rng.choice([0.0005, 0.005, 0.05]),
@@ -85,8 +86,10 @@ def draw_options(seed: int) -> WorldOptions:
     names = [f"n{i}" for i in range(1, nodes + 1)]
     offsets = {name: rng.choice([0, rng.randint(-50, 50), rng.randint(-20_000, 20_000)]) for name in names}
     drifts = {name: rng.choice([0.0, 0.0, rng.uniform(-0.01, 0.01)]) for name in names}
-    partitions, in_one_round = rng.choice([8, 16, 64]), rng.random() < 0.8
-    caps, bodies = draw_caps(rng), rng.choice([0, 0, 1, 4])
+    partitions = rng.choice([8, 16, 64])
+    in_one_round = rng.random() < 0.8
+    caps = draw_caps(rng)
+    bodies = rng.choice([0, 0, 1, 4])
     disk.cached_rows = rng.choice([1.0, 1.0, 1.0, 0.5])
     return WorldOptions(
         seed,

@@ -42,7 +42,9 @@ class _Call:
     def __init__(
         self, future: "asyncio.Future[Answer[Any]]", timer: asyncio.TimerHandle, expected: type[Message]
     ) -> None:
-        self.future, self.timer, self.expected = future, timer, expected
+        self.future = future
+        self.timer = timer
+        self.expected = expected
 
 
 class _Link:
@@ -66,7 +68,10 @@ class SimPeers:
     def __init__(
         self, life: Life, network: Network, peers: Sequence[str], timeouts: TimeoutSettings, calls_max: int
     ) -> None:
-        self.life, self._network, self._timeouts, self._calls_max = life, network, timeouts, calls_max
+        self.life = life
+        self._network = network
+        self._timeouts = timeouts
+        self._calls_max = calls_max
         self._loop = asyncio.get_running_loop()
         self._links = {peer: _Link(peer) for peer in peers}
         self._decoder = FrameDecoder()
@@ -195,7 +200,9 @@ class SimPeers:
         log.info("peer.connected", peer=link.peer)
 
     def _go_down(self, link: _Link, problem: str) -> None:
-        link.life, link.problem, link.is_dismissed = 0, problem, False
+        link.life = 0
+        link.problem = problem
+        link.is_dismissed = False
         log.warning("peer.disconnected", peer=link.peer, reason=problem)
         for request_id in list(link.calls):
             self._settle(link, request_id, PeerUnreachable(link.peer, problem, is_sent=True))
@@ -205,7 +212,8 @@ class SimPeers:
         """Ping silent peers, and disconnect those that stay silent."""
         if not (self.life.is_alive and self.is_pinging):
             return
-        timeouts, now_s = self._timeouts, self._loop.time()
+        timeouts = self._timeouts
+        now_s = self._loop.time()
         for link in self._links.values():
             silence_s = now_s - link.received_at_s
             if not link.life:
@@ -276,7 +284,8 @@ class SimPeers:
                 self.on_met(link.peer)
                 self._go_up(link, source_life)
             case b"stopping" if link.life == source_life:
-                link.is_dismissed, link.problem = True, "the peer is stopping"
+                link.is_dismissed = True
+                link.problem = "the peer is stopping"
                 self._close_if_dismissed(link)
             case b"closed" if self._dismissed and link.peer in self._dismissed:
                 self._dismissed.pop(link.peer).set_result(None)

@@ -17,7 +17,8 @@ from dynafs.sim.environment.loop import Life, current_life
 SEGMENT_SIZE_BYTES = 14 << 10
 #: Of each of the kernel's two buffers.
 BUFFER_SIZE_BYTES = 3 << 20
-RETRANSMIT_S_MIN, RETRANSMIT_S_MAX = 0.2, 30.0
+RETRANSMIT_S_MIN = 0.2
+RETRANSMIT_S_MAX = 30.0
 #: After a loss, as in CUBIC.
 BACKOFF_SHARE = 0.7
 
@@ -29,13 +30,17 @@ class Stream(asyncio.Transport):
 
     def __init__(self, links: Links, life: Life, peer: str, protocol: asyncio.BufferedProtocol) -> None:
         super().__init__({"sockname": (life.node, 1), "peername": (peer, 1)})
-        self._links, self.life, self._peer, self._protocol = links, life, peer, protocol
+        self._links = links
+        self.life = life
+        self._peer = peer
+        self._protocol = protocol
         self._loop = asyncio.get_running_loop()
         self.other: Stream = self
         self._unsent: deque[memoryview] = deque()
         #: bytes that the peer's process has not read, and those of them that are in the network
         self._buffered_bytes = self._flight_bytes = 0
-        self._window_bytes, self._threshold_bytes = float(SEGMENT_SIZE_BYTES), float(BUFFER_SIZE_BYTES)
+        self._window_bytes = float(SEGMENT_SIZE_BYTES)
+        self._threshold_bytes = float(BUFFER_SIZE_BYTES)
         self._round_trip_s = 2 * links.delay_s(life.node, peer)
         #: numbers of the next segment to send, of the first one since the last backoff, and of the next one to read
         self._next_sent = self._recovered = self._next_read = 0
@@ -189,7 +194,9 @@ class Server:
     """A listening socket, with as much of asyncio's Server as `peers` uses."""
 
     def __init__(self, life: Life, factory: Factory) -> None:
-        self.life, self.factory, self.is_open = life, factory, True
+        self.life = life
+        self.factory = factory
+        self.is_open = True
         self.sockets = [self]
 
     def getsockname(self) -> tuple[str, int]:
@@ -209,7 +216,8 @@ class Sockets:
     """Opens connections between the nodes of one world. A node's name is its address."""
 
     def __init__(self, links: Links) -> None:
-        self._links, self._loop = links, asyncio.get_running_loop()
+        self._links = links
+        self._loop = asyncio.get_running_loop()
         self._servers: dict[str, Server] = {}
 
     def listen(self, factory: Factory) -> Server:
@@ -228,9 +236,12 @@ class Sockets:
             await asyncio.sleep(1.0)
         if (server := self._servers.get(host)) is None or not server.is_open:
             raise ConnectionRefusedError(f"{host} refuses the connection")
-        protocol, accepted = factory(), server.life.context.copy().run(server.factory)
-        here, there = Stream(self._links, life, host, protocol), Stream(self._links, server.life, life.node, accepted)
-        here.other, there.other = there, here
+        protocol = factory()
+        accepted = server.life.context.copy().run(server.factory)
+        here = Stream(self._links, life, host, protocol)
+        there = Stream(self._links, server.life, life.node, accepted)
+        here.other = there
+        there.other = here
         self._loop.call_soon(accepted.connection_made, there, context=server.life.context)
         protocol.connection_made(here)
         return here, protocol

@@ -16,7 +16,8 @@ class TcpPeers(PeerPool):
     """Has what the simulator uses of SimPeers."""
 
     def __init__(self, settings: Settings, peers: Sequence[str], clock: Clock, announced: AnnouncedLimits) -> None:
-        self._settings, self._addresses = settings, {peer: f"{peer}:1" for peer in peers}
+        self._settings = settings
+        self._addresses = {peer: f"{peer}:1" for peer in peers}
         hello = Hello(WIRE_VERSION, settings.cluster.id, settings.node.name, "control", b"ring")
         self._credentials = Credentials(hello, [b"secret"], clock)
         self._credentials.announced = announced
@@ -24,7 +25,8 @@ class TcpPeers(PeerPool):
 
     def start(self, handler: RequestHandler) -> None:
         """Serve requests with this handler, and connect to all peers."""
-        settings, self.handler = self._settings, handler
+        settings = self._settings
+        self.handler = handler
         self._listener = PeerListener(
             self._credentials,
             settings.timeouts,

@@ -14,7 +14,8 @@ class Trace:
 
     def __init__(self, now_s: Callable[[], float], show: Callable[[str], None] | None = None) -> None:
         """show: called with every line."""
-        self._now_s, self._show = now_s, show
+        self._now_s = now_s
+        self._show = show
         self._hash = hashlib.sha256()
         self.count = 0
         #: log events of level error: (node, event, fields)

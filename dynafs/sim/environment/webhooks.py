@@ -7,7 +7,8 @@ from typing import NamedTuple
 
 import msgspec
 
-DELAY_S, TIMEOUT_S = 0.002, 10.0
+DELAY_S = 0.002
+TIMEOUT_S = 10.0
 
 
 class Received(NamedTuple):

@@ -99,7 +99,8 @@ class SimNode:
     """One node. Its platter and clock survive restarts; its life and services do not."""
 
     def __init__(self, world: "World", name: str) -> None:
-        self._world, self.name = world, name
+        self._world = world
+        self.name = name
         seed = world.options.seed
         self._rng = random.Random(f"{seed} node {name}")  # noqa: S311
         self.clock = SimClock(world.loop.time, random.Random(f"{seed} clock {name}"))  # noqa: S311
@@ -170,7 +171,8 @@ class SimNode:
     def stop(self, *, is_dark: bool) -> None:
         """End the process. is_dark: the power failed, so unsynced data is partly lost and peers get no reset."""
         assert self.life is not None
-        life, self.life = self.life, None
+        life = self.life
+        self.life = None
         life.end()
         self._world.network.detach(self.name, is_dark=is_dark)
         if is_dark:
@@ -196,7 +198,8 @@ class World:
     """The nodes, network and time of one simulation. Must be created inside a SimLoop."""
 
     def __init__(self, options: WorldOptions, trace: Trace) -> None:
-        self.options, self.trace = options, trace
+        self.options = options
+        self.trace = trace
         #: for nodes that start from now on
         self.healing = msgspec.structs.replace(
             HEALING, out_after_s=options.out_after_s, rebuild_after_s=options.rebuild_after_s
@@ -231,7 +234,8 @@ class World:
 
     def settings(self, name: str) -> Settings:
         """Return the settings of one node."""
-        options, scale = self.options, self.options.chunk_kib
+        options = self.options
+        scale = self.options.chunk_kib
         members = tuple(MemberSettings(node=one, address=f"{one}:1") for one in self.names)
         cluster = ClusterSettings(
             id="sim",
@@ -324,9 +328,13 @@ class World:
         conditions = self.network.conditions
         conditions.lost = conditions.repeated = conditions.late = 0.0
         for node in self.nodes.values():
-            node.platter.is_full, node.platter.sync_failures, node.platter.used_share = False, 0, 0.0
-            node.disk_conditions.slowness, node.disk_conditions.bytes_per_s = 1.0, 0.0
-            node.clock.offset_ms, node.clock.drift = 0, 0.0
+            node.platter.is_full = False
+            node.platter.sync_failures = 0
+            node.platter.used_share = 0.0
+            node.disk_conditions.slowness = 1.0
+            node.disk_conditions.bytes_per_s = 0.0
+            node.clock.offset_ms = 0
+            node.clock.drift = 0.0
         self.start()
 
     async def wait_connected(self, *names: str) -> None:
@@ -341,7 +349,8 @@ class World:
 
     def _is_ready(self, name: str, names: Sequence[str]) -> bool:
         node = self.nodes[name]
-        disk, others = node.services.disk, [one for one in names if one != name]
+        disk = node.services.disk
+        others = [one for one in names if one != name]
         is_checked = all(one in disk.checked_by for one in node.services.cluster.others if one in names)
         return disk.is_complete and is_checked and all(map(node.peers.is_up, others))
 

@@ -52,7 +52,8 @@ def _of_file(history: History, file: str, events: Sequence[Received]) -> Iterato
 
 
 def _of_versions(log: BucketLog, file: str, events: Sequence[Received]) -> Iterator[str]:
-    requests, has_lifecycle = log.files[file.partition("/")[2]], bool(log.aged_s)
+    requests = log.files[file.partition("/")[2]]
+    has_lifecycle = bool(log.aged_s)
     added = {(one.version_id or NULL, one.value or MARKER) for one in events if one.name != notifications.DELETE}
     removed = {one.version_id or NULL for one in events if one.name == notifications.DELETE}
     purges = [(one.target.split()[0], one.outcome) for one in requests.edits if one.kind == "purge"]

@@ -40,7 +40,8 @@ async def subscribe(world: World, history: History, buckets: Iterable[str], targ
             await services.notifications.replace(bucket, tuple(NotificationRule(target=one) for one in targets))
             history.subscribed[bucket] = [url_of(target) for target in targets]
 
-    conditions, world.network.conditions = world.network.conditions, NetworkConditions()
+    conditions = world.network.conditions
+    world.network.conditions = NetworkConditions()
     await world.wait_connected()
     await SimClient(world, history, "operator", patience_s=120.0).ask(world.names[0], work)
     world.network.conditions = conditions

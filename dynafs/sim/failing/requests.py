@@ -18,7 +18,8 @@ from dynafs.sim.failing.prompt import PromptClient
 
 Requests = Callable[[PromptClient, FileName], Awaitable[None]]
 
-INLINE_BYTES, CHUNKED_BYTES = 100, 1500
+INLINE_BYTES = 100
+CHUNKED_BYTES = 1500
 BUCKETS = {
     "strong": BucketPolicy(r=2, w=2),
     "versioned": BucketPolicy(r=2, w=2),

@@ -54,7 +54,10 @@ class Actors:
     """Has, with `lock_acts`, one method for each `plan.Act`."""
 
     def __init__(self, world: World, history: History, plan: ForkPlan, kept: StaysRestorable) -> None:
-        self._world, self._history, self._plan, self._kept = world, history, plan, kept
+        self._world = world
+        self._history = history
+        self._plan = plan
+        self._kept = kept
         self._client = SimClient(world, history)
         self._rng = random.Random(f"{world.options.seed} acts")  # noqa: S311
         self._writes = 0
@@ -230,7 +233,8 @@ class Actors:
 
     async def restore_idle(self) -> None:
         """Restore that node to a time before some deletes whose tombstones are reaped. The files must stay deleted."""
-        world, node = self._world, self._world.nodes[self._plan.idle[-1]]
+        world = self._world
+        node = self._world.nodes[self._plan.idle[-1]]
         names = [FileName(GUARDED, f"deleted{number}") for number in range(3)]
         for name in names:
             await self._ask(f"put {name}", partial(self._put, name, "deleted", b"deleted"))

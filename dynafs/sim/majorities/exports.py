@@ -34,7 +34,8 @@ def unrestorable(
     problems = dict.fromkeys(bodies, "no directory has its record")
     with ExitStack() as stack:
         sources = [_PlatterSource(one, stack) for one in directories]
-        merged, keys = MergedSources(sources), ExportKeys(sources, master_keys, ())
+        merged = MergedSources(sources)
+        keys = ExportKeys(sources, master_keys, ())
         records = (record for source in sources for _, record in source.records(b"") if record is not None)
         for version in (one for record in records for one in record.files):
             if (value := version.metadata.get("value", "")) in problems:

@@ -9,7 +9,8 @@ from dynafs.sim.environment.options import WorldOptions, draw_options
 
 T = TypeVar("T")
 
-OUT_AFTER_S, REBUILD_AFTER_S = 5.0, 10.0
+OUT_AFTER_S = 5.0
+REBUILD_AFTER_S = 10.0
 #: The real cluster's bucket with a Deny, the one that may get versions, and one that only the majority's side has.
 GUARDED, VERSIONED, LATE = "guarded", "versioned", "late"
 #: Created with Object Lock. The settings of the first never change; the second gets a default retention.

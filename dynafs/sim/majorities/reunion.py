@@ -55,8 +55,12 @@ class Reunion:
     """Collects what the disks that stay in use hold, and requires it of the cluster. Checks raise PromiseBroken."""
 
     def __init__(self, world: World, history: History, plan: ForkPlan, kept: StaysRestorable, actors: Actors) -> None:
-        self._locks, self._locked_later = actors.locks, actors.locked_later
-        self._world, self._history, self._plan, self._kept = world, history, plan, kept
+        self._locks = actors.locks
+        self._locked_later = actors.locked_later
+        self._world = world
+        self._history = history
+        self._plan = plan
+        self._kept = kept
         self._client = SimClient(world, history, "last reader")
         self._due: dict[str, Stored] = {}
         self._guards: set[str] = set()

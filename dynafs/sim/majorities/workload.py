@@ -35,7 +35,9 @@ class Fork:
     """One run, in a world whose nodes have not started yet."""
 
     def __init__(self, world: World, history: History, plan: ForkPlan) -> None:
-        self._world, self._history, self._plan = world, history, plan
+        self._world = world
+        self._history = history
+        self._plan = plan
         self._kept = StaysRestorable(world)
         self._actors = LockActors(world, history, plan, self._kept)
         self._reunion = Reunion(world, history, plan, self._kept, self._actors)
@@ -70,7 +72,8 @@ class Fork:
                 raise PromiseBroken("guess", f"{name} was rebuilt around by a cluster that has never met it")
 
     async def _play(self) -> None:
-        world, plan = self._world, self._plan
+        world = self._world
+        plan = self._plan
         world.trace.note("world", "plan", plan)
         world.start()
         await world.wait_connected()
@@ -92,7 +95,8 @@ class Fork:
 
     def _fork(self) -> None:
         """Stop all nodes, and start the majority on other disks."""
-        world, plan = self._world, self._plan
+        world = self._world
+        plan = self._plan
         world.kill(*world.names)
         self._kept.check()
         self._real = {name: world.nodes[name].platter for name in plan.remounted}
@@ -136,13 +140,16 @@ class Fork:
 
     def _remount(self, name: str) -> None:
         """What the node has written meanwhile stays below the mount point."""
-        node, real = self._world.nodes[name], self._real.pop(name)
+        node = self._world.nodes[name]
+        real = self._real.pop(name)
         self._kept.unmounted.remove(real)
         self._kept.unmounted.append(node.platter)
         node.platter = real
 
     async def _check_end(self) -> None:
-        world, history, reunion = self._world, self._history, self._reunion
+        world = self._world
+        history = self._history
+        reunion = self._reunion
         reunion.expect([node.platter for node in world.nodes.values()])
         await reunion.wait()
         for bucket in reunion.lost_buckets:

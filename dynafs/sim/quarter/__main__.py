@@ -55,7 +55,8 @@ def _run(nodes: int, minutes: int, days: int, seed: int) -> bool:
 
 
 def _print_figures(quarter: Quarter) -> None:
-    levels, rot = quarter.levels, quarter.rot
+    levels = quarter.levels
+    rot = quarter.rot
     middle = (SETTLED_DAY + len(levels)) // 2
     for what in (SEGMENT_BYTES, INDEX_BYTES, INDEX_ROWS, START_ROWS):
         earlier, later = peaks(levels, what)

@@ -35,9 +35,11 @@ class Quarter:
     def __init__(self, world: World, daily_s: float) -> None:
         """daily_s: how long the nodes run each day."""
         world.healing = HealingSettings()
-        self._world, self._daily_s = world, daily_s
+        self._world = world
+        self._daily_s = daily_s
         self._client = SimClient(world, History(), patience_s=SLOW_POLL_S)
-        self.workload, self.rot = Workload(world.options.seed), Rot(world)
+        self.workload = Workload(world.options.seed)
+        self.rot = Rot(world)
         #: at the end of each day
         self.levels: list[Counter[str]] = []
         #: {day: a warning of an overdue job}
@@ -61,7 +63,8 @@ class Quarter:
         check_levels(self.levels, len(world.names))
 
     async def _live(self, day: int) -> None:
-        world, morning_s = self._world, day * DAY_S
+        world = self._world
+        morning_s = day * DAY_S
         await self._read_status(day)
         await self._sleep_until(morning_s + WORK_AFTER_S)
         if not day:

@@ -6,7 +6,9 @@ from collections.abc import Sequence
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
 
-SEGMENT_BYTES, INDEX_BYTES, INDEX_ROWS = "bytes of segments", "bytes of the index", "index rows"
+SEGMENT_BYTES = "bytes of segments"
+INDEX_BYTES = "bytes of the index"
+INDEX_ROWS = "index rows"
 #: Each start leaves one row forever, by which a restored disk is recognized (`storage.progress`).
 START_ROWS = "rows of starts"
 #: By this day, the tombstones of the first expired objects are gone.

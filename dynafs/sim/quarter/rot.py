@@ -22,7 +22,8 @@ class Rot:
     def flip(self, among: Collection[bytes]) -> None:
         """Damage one of these chunks, if any is still intact."""
         if intact := [one for one in among if one not in self.flipped]:
-            node, chunk_id = self._rng.choice(self._world.names), self._rng.choice(intact)
+            node = self._rng.choice(self._world.names)
+            chunk_id = self._rng.choice(intact)
             if self._world.nodes[node].platter.rot(self._rng, chunk_id) is None:
                 raise PromiseBroken("live", f"{node} lacks a chunk of the archive")
             self.flipped[chunk_id] = node, self._world.loop.time()

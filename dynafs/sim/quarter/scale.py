@@ -28,7 +28,8 @@ POLLS = (
     (rollback_watch, "BUSY_S"),
     (loss_watch, "RECHECK_S"),
 )
-SLOW_POLL_S, RING_POLL_S = 300.0, 1500.0
+SLOW_POLL_S = 300.0
+RING_POLL_S = 1500.0
 
 
 def options_for(nodes: int, seed: int = 0) -> WorldOptions:

@@ -18,7 +18,8 @@ from dynafs.wire.segments import chunk_id_of
 
 SMALL_BYTES = 2000
 ARCHIVED_FILES = 100
-BACKUP_DAYS, VERSION_DAYS = 5, 3
+BACKUP_DAYS = 5
+VERSION_DAYS = 3
 RULES = {
     "backups": LifecycleRule(id="backups", expire_days=BACKUP_DAYS, abort_uploads_days=2),
     "documents": LifecycleRule(id="documents", noncurrent_days=VERSION_DAYS, expire_markers=True),
@@ -75,7 +76,8 @@ class Workload:
             await _upload(services, Target(bucket, f"abandoned-{day}"), self._rng.randbytes(2 * CHUNK_BYTES))
 
     async def _back_up(self, services: Services, day: int) -> None:
-        target, body = Target("backups", f"{day}/data"), self._shared + self._rng.randbytes(4 * CHUNK_BYTES)
+        target = Target("backups", f"{day}/data")
+        body = self._shared + self._rng.randbytes(4 * CHUNK_BYTES)
         await complete_upload(services, await _upload(services, target, body), target)
         self._kept.append(_Kept(target.file, body, day + BACKUP_DAYS))
         self._kept.append(await self._put(services, FileName("backups", f"{day}/log"), SMALL_BYTES, day + BACKUP_DAYS))

@@ -12,7 +12,8 @@ from dynafs.sim.client import SimClient
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
 
-STEPS_MAX, PAUSE_S = 40, 4.0
+STEPS_MAX = 40
+PAUSE_S = 4.0
 _IF_GONE = "if it is permanently gone"
 
 
@@ -20,7 +21,8 @@ class Operator:
     """Works through the first node, which never fails."""
 
     def __init__(self, world: World, client: SimClient) -> None:
-        self._world, self._client = world, client
+        self._world = world
+        self._client = client
         self._staged: list[Change] = []
         #: the commands that were carried out, without "dynafs"
         self.commands: list[str] = []

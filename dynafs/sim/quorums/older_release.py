@@ -16,7 +16,8 @@ def take_for_older(world: World, node: str, *, by: str, version: int = OLDER_WIR
 
 async def read_one_owner(world: World, history: History, node: str, target: Target) -> None:
     """Read as that release does with R = 1 and W = 3, and record the result. Raises ReadQuorumLost."""
-    called, policy = world.loop.time(), QuorumPolicy(3, 1, 3, is_exact=True)
+    called = world.loop.time()
+    policy = QuorumPolicy(3, 1, 3, is_exact=True)
     client = SimClient(world, history)
     newest = (await client.ask(node, lambda services: services.records.read_durable(target.file.key, policy))).newest
     history.read(target.name, newest.metadata["value"] if newest else None, called, world.loop.time())

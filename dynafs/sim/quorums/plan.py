@@ -23,7 +23,8 @@ def draw_quorum_plan(seed: int) -> Plan:
     """Draw an experiment."""
     rng = random.Random(f"{seed} quorums")  # noqa: S311
     n = rng.choice([2, 3, 3, 5])
-    strong, loose = accepted_numbers(n), accepted_numbers(n, is_available=True)
+    strong = accepted_numbers(n)
+    loose = accepted_numbers(n, is_available=True)
     r, w = rng.choice(strong) if rng.random() < 0.3 else (majority_of(n), majority_of(n))
     options = replace(draw_options(seed).with_nodes(n + rng.choice([0, 1, 1, 2])), n=n, r=r, w=w)
     numbers = {name: rng.choice(strong) for name in ("plain", "other")}

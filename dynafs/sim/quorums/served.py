@@ -13,7 +13,8 @@ from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
 
-INLINE_BYTES, CHUNKED_BYTES = 100, 1500
+INLINE_BYTES = 100
+CHUNKED_BYTES = 1500
 _STOPPED = re.compile(r"some objects of buckets? (.+) \(r=\d+, w=\d+\) cannot be (.+?) without")
 
 
@@ -22,7 +23,9 @@ class Served:
 
     def __init__(self, world: World, history: History, buckets: Mapping[str, BucketPolicy], victim: str) -> None:
         """buckets: kept up to date by the caller. victim: the only node that fails; it owns the objects in question."""
-        self._world, self._client, self._buckets = world, SimClient(world, history, "probe"), buckets
+        self._world = world
+        self._client = SimClient(world, history, "probe")
+        self._buckets = buckets
         self._victim = victim
         self._values = (f"probe{number}" for number in count())
         self._targets = {bucket: owned_by(world, bucket, victim) for bucket in buckets}
@@ -78,14 +81,18 @@ class Served:
 
     def _excused(self, target: Target) -> set[str]:
         """Return the requests whose quorum is not alive, by the rules of the manual."""
-        world, policy, serving = self._world, self._buckets[target.bucket], self._serving()
+        world = self._world
+        policy = self._buckets[target.bucket]
+        serving = self._serving()
         owners = world.owners(file_hash(target.file.key))
         alive = len(serving.intersection(owners))
         if policy.is_available:
             down = len(set(owners).difference(world.running))
-            r, nodes = policy.r, alive + min(down, len(serving.difference(owners)))
+            r = policy.r
+            nodes = alive + min(down, len(serving.difference(owners)))
         else:
-            r, nodes = max(policy.r, len(owners) // 2 + 1), alive
+            r = max(policy.r, len(owners) // 2 + 1)
+            nodes = alive
         lacks = {"read": nodes < r, "listed": alive < r, "written": nodes < max(r, policy.w)}
         return {request for request, is_short in lacks.items() if is_short}
 

@@ -29,8 +29,11 @@ class _Upload:
     """An upload of one part, and its client."""
 
     def __init__(self, stage: Stage, target: Target) -> None:
-        self._history, self._target, self._value = stage.history, target, f"parts of {target.path}"
-        self._client, self._id = SimClient(stage.world, stage.history, target.name, PATIENCE_S), ""
+        self._history = stage.history
+        self._target = target
+        self._value = f"parts of {target.path}"
+        self._client = SimClient(stage.world, stage.history, target.name, PATIENCE_S)
+        self._id = ""
 
     async def send(self, node: str) -> None:
         """Begin it, and store the part."""
@@ -56,7 +59,8 @@ class _Upload:
     async def expect_ended(self, node: str) -> None:
         """Expect that it is not listed, and has no parts."""
         await asyncio.sleep(5.0)
-        bucket, ask = self._target.bucket, partial(self._client.ask, node)
+        bucket = self._target.bucket
+        ask = partial(self._client.ask, node)
         listed, _ = await ask(lambda services: services.multipart.list(bucket, "", "", None, 1))
         expect(not listed, "the upload is still listed")
         expect(not await ask(lambda services: services.multipart.parts(self._id)), "the upload still has parts")
@@ -82,7 +86,8 @@ async def aborts_race_completions(stage: Stage) -> None:
     takes_s = await _timed_completion(stage)
 
     async def race(target: Target) -> None:
-        upload, nodes = _Upload(stage, target), rng.choices(stage.world.running, k=2)
+        upload = _Upload(stage, target)
+        nodes = rng.choices(stage.world.running, k=2)
         await upload.send(nodes[0])
         abort = upload.abort(nodes[1], rng.uniform(0.0, takes_s))
         is_complete, aborted = await asyncio.gather(upload.complete(nodes[0]), abort)
@@ -101,7 +106,8 @@ async def aborts_race_completions(stage: Stage) -> None:
 async def abort_follows_a_crashed_completion(stage: Stage) -> None:
     """A node is killed at any moment of a completion, and may stay dead. One abort ends the upload."""
     rng = random.Random(f"{stage.world.options.seed} crashes")  # noqa: S311
-    takes_s, upload = await _timed_completion(stage), _Upload(stage, FILE)
+    takes_s = await _timed_completion(stage)
+    upload = _Upload(stage, FILE)
     await upload.send("n2")
     completing = asyncio.create_task(upload.complete("n1"))
     await asyncio.sleep(rng.uniform(takes_s / 2, takes_s))
@@ -129,7 +135,8 @@ async def _stop_before_commit(stage: Stage, upload: _Upload, go_on: asyncio.Even
 @scenario(THREE)
 async def abort_outlasts_a_stalled_completion(stage: Stage) -> None:
     """A commit stands still until the abort has succeeded. It does not go on."""
-    upload, go_on = _Upload(stage, FILE), asyncio.Event()
+    upload = _Upload(stage, FILE)
+    go_on = asyncio.Event()
     await upload.send("n2")
     completing = await _stop_before_commit(stage, upload, go_on)
     expect(await upload.abort("n2") == "done", "an upload that has stored nothing cannot be aborted")
@@ -141,7 +148,8 @@ async def abort_outlasts_a_stalled_completion(stage: Stage) -> None:
 @scenario(THREE)
 async def completion_reaches_only_a_dead_node(stage: Stage) -> None:
     """The file appears when that node returns, so an abort may not report success before. It still frees the parts."""
-    upload, go_on = _Upload(stage, FILE), asyncio.Event()
+    upload = _Upload(stage, FILE)
+    go_on = asyncio.Event()
     await upload.send("n2")
     completing = await _stop_before_commit(stage, upload, go_on)
     stage.world.partition(["n1"], ["n2", "n3"])

@@ -50,7 +50,8 @@ async def _dies_and_returns(stage: Stage) -> None:
     await restart_with(stage, SELF_HEALING)
     # Until clocks cannot be ahead of the restart any more, versioning needs every member.
     world.sleep(1.0)
-    founded, services = world.ring_state.ring, world.nodes["n1"].services
+    founded = world.ring_state.ring
+    services = world.nodes["n1"].services
     for path in PATHS:
         expect(await stage.put("n1", path, f"old {path}", MIDDLE), "a write failed")
     for bucket in ("empty", "kept"):

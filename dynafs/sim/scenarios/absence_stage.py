@@ -12,7 +12,8 @@ from dynafs.sim.scenarios.stage import Stage, expect
 from dynafs.wire.messages.records import StoreRecord
 
 ABSENT = "n3"
-OUT_AFTER_S, REBUILD_AFTER_S = 5.0, 10.0
+OUT_AFTER_S = 5.0
+REBUILD_AFTER_S = 10.0
 #: Every node owns everything, so there is no rebuild.
 THREE_OWNERS = WorldOptions(partitions=8, out_after_s=OUT_AFTER_S)
 ONE_SPARE = replace(THREE_OWNERS, nodes=4, rebuild_after_s=REBUILD_AFTER_S)

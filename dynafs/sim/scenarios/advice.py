@@ -15,7 +15,8 @@ FILES = 6
 
 async def step_if_stuck(stage: Stage, name: str) -> str:
     """Wait for the refill of a node. If it does not end, return the next step, which must not be to wait."""
-    loop, node = asyncio.get_running_loop(), stage.world.nodes[name]
+    loop = asyncio.get_running_loop()
+    node = stage.world.nodes[name]
     deadline_s = loop.time() + PATIENCE_S
     while loop.time() < deadline_s:
         await asyncio.sleep(0.1)
@@ -28,7 +29,8 @@ async def step_if_stuck(stage: Stage, name: str) -> str:
 
 async def _lose_the_last_step(stage: Stage) -> str:
     """Replace the disk of the only node that knows the end of a dead member's rebuild; return the next step."""
-    world, ended = stage.world, asyncio.Event()
+    world = stage.world
+    ended = asyncio.Event()
     for number in range(FILES):
         expect(await stage.put("n1", f"f{number}", "v", SMALL if number else LARGE), "a write fails with all nodes up")
     await asyncio.sleep(1.0)

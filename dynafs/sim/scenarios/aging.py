@@ -18,7 +18,8 @@ RUN_S, RUNS = 5.0, 30
 
 async def _replace(stage: Stage, rng: random.Random, path: str) -> None:
     """Read a file, replace it at some moment, read it again, and delete it in every other case."""
-    client, target = SimClient(stage.world, stage.history, f"client of {path}"), Target("demo", path)
+    client = SimClient(stage.world, stage.history, f"client of {path}")
+    target = Target("demo", path)
     await client.get(rng.choice(stage.world.names), target)
     await asyncio.sleep(rng.uniform(0, 0.1))
     await client.put(rng.choice(stage.world.names), target, f"new {path}", rng.choice([30, MIDDLE]))
@@ -122,7 +123,8 @@ async def upload_aborted_while_completed(stage: Stage) -> None:
     rng = random.Random(f"{stage.world.options.seed} aborts")  # noqa: S311
     for number in range(3):
         client = SimClient(stage.world, stage.history, f"sender{number}")
-        nodes, target = rng.sample(stage.world.names, 3), Target("demo", f"f{number}")
+        nodes = rng.sample(stage.world.names, 3)
+        target = Target("demo", f"f{number}")
         after_s = rng.choice([-0.05, -0.02, 0.005])
         await put_in_parts(client, stage.history, nodes, target, f"parts{number}", MIDDLE, 600, after_s)
         expect(await stage.get(nodes[0], f"f{number}"), "a file cannot be read")

@@ -27,7 +27,9 @@ class _Operators:
     """Three operators who change the ring through any node, independently of each other."""
 
     def __init__(self, stage: Stage, decisions: Decisions, rng: random.Random) -> None:
-        self._stage, self._decisions, self._rng = stage, decisions, rng
+        self._stage = stage
+        self._decisions = decisions
+        self._rng = rng
         self.confirmed: list[RingState] = []
         self.is_over = False
 
@@ -180,7 +182,8 @@ async def voter_loses_its_disk(stage: Stage) -> None:
     The empty node and the two that missed the change are a majority, but must not decide anything else.
     """
     rng = random.Random(stage.world.options.seed)  # noqa: S311
-    consensus, learned = _consensus(stage, "n1"), asyncio.Event()
+    consensus = _consensus(stage, "n1")
+    learned = asyncio.Event()
     stage.world.partition(["n1", "n2", "n3"], ["n4", "n5"])
     state = _next_state(consensus, rng)
     stage.world.nodes["n1"].services.register.observe(lambda *_: learned.set())

@@ -16,7 +16,8 @@ LOOK_EVERY_S, LOOKS_MAX = 0.0002, 10_000
 async def upload_completed_again(stage: Stage) -> None:
     """A node completes an upload in parts, and stops before it can reply. Another client reads the file and replaces
     it; then the first client completes the upload again. What was replaced does not come back."""
-    sender, key = SimClient(stage.world, stage.history, "sender"), FileName("demo", "f").key
+    sender = SimClient(stage.world, stage.history, "sender")
+    key = FileName("demo", "f").key
     upload = asyncio.create_task(
         put_in_parts(sender, stage.history, ["n1", "n2", "n3"], Target("demo", "f"), "parts", 3000, 1100)
     )

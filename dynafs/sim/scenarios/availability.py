@@ -43,7 +43,8 @@ async def both_sides_of_a_partition_write(stage: Stage) -> None:
     await make_available(stage, "loose", "last-writer-wins")
     await change(stage, Change("weight", "n2", weight=2.0))
     await settled(stage)
-    left, right = stage.world.names[:3], stage.world.names[3:]
+    left = stage.world.names[:3]
+    right = stage.world.names[3:]
     stage.world.partition(left, right)
     await asyncio.sleep(4.0)
     for number in range(6):
@@ -68,8 +69,10 @@ async def both_sides_of_a_partition_write(stage: Stage) -> None:
 async def both_sides_of_a_partition_delete(stage: Stage) -> None:
     """Clients of both halves delete the same file. Its two tombstones go like a single one."""
     await make_available(stage, "both", "keep-both")
-    left, right = stage.world.names[:3], stage.world.names[3:]
-    target, client = Target("both", "f"), SimClient(stage.world, stage.history, "client")
+    left = stage.world.names[:3]
+    right = stage.world.names[3:]
+    target = Target("both", "f")
+    client = SimClient(stage.world, stage.history, "client")
     expect(await client.put(left[0], target, "old", 200), "a write fails")
     await asyncio.sleep(2.0)
     stage.world.partition(left, right)
@@ -115,7 +118,8 @@ async def client_claims_what_it_never_read(stage: Stage) -> None:
     actors.
     """
     await make_available(stage, "both", "keep-both")
-    target, other = Target("both", "f"), Target("both", "other")
+    target = Target("both", "f")
+    other = Target("both", "other")
     for node in ("n1", "n2"):
         writer = SimClient(stage.world, stage.history, f"writer at {node}")
         expect(await writer.put(node, target, f"by.{node}", 200), "a write fails though all is well")

@@ -44,7 +44,8 @@ async def listing_meets_slow_syncs(stage: Stage) -> None:
         return bool(page.files)
 
     await stage.put("n1", "f", "old")
-    writer, limit = SimClient(stage.world, stage.history, "writer"), (1, 100)[stage.world.options.seed % 2]
+    writer = SimClient(stage.world, stage.history, "writer")
+    limit = (1, 100)[stage.world.options.seed % 2]
     for node in stage.world.nodes.values():
         node.disk_conditions.sync_s = 0.1
     for value in (None, "new", None, "newer"):
@@ -85,7 +86,8 @@ async def handoff_meets_damaged_copies(stage: Stage) -> None:
 @scenario(replace(ONE_COPY, caps={"COMPARED_SIZE_BYTES_MIN": 1}))
 async def stray_record_is_newer_than_its_owners(stage: Stage) -> None:
     """The handoff asks before it sends a stray. An owner that has another record gets it, one with the same not."""
-    key, world = FileName("demo", "f").key, stage.world
+    key = FileName("demo", "f").key
+    world = stage.world
     owner, other = sorted(
         world.nodes.values(), key=lambda one: one.services.cluster.me not in world.owners(file_hash(key))
     )
@@ -123,7 +125,8 @@ async def new_owner_has_damaged_leftovers(stage: Stage) -> None:
 async def versioned_delete_on_full_disks(stage: Stage) -> None:
     """One full disk takes no old version, since deletes succeed without it. When all are full, deletes and removals of
     versions still succeed, and a refused overwrite leaves nothing behind."""
-    client, nodes = await versioned_client(stage), stage.world.nodes
+    client = await versioned_client(stage)
+    nodes = stage.world.nodes
     ids = {path: await client.put("n1", path, path, size) for path, size in (("a", SMALL), ("b", SMALL), ("c", LARGE))}
 
     def rows_on(name: str) -> set[bytes]:

@@ -16,7 +16,8 @@ async def _work(stage: Stage, rng: random.Random, number: int) -> None:
     client = SimClient(stage.world, stage.history, f"client{number}", patience_s=6.0)
     pause_s = rng.choice([0.002, 0.02, 0.2])
     for step in range(14):
-        node, target = rng.choice(stage.world.names), Target("demo", rng.choice(PATHS))
+        node = rng.choice(stage.world.names)
+        target = Target("demo", rng.choice(PATHS))
         match rng.choice("wwsrrdd"):
             case "d":
                 await delete_many(client, node, [Target("demo", path) for path in rng.sample(PATHS, rng.randint(2, 4))])
@@ -59,7 +60,8 @@ async def batch_meets_a_conditional_write(stage: Stage) -> None:
     """A conditional write of one file of a batch begins at another node, at any moment of the batch."""
     rng = random.Random(f"{stage.world.options.seed} meets")  # noqa: S311
     stage.world.nodes["n2"].clock.offset_ms = 300
-    other, targets = SimClient(stage.world, stage.history, "other"), [Target("demo", path) for path in PATHS]
+    other = SimClient(stage.world, stage.history, "other")
+    targets = [Target("demo", path) for path in PATHS]
     for number in range(10):
         for target in targets:
             await other.put("n3", target, f"{target.path}{number}", 30)

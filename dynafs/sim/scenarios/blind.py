@@ -48,7 +48,8 @@ async def slow_blind_write(stage: Stage) -> None:
     await stage.get("n1", "f")
     for one in stage.world.nodes.values():
         one.clock.offset_ms = rng.choice([0, 0, 300, -300, -5000])
-    network, target = stage.world.network, Target("demo", "f")
+    network = stage.world.network
+    target = Target("demo", "f")
     others = SimClient(stage.world, stage.history, "others", patience_s=6.0)
     for number in range(8):
         slow, *rest = rng.sample(stage.world.names, 3)
@@ -72,7 +73,8 @@ async def slow_write_is_read_before_a_newer_one(stage: Stage) -> None:
     """Two writes of one file are under way, and a client reads through the coordinator of the older one, which does not
     ask that of the newer one. If it gets the older version, it must not see it again after the newer one."""
     first, second, third = await _warmed_up(stage)
-    network, read = stage.world.network, stage.get
+    network = stage.world.network
+    read = stage.get
     stage.world.nodes[first].membership.avoid(frozenset({third}))
     older = await _sent(stage, first, "older", {(first, second): 100.0, (first, third): 100.0})
     newer = await _sent(stage, third, "newer", {(third, first): 50.0, (third, second): 50.0})
@@ -95,7 +97,8 @@ async def slow_write_is_read_and_replaced(stage: Stage) -> None:
     rng = random.Random(f"{stage.world.options.seed} slow")  # noqa: S311
     first, second, third = await _warmed_up(stage)
     stage.world.nodes[second].membership.avoid(frozenset({third}))
-    delay, other = rng.choice([300.0, 10_000.0]), SimClient(stage.world, stage.history, "other")
+    delay = rng.choice([300.0, 10_000.0])
+    other = SimClient(stage.world, stage.history, "other")
     older = await _sent(stage, first, "older", {(first, second): delay, (first, third): delay})
     for is_swap in (rng.random() < 0.5, False):
         expect(await other.get(second, Target("demo", "f")), "a read fails")
@@ -157,8 +160,10 @@ async def _warmed_up(stage: Stage) -> tuple[str, ...]:
 
 async def _sent(stage: Stage, node: str, value: str, slow: dict[tuple[str, str], float]) -> "asyncio.Task[bool]":
     """Begin to write through an owner, over slow links; return the write once that owner has stored it."""
-    store, key = stage.world.nodes[node].store, FileName("demo", "f").key
-    before, stage.world.network.slow = store.read_record(key), slow
+    store = stage.world.nodes[node].store
+    key = FileName("demo", "f").key
+    before = store.read_record(key)
+    stage.world.network.slow = slow
     write = asyncio.create_task(SimClient(stage.world, stage.history, value).put(node, Target("demo", "f"), value, 200))
     for _ in range(1000):
         if store.read_record(key) == before:

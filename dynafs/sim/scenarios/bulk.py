@@ -46,7 +46,8 @@ async def census_finds_the_page_that_differs(stage: Stage) -> None:
     await _fill(stage)
     census = stage.world.nodes["n1"].services.census
     for node, path in (("n2", PATHS[12]), ("n1", PATHS[-1]), ("n3", PATHS[-1])):
-        store, key = stage.world.nodes[node].store, FileName("demo", path).key
+        store = stage.world.nodes[node].store
+        key = FileName("demo", path).key
         data = store.read_record(key)
         await store.put_record(key, b"")
         census.start(is_deep=False)
@@ -65,7 +66,8 @@ async def sources_share_the_keys_of_a_refill(stage: Stage) -> None:
     await _fill(stage)
     _replace_disk(stage, "n3")
     await _refilled(stage, "n3")
-    sent, count = stage.world.nodes["n3"].services.jobs["refill"].status.mended, len(_records(stage, "n1"))
+    sent = stage.world.nodes["n3"].services.jobs["refill"].status.mended
+    count = len(_records(stage, "n1"))
     expect(sent == count, f"{sent} records were streamed, not {count}")
     resume_jobs(stage)
 
@@ -76,7 +78,8 @@ async def writes_overtake_the_stream_of_a_refill(stage: Stage) -> None:
     counts each file once."""
     await _fill(stage)
     _replace_disk(stage, "n3")
-    nodes, old = stage.world.nodes, _records(stage, "n1")
+    nodes = stage.world.nodes
+    old = _records(stage, "n1")
     # So that writes through n1 overtake the pages from n2, and are still in the queue when those arrive.
     stage.world.network.slow["n2", "n3"] = 10.0
     nodes["n3"].disk_conditions.sync_s = 0.3
@@ -122,7 +125,8 @@ async def few_leaves_of_a_refill_are_looked_up(stage: Stage) -> None:
 async def source_dies_during_the_stream_of_a_join(stage: Stage) -> None:
     """What one source has not sent comes from the others before the new owner counts as complete."""
     await _fill(stage)
-    world, before = stage.world, _records(stage, "n1")
+    world = stage.world
+    before = _records(stage, "n1")
     await change(stage, Change("join", "n4"))
     await until(lambda: _records(stage, "n4"))
     world.kill("n2")
@@ -139,7 +143,8 @@ async def source_dies_during_the_stream_of_a_join(stage: Stage) -> None:
 async def sync_fails_at_the_end_of_the_stream_of_a_join(stage: Stage) -> None:
     """The trees of the new owner show records that a power cut would undo. The ring waits until they are durable."""
     await _fill(stage)
-    world, newcomer = stage.world, stage.world.nodes["n4"]
+    world = stage.world
+    newcomer = stage.world.nodes["n4"]
     newcomer.disk_conditions.sync_s = 0.1
     await change(stage, Change("join", "n4"))
     await until(lambda: _records(stage, "n4"))

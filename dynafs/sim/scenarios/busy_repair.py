@@ -55,7 +55,8 @@ def _missing(stage: Stage, kind: str) -> int:
     """Return how many copies of records or chunks the owners in the newest ring lack."""
     world = stage.world
     tables = {name: node.platter.index.tables[kind] for name, node in world.nodes.items()}
-    ring, view = world.ring_state.newest, world.nodes["n1"].services.cluster.view
+    ring = world.ring_state.newest
+    view = world.nodes["n1"].services.cluster.view
     items = {item for table in tables.values() for item in table}
     owners = {item: ring.owners[view.partition_of(place_of(kind, item))] for item in items}
     return sum(item not in tables[node] for item, nodes in owners.items() for node in nodes)
@@ -72,7 +73,9 @@ async def _expect_copies(stage: Stage, job: str, *, next_s: float, all_s: float)
     shown: set[float] = set()
     while left:
         await asyncio.sleep(0.5)
-        now_s, before, left = world.loop.time(), left, sum(_missing(stage, kind) for kind in TREE_KINDS)
+        now_s = world.loop.time()
+        before = left
+        left = sum(_missing(stage, kind) for kind in TREE_KINDS)
         copied_s = now_s if left < before else copied_s
         statuses = [world.nodes[name].services.jobs[job].status for name in world.running]
         shown |= {one.progress for one in statuses if one.progress}

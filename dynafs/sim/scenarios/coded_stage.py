@@ -32,7 +32,9 @@ class Obstacle:
         self, stage: Stage, kind: Literal["fails", "holds", "holds reply"], matches: Callable[[str, Message], bool]
     ) -> None:
         """matches: takes the receiver and the request."""
-        self._kind, self._matches, self._lifted = kind, matches, asyncio.Event()
+        self._kind = kind
+        self._matches = matches
+        self._lifted = asyncio.Event()
         self._met = 0
         for name in stage.world.running:
             cluster: Any = stage.world.nodes[name].services.cluster

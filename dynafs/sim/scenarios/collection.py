@@ -87,7 +87,8 @@ async def messages_later_than_the_delete(stage: Stage) -> None:
     stay deleted."""
     conditions = stage.world.network.conditions
     paths = [f"f{number}" for number in range(12)]
-    conditions.repeated, conditions.late = 1.0, 0.4
+    conditions.repeated = 1.0
+    conditions.late = 0.4
     written = await asyncio.gather(*(stage.put("n1", path, f"{path}.1") for path in paths))
     conditions.repeated = conditions.late = 0.0
     deleted = [path for path, is_written in zip(paths, written, strict=True) if is_written]
@@ -192,7 +193,8 @@ async def _store_and_delete(stage: Stage, count: int) -> int:
     await restart_with(stage, AGELESS)
     expect(await stage.put("n1", "kept", "kept", MIDDLE), "a write fails")
     await asyncio.sleep(1.0)
-    kept, paths = chunk_count(stage), [f"f{number}" for number in range(count)]
+    kept = chunk_count(stage)
+    paths = [f"f{number}" for number in range(count)]
     for path in paths:
         expect(await stage.put("n1", path, path, MIDDLE), "a write fails")
     await asyncio.sleep(1.0)
@@ -210,8 +212,11 @@ async def work_of_collection_follows_deletes(stage: Stage) -> None:
     for number in range(8):
         expect(await stage.put("n1", f"f{number}", f"v{number}", MIDDLE), "a write fails")
     await asyncio.sleep(2 * HEALING.collection_interval_s)
-    index, stored, scans = stage.world.nodes["n1"].platter.index, chunk_count(stage), list[bytes]()
-    scan, status = index.scan, stage.world.nodes["n1"].services.collector.job.status
+    index = stage.world.nodes["n1"].platter.index
+    stored = chunk_count(stage)
+    scans: list[bytes] = []
+    scan = index.scan
+    status = stage.world.nodes["n1"].services.collector.job.status
 
     def counted_scan(family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
         if family == "references":
@@ -221,7 +226,8 @@ async def work_of_collection_follows_deletes(stage: Stage) -> None:
     vars(index)["scan"] = counted_scan
     for number in range(2):
         scans.clear()
-        runs, items = status.runs, status.items
+        runs = status.runs
+        items = status.items
         await asyncio.sleep(5 * HEALING.collection_interval_s)
         expect(status.runs > runs and status.items == items and not scans, "an idle collector reads references")
         expect(await stage.client.delete("n2", Target("demo", f"f{number}")), "a delete fails")
@@ -234,7 +240,8 @@ async def more_deletes_than_every_cap(stage: Stage) -> None:
     """Far more references die at once than a page or a scan holds. During their grace the nodes are killed or lose
     their power, which never shortens it. One grace later all are freed."""
     world, kept = stage.world, await _store_and_delete(stage, 12)
-    stored, deleted_s = chunk_count(stage), world.loop.time()
+    stored = chunk_count(stage)
+    deleted_s = world.loop.time()
     # Releases are not synced, and one that is lost waits for the age of references. This write makes them durable.
     expect(await stage.put("n1", "small", "small"), "a write fails")
     await asyncio.sleep(HEALING.collection_grace_s * (1 + world.options.seed % 9) / 10)
@@ -261,7 +268,8 @@ async def nodes_never_run_for_a_grace(stage: Stage) -> None:
 async def checks_of_an_older_version(stage: Stage) -> None:
     """An older version of dynafs has noted first checks by the clock of its process. They shorten no grace."""
     await _store_and_delete(stage, 3)
-    stored, note = chunk_count(stage), struct.pack(">8sQd", b"process", 0, -HEALING.collection_grace_s)
+    stored = chunk_count(stage)
+    note = struct.pack(">8sQd", b"process", 0, -HEALING.collection_grace_s)
     for node in stage.world.nodes.values():
         await node.store.update_queue([entry._replace(note=note) for entry in await node.store.scan_queue(b"", 100)])
     await restart_with(stage, AGELESS)
@@ -318,7 +326,8 @@ async def delete_overtakes_a_check(stage: Stage) -> None:
     await restart_with(stage, AGELESS)
     expect(await stage.put("n1", "f", "v", MIDDLE), "a write fails")
     await asyncio.sleep(1.0)
-    world, (first, slow, checking) = stage.world, stage.owners("f")
+    world = stage.world
+    first, slow, checking = stage.owners("f")
     node = world.nodes[checking]
     # As a manifest scan leaves the references that it restores.
     references = await node.store.scan_references(b"", 100)

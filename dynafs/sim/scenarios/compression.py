@@ -48,7 +48,8 @@ def _unreadable(node: SimNode) -> list[bytes]:
 
 async def _operations_passed(node: SimNode, count: int) -> None:
     """Wait until a node's disk has begun so many more operations, or has come to rest."""
-    last, reached = node.disk.operations + count, asyncio.Event()
+    last = node.disk.operations + count
+    reached = asyncio.Event()
     node.disk.on_operation = lambda number: reached.set() if number >= last else None
     with suppress(TimeoutError):
         await asyncio.wait_for(reached.wait(), 2.0)

@@ -26,10 +26,12 @@ def trouble(stage: Stage, rng: random.Random) -> None:
 async def work(stage: Stage, rng: random.Random, number: int, kinds: str, steps: int) -> None:
     """Do some operations on one file through any node. kinds: s and x are a conditional write and delete, w and d blind
     ones, r a read."""
-    client, target = SimClient(stage.world, stage.history, f"client{number}", patience_s=6.0), Target("demo", "f")
+    client = SimClient(stage.world, stage.history, f"client{number}", patience_s=6.0)
+    target = Target("demo", "f")
     pause_s = rng.choice([0.002, 0.02, 0.2])
     for step in range(steps):
-        node, value = rng.choice(stage.world.names), f"c{number}.{step}"
+        node = rng.choice(stage.world.names)
+        value = f"c{number}.{step}"
         match rng.choice(kinds):
             case "s":
                 await client.put(node, target, value, rng.choice([30, 30, 300]), is_swap=True)
@@ -72,7 +74,8 @@ async def coordinators_that_compete(stage: Stage) -> None:
     rng = random.Random(f"{stage.world.options.seed} conditions")  # noqa: S311
     await stage.get("n1", "f")
     network = stage.world.network
-    network.conditions.late, network.conditions.late_s = 0.3, 0.5
+    network.conditions.late = 0.3
+    network.conditions.late_s = 0.5
     for node in stage.world.nodes.values():
         node.clock.offset_ms = rng.choice([0, 0, 300, -5000])
     clients = [asyncio.create_task(work(stage, rng, number, "sswr", 12)) for number in range(4)]
@@ -116,8 +119,10 @@ async def copy_arrives_between_promise_and_write(stage: Stage) -> None:
     """One owner has a write that the others rejected. While a conditional write is decided between those, it sends them
     its copy, and clients read through it. The copy must not become visible below the conditional write."""
     stop_jobs(stage, "anti-entropy", "walk", "handoff")
-    (first, second, third), target = stage.owners("f"), Target("demo", "f")
-    network, writer = stage.world.network, SimClient(stage.world, stage.history, "writer")
+    first, second, third = stage.owners("f")
+    target = Target("demo", "f")
+    network = stage.world.network
+    writer = SimClient(stage.world, stage.history, "writer")
     for number in range(3):
         expect(await writer.put(second, target, f"v{number}", 200), "a write is refused though nothing is wrong")
         for name in (second, third):
@@ -131,7 +136,8 @@ async def copy_arrives_between_promise_and_write(stage: Stage) -> None:
         await asyncio.sleep(5.0)
         network.slow[second, third] = 200.0
         swap = asyncio.create_task(writer.put(second, target, f"s{number}", 200, is_swap=True))
-        store, key = stage.world.nodes[third].store, FileName("demo", "f").key
+        store = stage.world.nodes[third].store
+        key = FileName("demo", "f").key
         before = store.promise(key)
         for _ in range(1000):
             if store.promise(key) == before and not swap.done():
@@ -152,8 +158,10 @@ async def promise_lost_with_the_disk(stage: Stage) -> None:
     """A slow upload began before a conditional write, and its node's clock is behind. It must not be confirmed by an
     owner that accepted the conditional write and lost it with its disk."""
     stop_jobs(stage, "anti-entropy", "walk", "handoff")
-    (first, second, third), target = stage.owners("f"), Target("demo", "f")
-    world, writer = stage.world, SimClient(stage.world, stage.history, "writer")
+    first, second, third = stage.owners("f")
+    target = Target("demo", "f")
+    world = stage.world
+    writer = SimClient(stage.world, stage.history, "writer")
     world.nodes[third].clock.offset_ms = -20_000
     expect(await writer.put(first, target, "old", 200), "a write is refused though nothing is wrong")
     await asyncio.sleep(0.1)
@@ -176,7 +184,8 @@ async def promise_lost_with_the_disk(stage: Stage) -> None:
 async def clock_far_ahead_promises_nothing(stage: Stage) -> None:
     """An owner whose clock is ten minutes ahead fails to write conditionally. Once its clock is right, it stores writes
     of the file again at once: it has promised nothing that the others rejected."""
-    (first, second, third), target = stage.owners("f"), Target("demo", "f")
+    first, second, third = stage.owners("f")
+    target = Target("demo", "f")
     writer = SimClient(stage.world, stage.history, "writer")
     expect(await writer.put(second, target, "old", 200), "a write is refused though nothing is wrong")
     stage.world.nodes[first].clock.offset_ms = 600_000
@@ -212,7 +221,8 @@ async def only_copy_is_at_a_fallback_below_promises(stage: Stage) -> None:
     fallback must get rid of its copy all the same."""
     expect(await stage.put("n1", "other", "v"), "a write is refused though nothing is wrong")
     await asyncio.sleep(1.0)
-    nodes, key = stage.world.nodes, FileName("demo", "f").key
+    nodes = stage.world.nodes
+    key = FileName("demo", "f").key
     for name in stage.owners("f"):
         request = PrepareRecord(key, await nodes[name].services.stamps.next(above=0), 0)
         await nodes[name].services.record_service.prepare(name, request)

@@ -47,12 +47,14 @@ def _store_no_records(stage: Stage, *nodes: str) -> Obstacle:
 @asynccontextmanager
 async def load(stage: Stage, *, may_fail: bool = False) -> AsyncIterator[None]:
     """Read, list and write through all nodes meanwhile, with and without conditions."""
-    world, is_over = stage.world, asyncio.Event()
+    world = stage.world
+    is_over = asyncio.Event()
     rng, client = random.Random(f"{world.options.seed} load"), SimClient(world, stage.history, "load")  # noqa: S311
 
     async def work() -> None:
         for number in count():
-            target, (one, other) = Target("demo", f"hot{rng.randrange(2)}"), rng.choices(world.names, k=2)
+            target = Target("demo", f"hot{rng.randrange(2)}")
+            one, other = rng.choices(world.names, k=2)
             results = [
                 await client.get(one, target),
                 await client.put(other, target, f"l{number}", rng.choice([SMALL, 1500]), is_swap=rng.random() < 0.5),
@@ -200,8 +202,10 @@ async def copies_are_raised_twice(stage: Stage) -> None:
 @scenario(HOME)
 async def uploads_span_raising_copies(stage: Stage) -> None:
     """Uploads and the creation of buckets begin with one copy and end with three. They need the new quorum."""
-    world, client = stage.world, SimClient(stage.world, stage.history, "slow", patience_s=60.0)
-    parted, body = Target("demo", "parted"), stage.history.new_body("p", MIDDLE)
+    world = stage.world
+    client = SimClient(stage.world, stage.history, "slow", patience_s=60.0)
+    parted = Target("demo", "parted")
+    body = stage.history.new_body("p", MIDDLE)
     upload_id, session = await client.ask("n1", partial(begin_upload, target=parted, value="p"))
     await client.ask("n1", partial(put_part, session=session, upload_id=upload_id, number=1, data=body))
     await fill(stage)
@@ -229,7 +233,8 @@ async def uploads_span_raising_copies(stage: Stage) -> None:
 @scenario(WorldOptions(nodes=4, founders=3, partitions=8))
 async def only_holder_is_down_while_copies_are_raised(stage: Stage) -> None:
     """With W = 1, one old owner has the only copy of a write. The change waits for it, whatever the new quorums."""
-    world, target = stage.world, Target("single", "f")
+    world = stage.world
+    target = Target("single", "f")
     await stage.client.ask("n1", lambda services: services.buckets.make(target.bucket, BucketPolicy(r=3, w=1)))
     await fill(stage)
     for name in ("n1", "n2"):
@@ -249,7 +254,8 @@ async def only_holder_is_down_while_copies_are_raised(stage: Stage) -> None:
 @scenario(WorldOptions(nodes=4, founders=3, partitions=8))
 async def lone_reader_misses_raising_copies(stage: Stage) -> None:
     """With R = 1, an owner of an older release can say alone that a file is absent. Writes need it until it returns."""
-    world, target = stage.world, Target("near", "f")
+    world = stage.world
+    target = Target("near", "f")
     await stage.client.ask("n1", lambda services: services.buckets.make(target.bucket, BucketPolicy(r=1, w=3)))
     expect(await stage.client.put("n3", Target("near", "other"), "v", SMALL), "a write fails with all nodes up")
     world.partition(["n1", "n2", "n4"])
@@ -266,7 +272,9 @@ async def lone_reader_misses_raising_copies(stage: Stage) -> None:
 async def available_bucket_while_copies_are_raised(stage: Stage) -> None:
     """The founder alone can say that a file is absent, also when newcomers reply first. A write that only newcomers
     acknowledged survives a cancel."""
-    world, client, target = stage.world, stage.client, Target("loose", "f")
+    world = stage.world
+    client = stage.client
+    target = Target("loose", "f")
     policy = BucketPolicy(r=1, w=1, consistency="available")
     stage.history.available[target.bucket] = policy.conflict
     await client.ask("n1", lambda services: services.buckets.make(target.bucket, policy))

@@ -55,7 +55,8 @@ async def _expect_refill(stage: Stage, pieces: set[bytes], job: str) -> None:
 
 
 async def _expect_few_seeks(stage: Stage, job: str) -> None:
-    pieces, reads = await _lose_disk(stage), dict[str, list[ChunkPlace]]()
+    pieces = await _lose_disk(stage)
+    reads: dict[str, list[ChunkPlace]] = {}
 
     def watch(call: Any, node: str, request: Message, *body: Any, **options: Any) -> Any:
         if isinstance(request, ReadChunk) and (place := stage.world.nodes[node].platter.index.chunk(request.chunk_id)):
@@ -97,7 +98,8 @@ async def sources_of_a_refill_tell_no_positions(stage: Stage) -> None:
 @scenario(QUEUED, faults=("lost_disk",))
 async def sources_change_under_a_queued_refill(stage: Stage) -> None:
     """n2 moves all its chunks after they were located. n1 dies with runs that n2 has skipped."""
-    pieces, store = await _lose_disk(stage), stage.world.nodes["n2"].store
+    pieces = await _lose_disk(stage)
+    store = stage.world.nodes["n2"].store
 
     def is_queued_read(source: str, node: str, request: Message) -> bool:
         return node == source and isinstance(request, FindReferences) and len(_pieces(stage, "n3")) >= DIRECT
@@ -120,7 +122,8 @@ async def sources_change_under_a_queued_refill(stage: Stage) -> None:
 async def run_of_queued_fragments_fails(stage: Stage) -> None:
     """The same fill makes them after its second listing."""
     await set_code(stage)
-    pieces, failed = await _lose_disk(stage), list[Message]()
+    pieces = await _lose_disk(stage)
+    failed: list[Message] = []
 
     def is_one_queued_run(_node: str, request: Message) -> bool:
         if failed or not isinstance(request, FindReferences) or len(_pieces(stage, "n3")) < 2 * DIRECT:

@@ -100,7 +100,8 @@ async def quick_target_stops_responding(stage: Stage) -> None:
 async def retries_make_up_for_events(stage: Stage) -> None:
     """A node crashes right after a commit. The retry, which writes nothing, is acknowledged only with an event."""
     await _subscribe(stage)
-    target, key = Target("demo", "f"), RequestKey.of("client", "key")
+    target = Target("demo", "f")
+    key = RequestKey.of("client", "key")
     _crash_after_commit(stage, "n1")
     expect(not await stage.client.put("n1", target, "once", 30, request=key), "the node has crashed")
     expect(await stage.client.put("n2", target, "once", 30, request=key), "the retry finds the version")
@@ -146,7 +147,8 @@ async def lifecycle_crashes_before_its_event(stage: Stage) -> None:
 @scenario(WORLD)
 async def intents_of_removed_versions(stage: Stage) -> None:
     """A node crashes with the intents of a refused removal and of one that took effect. Only that has an event."""
-    world, client = stage.world, VersionClient(stage.world, stage.history, "demo")
+    world = stage.world
+    client = VersionClient(stage.world, stage.history, "demo")
     await _subscribe(stage)
     await client.set_mode("n1", VersioningMode.ENABLED)
     await client.set_lock("n1")
@@ -165,7 +167,8 @@ async def intents_of_removed_versions(stage: Stage) -> None:
 @scenario(WORLD)
 async def events_of_a_batch_of_purges(stage: Stage) -> None:
     """Each removed version has one event with a sequencer of its own; a held or repeated one has none."""
-    world, client = stage.world, VersionClient(stage.world, stage.history, "demo")
+    world = stage.world
+    client = VersionClient(stage.world, stage.history, "demo")
     await _subscribe(stage)
     await client.set_mode("n1", VersioningMode.ENABLED)
     await client.set_lock("n1")
@@ -203,7 +206,8 @@ async def page_is_written_while_taken_over(stage: Stage) -> None:
 )
 async def dead_target_holds_up_nothing(stage: Stage) -> None:
     """One target never responds, and the other refuses some events. The rest arrive, and the backlog is bounded."""
-    world, dead = stage.world, url_of("dead")
+    world = stage.world
+    dead = url_of("dead")
     await _subscribe(stage, "dead")
     stage.history.subscribed["demo"].remove(dead)
     world.webhooks.silent.add(dead)
@@ -212,7 +216,8 @@ async def dead_target_holds_up_nothing(stage: Stage) -> None:
         await stage.put("n1", value, value)
     await asyncio.sleep(1.0)
     world.webhooks.refuses = lambda event: event.value == "poison"
-    began_s, values = world.loop.time(), [f"v{number}" for number in range(50)]
+    began_s = world.loop.time()
+    values = [f"v{number}" for number in range(50)]
     for value in values:
         expect(await stage.put("n1", "f", value), "writes go on")
     await _soon(lambda: {*values} <= _values(stage))
@@ -247,7 +252,8 @@ async def events_on_full_disks(stage: Stage) -> None:
 @scenario(WorldOptions(nodes=1, n=1, r=1, w=1, partitions=4), faults=("power_cut",))
 async def single_node_keeps_its_events(stage: Stage) -> None:
     """Lifecycle adds a marker and removes a version while the webhook is down. The only node then loses power."""
-    world, client = stage.world, VersionClient(stage.world, stage.history, "demo")
+    world = stage.world
+    client = VersionClient(stage.world, stage.history, "demo")
     await _subscribe(stage)
     await client.set_mode("n1", VersioningMode.ENABLED)
     world.webhooks.silent.add(HOOK)

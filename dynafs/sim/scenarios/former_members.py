@@ -101,7 +101,8 @@ async def _add_own_records(services: Services) -> str:
 async def former_member_brings_nothing_back(stage: Stage) -> None:
     """The node has records and hints of every kind. All are deleted and forgotten, and some names are used again. Then
     it returns, adds siblings before it knows that it is out, and joins again."""
-    world, client = stage.world, stage.client
+    world = stage.world
+    client = stage.client
     for bucket, policy in AVAILABLE.items():
         stage.history.available[bucket] = policy.conflict
         await _make(stage, bucket, policy)
@@ -145,7 +146,8 @@ async def former_member_brings_nothing_back(stage: Stage) -> None:
 @scenario(WORLD)
 async def former_member_has_files_that_nobody_saw(stage: Stage) -> None:
     """Only the node has some files. They reach their owners, unless their bucket was deleted or made anew since."""
-    world, client = stage.world, SimClient(stage.world, History())
+    world = stage.world
+    client = SimClient(stage.world, History())
     await stage.put("n1", "f", "v")
     files = {}
     for bucket in ("stays", "deleted", "anew"):
@@ -181,7 +183,8 @@ def _expect_kept(stage: Stage, records: dict[bytes, bytes], chunks: set[bytes]) 
 async def old_machine_is_started_to_rescue_files(stage: Stage) -> None:
     """Files were deleted by mistake, long ago or just now. The old machine is started, first without a network, and
     joins again. It keeps all that it had. A node that leaves as planned keeps nothing."""
-    world, paths = stage.world, [f"f{number}" for number in range(8)]
+    world = stage.world
+    paths = [f"f{number}" for number in range(8)]
     world.kill("n3")
     await asyncio.sleep(5.0)
     for path in paths:

@@ -129,7 +129,8 @@ async def replaced_founder_makes_the_first_proposal(stage: Stage) -> None:
 async def newcomer_is_ahead_of_the_real_disks(stage: Stage) -> None:
     """A newcomer merges its ring with that of members on empty disks, and is the only one to keep the result when the
     real disks return. No member asks it for its ring."""
-    world, members = stage.world, ("n1", "n2", "n3")
+    world = stage.world
+    members = ("n1", "n2", "n3")
     await _start(stage, *members, "n4")
     await change(stage, Change("weight", "n1", weight=2.0))
     await settled(stage)

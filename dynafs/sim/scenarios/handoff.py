@@ -74,7 +74,8 @@ async def fallback_restarts_with_hints(stage: Stage) -> None:
 @scenario(WorldOptions(nodes=5, founders=3), faults=("fill",))
 async def nearly_full_cluster_grows(stage: Stage) -> None:
     """The disks are above the soft mark when two nodes join. The old ones free what they do not own any more."""
-    world, old = stage.world, ("n1", "n2", "n3")
+    world = stage.world
+    old = ("n1", "n2", "n3")
     for number in range(12):
         expect(await stage.put("n1", f"f{number}", f"v{number}", LARGE), "a write fails below the hard mark")
     for name in old:

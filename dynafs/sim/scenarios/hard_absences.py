@@ -94,7 +94,8 @@ async def return_waits_for_a_dead_owner(stage: Stage) -> None:
 async def file_older_than_its_bucket_is_set_aside(stage: Stage) -> None:
     """A member alone has a file from before its bucket, which acknowledges at one node. Here the bucket was made again.
     But one that was made under a wrong clock looks the same, and the file may then be the only copy."""
-    world, target = stage.world, Target("brief", "f")
+    world = stage.world
+    target = Target("brief", "f")
     await make_bucket(stage, "brief")
     await leave_alone_with(stage, (target, stage.client.put(ABSENT, target, "failed", SMALL, 1024)))
     await gone_out(stage)
@@ -128,7 +129,8 @@ async def change_back_needs_room(stage: Stage) -> None:
 @scenario(THREE_OWNERS, faults=("lost_disk",))
 async def return_passes_an_abandoned_switch(stage: Stage) -> None:
     """A switch to versioning was given up. Ending it needs an owner that refills, which needs the return."""
-    world, target = stage.world, Target("half", "f")
+    world = stage.world
+    target = Target("half", "f")
     await make_bucket(stage, target.bucket)
     await leave_alone_with(stage, (target, stage.client.put(ABSENT, target, "failed", SMALL, 1024)))
     await gone_out(stage)

@@ -10,7 +10,8 @@ from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.coded_stage import THREE, put_coded
 from dynafs.sim.scenarios.stage import LARGE, Stage, expect, restart_with, scenario
 
-MINUTE_S, HOUR_S = 60.0, 3600.0
+MINUTE_S = 60.0
+HOUR_S = 3600.0
 
 
 def _written(stage: Stage) -> dict[str, object]:
@@ -81,7 +82,8 @@ async def idle_nodes_walk_together(stage: Stage) -> None:
     interval_s = 3 * MINUTE_S
     await _fill(stage, replace(quick, walk_interval_s=interval_s, reference_age_s=4 * interval_s))
     await asyncio.sleep(interval_s + 10.0)
-    index, counts = stage.world.nodes["n1"].platter.index, []
+    index = stage.world.nodes["n1"].platter.index
+    counts = []
     for _ in range(20):
         counts.append(index.applied_count)
         await asyncio.sleep(interval_s / 10)
@@ -136,7 +138,8 @@ async def new_disk_learns_idle_positions(stage: Stage) -> None:
 async def large_store_rests_between_scrubs(stage: Stage) -> None:
     """A store that is too large for the slowest pace is verified in each period, and left alone for most of it."""
     quick = await _fill(stage, HealingSettings(scrub_period_s=100.0))
-    status, busy_s = stage.world.nodes["n1"].services.jobs["scrub"].status, 0
+    status = stage.world.nodes["n1"].services.jobs["scrub"].status
+    busy_s = 0
     for _ in range(300):
         await asyncio.sleep(1.0)
         if status.state == "busy":

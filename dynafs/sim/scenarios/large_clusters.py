@@ -23,10 +23,12 @@ async def _list_all_ways(stage: Stage, node: str) -> None:
 async def names_crowd_on_a_few_nodes(stage: Stage) -> None:
     """A run of names has the same owners, which are asked for too few rows. Listings stay exact while one of them is
     down, after it has missed deletes, while the ring changes, and with unequal weights."""
-    world, owners = stage.world, stage.owners("a")
+    world = stage.world
+    owners = stage.owners("a")
     paths = (f"a{number:04}" for number in count())
     crowded = list(islice((path for path in paths if stage.owners(path) == owners), 28))
-    away, entry_node = owners[0], stage.non_owner("a")
+    away = owners[0]
+    entry_node = stage.non_owner("a")
     for path in (*crowded, "b/1", "b/2", "b/3", "c/1", "d", "e"):
         expect(await stage.put(entry_node, path, path), f"{path} cannot be written")
     await _list_all_ways(stage, entry_node)
@@ -55,7 +57,8 @@ async def names_crowd_on_a_few_nodes(stage: Stage) -> None:
 async def stray_outlasts_the_grace_of_a_tombstone(stage: Stage) -> None:
     """A member that is neither owner nor fallback has an old version, as an earlier ring can leave it. The tombstone
     stays until that is handed over."""
-    world, key = stage.world, FileName("demo", "f").key
+    world = stage.world
+    key = FileName("demo", "f").key
     first = world.nodes[stage.owners("f")[0]]
     holders = first.services.cluster.owners_and_fallbacks(file_hash(key))
     stranger = next(node for name, node in world.nodes.items() if name not in holders)

@@ -23,7 +23,8 @@ _Step = Callable[[], Awaitable[object]]
 
 def wait_before(owner: object, method: str, wait: _Step, stage: Stage) -> asyncio.Event:
     """Make a method of a node wait once: when it is called for FILE, and chunks are stored. The event tells of it."""
-    real, is_reached = getattr(owner, method), asyncio.Event()
+    real = getattr(owner, method)
+    is_reached = asyncio.Event()
 
     async def late(subject: object, *arguments: Any, **keywords: Any) -> Any:
         if subject in (FILE.file, FILE.file.key) and chunk_count(stage) and not is_reached.is_set():
@@ -37,7 +38,8 @@ def wait_before(owner: object, method: str, wait: _Step, stage: Stage) -> asynci
 
 def _freeze_before_commit(stage: Stage) -> asyncio.Event:
     """Stop the entry node's process, with its timers, when it checks the quota for the commit."""
-    world, node = stage.world, stage.world.nodes[ENTRY_NODE]
+    world = stage.world
+    node = stage.world.nodes[ENTRY_NODE]
 
     async def freeze() -> None:
         assert isinstance(world.loop, SimLoop)
@@ -89,7 +91,8 @@ async def gateway_freezes_before_a_copy_is_committed(stage: Stage) -> None:
 @scenario(WITH_ENTRY_NODE)
 async def gateway_freezes_before_parts_are_committed(stage: Stage) -> None:
     """Meanwhile the upload is aborted. The completion is refused, and the file from before stays."""
-    client, data = await _patient_client(stage), stage.history.new_body("late", MIDDLE)
+    client = await _patient_client(stage)
+    data = stage.history.new_body("late", MIDDLE)
     upload_id, session = await client.ask("n1", partial(begin_upload, target=FILE, value="late"))
     await client.ask("n1", partial(put_part, session=session, upload_id=upload_id, number=1, data=data))
     complete = client.write(ENTRY_NODE, FILE, "late", partial(complete_upload, upload_id=upload_id, target=FILE))

@@ -72,7 +72,8 @@ async def _forget_versioning(stage: Stage) -> None:
 @scenario(WORLD, is_forked=True)
 async def uploads_create_the_buckets_on_empty_disks(stage: Stage) -> None:
     """No founder is missing, and the real buckets were never changed. They keep what they were created with."""
-    locks, ask = await _locked(stage, "fgh"), stage.client.ask
+    locks = await _locked(stage, "fgh")
+    ask = stage.client.ask
     siblings = replace(stage.world.nodes["n1"].services.buckets.default, consistency="available", conflict="keep-both")
     await ask("n1", lambda one: one.buckets.make("carts", siblings))
     real = await _unmount(stage)
@@ -92,7 +93,8 @@ async def uploads_create_the_buckets_on_empty_disks(stage: Stage) -> None:
 @scenario(WORLD, is_forked=True)
 async def both_buckets_of_a_name_have_locked_versions(stage: Stage) -> None:
     """Clients lock versions on empty disks: of the same files, and in a bucket whose real one is unversioned."""
-    locks, ask = await _locked(stage, "f"), stage.client.ask
+    locks = await _locked(stage, "f")
+    ask = stage.client.ask
     await ask("n1", lambda one: one.buckets.find_or_make("plain"))
     expect(await locks.put("n1", FileName("plain", "f"), "real"), "a write is refused")
     real = await _unmount(stage)
@@ -108,7 +110,8 @@ async def both_buckets_of_a_name_have_locked_versions(stage: Stage) -> None:
 @scenario(WORLD, is_forked=True)
 async def plain_writes_meet_locked_versions(stage: Stage) -> None:
     """The bucket counts as unversioned, and the node that coordinates the writes has missed the versions."""
-    locks, world = await _locked(stage, ""), stage.world
+    locks = await _locked(stage, "")
+    world = stage.world
     stop_jobs(stage, "anti-entropy", "handoff", "walk")
     world.partition(["n1", "n3"])
     for path in "fg":

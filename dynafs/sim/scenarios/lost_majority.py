@@ -30,7 +30,8 @@ async def _fill(stage: Stage, value: str = "v") -> None:
 
 def recover(stage: Stage, through: str, *new: str) -> "asyncio.Task[None]":
     """Order a recovery as the command does. It may be refused, or lose against another one."""
-    node, nodes = stage.world.nodes[through], {name: f"{name}:1" for name in new}
+    node = stage.world.nodes[through]
+    nodes = {name: f"{name}:1" for name in new}
     assert node.life is not None
     recovery = node.services.recovery
 
@@ -73,7 +74,8 @@ async def only_witness_of_a_decision_is_down(stage: Stage) -> None:
 
     The four running nodes must not decide anything else for that version.
     """
-    world, learned = stage.world, asyncio.Event()
+    world = stage.world
+    learned = asyncio.Event()
     await asyncio.sleep(5.0)
     world.partition(["n1", "n2", "n3"], ["n4", "n5"])
     first = world.ring_state
@@ -165,7 +167,8 @@ async def majority_lost_during_a_change(stage: Stage) -> None:
 @scenario(WorldOptions(nodes=6, founders=3), faults=("lost_disk",))
 async def new_node_dies_during_recovery(stage: Stage) -> None:
     """The majority is lost after the switch of a ring change, and one of the new nodes in the recovery that follows."""
-    world, switched = stage.world, asyncio.Event()
+    world = stage.world
+    switched = asyncio.Event()
     await _fill(stage)
     world.nodes["n1"].services.register.observe(lambda _, new: switched.set() if new.step is Step.SWITCHED else None)
     await change(stage, Change("replace", "n1", by="n4"))

@@ -4,7 +4,8 @@ from dynafs.sim.majorities.plan import Acts, ForkPlan, Step, healing_world
 from dynafs.sim.majorities.workload import Fork
 from dynafs.sim.scenarios.stage import Stage, scenario
 
-TWO, THREE = ("n1", "n2"), ("n1", "n2", "n3")
+TWO = ("n1", "n2")
+THREE = ("n1", "n2", "n3")
 
 
 async def _run(stage: Stage, plan: ForkPlan) -> None:

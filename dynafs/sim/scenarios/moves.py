@@ -48,11 +48,14 @@ async def _store(stage: Stage, value: str, buckets: list[str], size_bytes: int, 
 
 async def _move(stage: Stage, rng: random.Random, source: FileName, target: FileName) -> None:
     """Move a file after a moment: once, or with a key until there is a result."""
-    client, copying, deleting = stage.client, None, None
+    client = stage.client
+    copying = None
+    deleting = None
     if rng.choice([True, False]):
         client = PersistentClient(stage, "mover", rng)
         copying, deleting = (RequestKey.of(str(source), part, "move") for part in ("copy", "delete"))
-    origin, write = CopySource(source, is_moved=True, request=deleting), Write(target, request=copying)
+    origin = CopySource(source, is_moved=True, request=deleting)
+    write = Write(target, request=copying)
     await asyncio.sleep(rng.choice([0.0, 0.0, rng.expovariate(1 / 0.02)]))
     with suppress(DynafsError, TimeoutError):
         await client.ask(rng.choice(stage.world.names), lambda at: at.gateway.copy(origin, write, UNCHANGED))

@@ -25,14 +25,17 @@ from dynafs.sim.scenarios.ring import settled
 from dynafs.sim.scenarios.stage import Stage, expect, scenario
 
 VICTIM = "n2"
-CLIENTS, THINK_S = 3, 0.8
+CLIENTS = 3
+THINK_S = 0.8
 
 
 class Matrix:
     """The buckets of one run, and who uses them."""
 
     def __init__(self, stage: Stage, buckets: dict[str, BucketPolicy]) -> None:
-        self.stage, self.world, self.buckets = stage, stage.world, buckets
+        self.stage = stage
+        self.world = stage.world
+        self.buckets = buckets
         self.rng = random.Random(f"{stage.world.options.seed} matrix")  # noqa: S311
         self.served = Served(stage.world, stage.history, buckets, VICTIM)
         self.operator = Operator(stage.world, stage.client)
@@ -59,13 +62,15 @@ class Matrix:
             await services.buckets.make(name, policy)
 
     async def _work(self, number: int) -> None:
-        client, rng = SimClient(self.world, self.stage.history, f"client{number}"), self.rng
+        client = SimClient(self.world, self.stage.history, f"client{number}")
+        rng = self.rng
         for turn in count():
             if self._is_over:
                 return
             # All clients move on together, so that they meet.
             target = self._busy[int(self.world.loop.time()) % len(self._busy)]
-            size_bytes, is_swap = rng.choice([INLINE_BYTES, INLINE_BYTES, CHUNKED_BYTES]), rng.random() < 0.5
+            size_bytes = rng.choice([INLINE_BYTES, INLINE_BYTES, CHUNKED_BYTES])
+            is_swap = rng.random() < 0.5
             await client.get(rng.choice(self.world.running), target)
             put = client.put_with_retries if is_swap else client.put
             await put(rng.choice(self.world.running), target, f"{number}.{turn}", size_bytes, is_swap=is_swap)
@@ -153,7 +158,9 @@ async def nodes_join_and_leave(matrix: Matrix) -> None:
 
 async def quorums_change(matrix: Matrix) -> None:
     """Every bucket is given other quorums. Then a node dies, and the operator lowers them as the status offers."""
-    client, rng, n = matrix.stage.client, matrix.rng, matrix.world.options.n
+    client = matrix.stage.client
+    rng = matrix.rng
+    n = matrix.world.options.n
     for name, policy in matrix.buckets.items():
         r, w = rng.choice(accepted_numbers(n, is_available=policy.is_available))
         is_changed = await client.change_quorums(rng.choice(matrix.world.running), name, r, w)
@@ -178,7 +185,8 @@ def _add(name: str, event: Event, options: WorldOptions, *, w_min: int = 1) -> N
         buckets = all_buckets(options.n).items()
         await Matrix(stage, {name: one for name, one in buckets if one.is_available or one.w >= w_min}).run(event)
 
-    script.__name__, script.__doc__ = f"matrix_{name}_{event.__name__}", event.__doc__
+    script.__name__ = f"matrix_{name}_{event.__name__}"
+    script.__doc__ = event.__doc__
     is_lossy = event in (disk_is_wiped, dead_node_is_given_up)
     scenario(options, faults=("lost_disk",) if is_lossy else ())(script)
 

@@ -25,7 +25,8 @@ async def steady_load(stage: Stage) -> None:
 
     async def work(number: int) -> None:
         for index in range(60):
-            node, path = stage.world.names[(number + index) % 5], f"f{(number * 7 + index * 3) % 10}"
+            node = stage.world.names[(number + index) % 5]
+            path = f"f{(number * 7 + index * 3) % 10}"
             if index % 3:
                 expect(await stage.get(node, path), "a read failed though nothing is wrong")
             else:
@@ -123,7 +124,8 @@ async def every_replica_slow(stage: Stage) -> None:
     for one in stage.world.names:
         for other in stage.world.names:
             stage.world.network.slow[one, other] = 200.0
-    began_s, hedges = stage.world.loop.time(), stage.world.nodes["n1"].services.cluster.hedges
+    began_s = stage.world.loop.time()
+    hedges = stage.world.nodes["n1"].services.cluster.hedges
     for _ in range(3):
         found = await asyncio.gather(*(stage.get("n1", path) for path in paths * 5))
         expect(all(found), "a read failed though all owners answer")

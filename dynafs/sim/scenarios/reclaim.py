@@ -96,7 +96,8 @@ async def reclaim_frees_what_is_deleted(stage: Stage) -> None:
 async def full_disk_reclaims_by_itself(stage: Stage) -> None:
     """One disk is full before a delete, and one fills later. Both free the file; the third waits for the grace."""
     async with long_grace(stage):
-        stored, nodes = await _store(stage, "f"), stage.world.nodes
+        stored = await _store(stage, "f")
+        nodes = stage.world.nodes
         nodes["n1"].platter.used_share = 0.96
         await _delete(stage, "f")
         await asyncio.sleep(30.0)
@@ -110,7 +111,8 @@ async def full_disk_reclaims_by_itself(stage: Stage) -> None:
 async def disk_stays_full_while_clients_delete(stage: Stage) -> None:
     """Scans take long, and each delete frees next to nothing. The members do not scan all the time."""
     async with long_grace(stage):
-        paths, node = [f"f{number}" for number in range(5)], stage.world.nodes["n1"]
+        paths = [f"f{number}" for number in range(5)]
+        node = stage.world.nodes["n1"]
         for path in paths:
             await _store(stage, path)
         node.platter.used_share = 0.96
@@ -132,7 +134,8 @@ async def hints_bring_a_deleted_file(stage: Stage) -> None:
 
     async with long_grace(stage):
         stop_jobs(stage, "handoff", "anti-entropy")
-        lost, keeper = Obstacle(stage, "fails", is_for_straggler), stage.world.nodes["n1"]
+        lost = Obstacle(stage, "fails", is_for_straggler)
+        keeper = stage.world.nodes["n1"]
         for path in ("early", "late"):
             expect(await stage.put("n1", path, path, 1000), "a write fails")
         for one in await keeper.store.scan_references(b"", 10):
@@ -152,7 +155,8 @@ async def hints_bring_a_deleted_file(stage: Stage) -> None:
 async def refill_keeps_live_and_deleted_data_apart(stage: Stage) -> None:
     """A new disk gets the references of a living file as such, and gives collection nothing to check."""
     async with long_grace(stage):
-        stored, node = await _store(stage, "f"), stage.world.nodes["n3"]
+        stored = await _store(stage, "f")
+        node = stage.world.nodes["n3"]
         stage.world.kill("n3")
         node.replace_disk()
         stage.world.start()
@@ -172,7 +176,8 @@ async def _begin_download(stage: Stage, client: SimClient, goes_on: asyncio.Even
 async def reclaim_spares_a_download(stage: Stage) -> None:
     """Of two deleted files, the one that a client is downloading stays until the download has ended."""
     async with long_grace(stage) as client:
-        kept, goes_on = await _store(stage, FILE.path), asyncio.Event()
+        kept = await _store(stage, FILE.path)
+        goes_on = asyncio.Event()
         await _store(stage, "gone")
         download = await _begin_download(stage, client, goes_on)
         await _delete(stage, FILE.path, "gone")
@@ -188,7 +193,8 @@ async def download_begins_during_a_reclaim(stage: Stage) -> None:
     """The record was read before the delete, but the download opens after the first round of the confirmation."""
     async with long_grace(stage) as client:
         await _store(stage, FILE.path)
-        goes_on, files = asyncio.Event(), stage.world.nodes["n3"].services.files
+        goes_on = asyncio.Event()
+        files = stage.world.nodes["n3"].services.files
         wait_before(files, "open", partial(asyncio.sleep, 6.0), stage)
         download = await _begin_download(stage, client, goes_on)
         await _delete(stage, FILE.path)
@@ -202,7 +208,8 @@ async def member_cannot_confirm(stage: Stage) -> None:
     """The node with a download takes part in checks and scans, but not in the confirmation. It is named, and nothing is
     freed."""
     async with long_grace(stage) as client:
-        stored, goes_on = await _store(stage, FILE.path), asyncio.Event()
+        stored = await _store(stage, FILE.path)
+        goes_on = asyncio.Event()
         download = await _begin_download(stage, client, goes_on)
         await _delete(stage, FILE.path)
         Obstacle(stage, "fails", lambda node, request: node == "n3" and isinstance(request, ConfirmTransfers))

@@ -14,7 +14,9 @@ from dynafs.sim.reclaiming import download_slowly, keep_reclaiming
 from dynafs.sim.scenarios.reclaim import long_grace
 from dynafs.sim.scenarios.stage import Stage, scenario
 
-DURATION_S, CLIENTS, SIZE_BYTES = 90.0, 3, 7_000
+DURATION_S = 90.0
+CLIENTS = 3
+SIZE_BYTES = 7_000
 #: Longer than a reclaim takes.
 SLOW_S_MAX = 30.0
 
@@ -23,14 +25,19 @@ class _Load:
     """The clients and faults of one run."""
 
     def __init__(self, stage: Stage, client: SimClient) -> None:
-        self._world, self._history, self._client = stage.world, stage.history, client
+        self._world = stage.world
+        self._history = stage.history
+        self._client = client
         self._rng = random.Random(f"{stage.world.options.seed} reclaims")  # noqa: S311
-        self._members, self._numbers = sorted(stage.world.ring_state.nodes), count()
+        self._members = sorted(stage.world.ring_state.nodes)
+        self._numbers = count()
         self.until_s = stage.world.loop.time() + DURATION_S
 
     async def act(self, path: str) -> None:
         """Write a file and delete it under a slow transfer, again and again."""
-        rng, client, target = self._rng, self._client, Target("demo", path)
+        rng = self._rng
+        client = self._client
+        target = Target("demo", path)
         while self._world.loop.time() < self.until_s:
             await self._upload(target)
             wait = partial(asyncio.sleep, rng.uniform(0, SLOW_S_MAX))
@@ -64,7 +71,8 @@ class _Load:
 
     async def _wait_for_removal(self) -> None:
         """Wait for the moment in which a node makes its second checks, scans and removes."""
-        node, until_s = self._world.nodes[self._rng.choice(self._members)], self._world.loop.time() + SLOW_S_MAX / 2
+        node = self._world.nodes[self._rng.choice(self._members)]
+        until_s = self._world.loop.time() + SLOW_S_MAX / 2
         while node.services.collector.grace.clearance is None:
             if self._world.loop.time() > until_s:
                 return
@@ -73,11 +81,13 @@ class _Load:
 
     async def disturb(self) -> None:
         """Freeze one node after another with its timers, or cut its power."""
-        world, rng = self._world, self._rng
+        world = self._world
+        rng = self._rng
         assert isinstance(world.loop, SimLoop)
         while world.loop.time() < self.until_s - SLOW_S_MAX:
             await (self._wait_for_removal() if rng.random() < 0.5 else asyncio.sleep(rng.uniform(5.0, SLOW_S_MAX)))
-            node, seconds = world.nodes[self._node()], rng.choice([0.5, 2.0, 8.0, 20.0])
+            node = world.nodes[self._node()]
+            seconds = rng.choice([0.5, 2.0, 8.0, 20.0])
             assert node.life is not None
             if rng.random() < 0.2:
                 world.cut_power(node.name)

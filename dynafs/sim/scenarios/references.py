@@ -99,7 +99,8 @@ async def copy_while_the_ring_changes(stage: Stage) -> None:
         holders = [name for name in owners if stage.world.nodes[name].store.reference(chunk_id, upload_id)]
         expect(len(holders) >= stage.world.options.w, f"of {owners}, only {holders} have the reference of a copy")
     # A whole copy would learn the new ring when it reads its source.
-    chunk_id, key = _reference_of(stage, "n7")[0], FileName("demo", "late").key
+    chunk_id = _reference_of(stage, "n7")[0]
+    key = FileName("demo", "late").key
     lacking = await stage.client.ask(
         "n7", lambda services: services.references.unconfirmed(key, upload_id, [chunk_id], services.own_quorum)
     )
@@ -165,7 +166,9 @@ async def collection_overtakes_a_delete(stage: Stage) -> None:
 async def _damage_a_page(stage: Stage, path: str) -> Callable[[], Awaitable[None]]:
     """Damage every copy of a file's first manifest page, and return what brings them back."""
     page_ids, upload_id = _reference_of(stage, path)
-    page_id, key, nodes = split_ids(page_ids)[0], FileName("demo", path).key, stage.world.nodes
+    page_id = split_ids(page_ids)[0]
+    key = FileName("demo", path).key
+    nodes = stage.world.nodes
     page = await nodes["n1"].store.read_chunk(page_id)
     for node in nodes.values():
         node.platter.rot(node.disk.rng, page_id)
@@ -189,7 +192,8 @@ async def accepted_loss_lets_collection_go_on(stage: Stage) -> None:
         expect(await stage.put("n1", path, value, MIDDLE), "a write fails")
     expect(await stage.put("n1", "garbage", "c", CHUNK_SIZE_BYTES), "a write fails")
     await asyncio.sleep(1.0)
-    stores, garbage_id = [node.store for node in stage.world.nodes.values()], _reference_of(stage, "garbage")[0]
+    stores = [node.store for node in stage.world.nodes.values()]
+    garbage_id = _reference_of(stage, "garbage")[0]
     restore_accepted = await _damage_a_page(stage, "accepted")
     await stage.client.ask("n2", lambda services: services.loss_search.page("", 10, accepts=True))
     expect(await stage.client.delete("n1", Target("demo", "garbage")), "a delete fails")

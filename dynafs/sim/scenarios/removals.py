@@ -47,7 +47,8 @@ def _rot(stage: Stage, places: Iterable[Place]) -> None:
 
 async def _falsify(stage: Stage, place: Place) -> None:
     """Replace a fragment by other bytes with a valid checksum."""
-    node, right = stage.world.nodes[place.node], body_at(stage.world, place)
+    node = stage.world.nodes[place.node]
+    right = body_at(stage.world, place)
     reference = node.store.reference_of(place.piece_id)
     assert reference is not None
     assert right is not None
@@ -123,7 +124,8 @@ async def conversion_is_slow(stage: Stage) -> None:
     stop_jobs(stage, "conversion", *HEALERS)
     await set_code(stage)
     store: Any = stage.world.nodes["n3"].store
-    read, job = store.read_chunk, stage.world.nodes["n1"].services.conversion.job
+    read = store.read_chunk
+    job = stage.world.nodes["n1"].services.conversion.job
 
     async def read_slowly(piece_id: bytes) -> Any:
         await asyncio.sleep(2.5 * stage.world.settings("n1").timeouts.request_s)
@@ -145,7 +147,8 @@ async def conversion_is_slow(stage: Stage) -> None:
 async def file_is_deleted_during_a_slow_conversion(stage: Stage) -> None:
     """The fragments arrive after the release of their reference. They are released too, and do not wait to grow old."""
     await stage.put("n1", "f", "v", ONE_CHUNK)
-    upload_id, link = stored_file(stage, "f")[0].upload_id, Obstacle(stage, "holds", stores_fragment)
+    upload_id = stored_file(stage, "f")[0].upload_id
+    link = Obstacle(stage, "holds", stores_fragment)
     await set_code(stage)
     await link.met()
     slots = _slots(stage)
@@ -182,7 +185,8 @@ async def confirmation_outlives_its_disk(stage: Stage) -> None:
     stop_jobs(stage, "conversion", "walk", "anti-entropy")
     # The new disk renews the ring. A frozen owner may wake before it hears of that.
     register: Any = world.nodes["n1"].services.register
-    learn, register.learn = register.learn, lambda *_: asyncio.sleep(0)
+    learn = register.learn
+    register.learn = lambda *_: asyncio.sleep(0)
     refill = world.nodes["n3"].services.fragment_refill
     await until(lambda: refill.is_refilling, POLL_S)
     await until(lambda: not refill.is_refilling, POLL_S)
@@ -205,7 +209,8 @@ async def new_holder_has_a_wrong_fragment(stage: Stage) -> None:
     await settled(stage)
     world = stage.world
     moved = [Place("n4", one) for one in world.nodes["n4"].platter.index.tables["chunks"]]
-    place, right = moved[0], body_at(world, moved[0])
+    place = moved[0]
+    right = body_at(world, moved[0])
     await _falsify(stage, place)
     for node in world.nodes.values():
         node.services.handoff.job.resume()

@@ -19,7 +19,8 @@ from dynafs.wire.messages.records import CommitVersion
 
 #: Errors after which the client sends the same request again.
 TEMPORARY = (TimeoutError, ConnectionFailed, RequestUnderWay, QuorumError, Overloaded, ClockSkewed)
-ATTEMPTS_MAX, PAUSE_S = 100, 1.0
+ATTEMPTS_MAX = 100
+PAUSE_S = 1.0
 #: Timeout of an attempt. Many go on at the nodes when the client begins the next one.
 PATIENCE_S = 1.0
 
@@ -32,7 +33,8 @@ class PersistentClient(SimClient):
     def __init__(self, stage: Stage, name: str, rng: random.Random, names: Sequence[str] = ()) -> None:
         """names: nodes that get the second attempt and later ones, if not all."""
         super().__init__(stage.world, stage.history, name, PATIENCE_S)
-        self._rng, self._names = rng, names or stage.world.names
+        self._rng = rng
+        self._names = names or stage.world.names
 
     async def ask(self, node: str, work: Callable[[Services], Awaitable[T]]) -> T:
         """Run a handler at one node after another until it has a result. Raises TimeoutError."""
@@ -52,15 +54,19 @@ async def repeated_writes(stage: Stage) -> None:
     rng = random.Random(f"{stage.world.options.seed} repeats")  # noqa: S311
     await stage.get("n1", "f")
     trouble(stage, rng)
-    stage.world.network.conditions.late, stage.world.network.conditions.late_s = 0.1, 3.0
+    stage.world.network.conditions.late = 0.1
+    stage.world.network.conditions.late_s = 3.0
     kinds = rng.choice(["wr", "wwdr", "wswr"])
 
     async def work(number: int) -> None:
         client = PersistentClient(stage, f"client{number}", rng)
-        target, pause_s = Target("demo", "f"), rng.choice([0.02, 0.2])
+        target = Target("demo", "f")
+        pause_s = rng.choice([0.02, 0.2])
         for step in range(5):
-            node, value = rng.choice(stage.world.names), f"c{number}.{step}"
-            request, kind = RequestKey.of(f"client{number}", value), rng.choice(kinds)
+            node = rng.choice(stage.world.names)
+            value = f"c{number}.{step}"
+            request = RequestKey.of(f"client{number}", value)
+            kind = rng.choice(kinds)
             if kind == "r":
                 await client.get(node, target)
             elif kind in "xd":

@@ -77,7 +77,8 @@ async def stop_follows_a_start(stage: Stage) -> None:
 @scenario(SMALL_WORLD)
 async def busy_file_moves_to_another_owner(stage: Stage) -> None:
     """A draining owner has one last change of a versioned file, and is slow. The next owner has a stream of them."""
-    world, (first, *others) = stage.world, stage.owners("f")
+    world = stage.world
+    first, *others = stage.owners("f")
     versions = await _versioned(stage, "demo")
     world.network.conditions.jitter_s = 0.0
     world.network.slow = {(node, first): 40.0 for node in others}
@@ -93,7 +94,8 @@ async def busy_file_moves_to_another_owner(stage: Stage) -> None:
 @scenario(SMALL_WORLD)
 async def owner_stops_during_a_read(stage: Stage) -> None:
     """A read has only the digest of the newest version when the owner that sent it stops. It asks the third owner."""
-    world, (first, second, third) = stage.world, stage.owners("f")
+    world = stage.world
+    first, second, third = stage.owners("f")
     stop_jobs(stage, "anti-entropy", "walk", "handoff")
     world.network.conditions.jitter_s = 0.0
     expect(await stage.put(first, "f", "old"), "a write is refused though nothing is wrong")
@@ -122,7 +124,8 @@ async def _stop(stage: Stage, name: str) -> None:
 
 async def _start(stage: Stage, name: str) -> None:
     """Start a node as `Node.start` does, and return as soon as it is ready."""
-    world, node = stage.world, stage.world.nodes[name]
+    world = stage.world
+    node = stage.world.nodes[name]
     world.start(name)
     await until(lambda: all(node.peers.is_up(other) for other in world.names if other != name))
     await stage.client.ask(name, lambda services: services.surveyor.wait_reached())
@@ -133,7 +136,8 @@ class _Restarts:
     """Restarts three nodes under load."""
 
     def __init__(self, stage: Stage) -> None:
-        self._stage, self._world = stage, stage.world
+        self._stage = stage
+        self._world = stage.world
         self._rng = random.Random(f"{stage.world.options.seed} restarts")  # noqa: S311
         self._serving = list(stage.world.names)
         self._in_flight = Counter[str]()
@@ -142,7 +146,8 @@ class _Restarts:
 
     async def run(self, busy_clients: int = 0) -> None:
         """busy_clients: only so many clients, which overwrite one file."""
-        stage, names = self._stage, self._world.names
+        stage = self._stage
+        names = self._world.names
         network = self._world.network
         network.slow = {link: self._rng.uniform(2.0, 3.9) for link in permutations(names, 2)}
         versions = await _versioned(stage, "kept")
@@ -165,10 +170,12 @@ class _Restarts:
 
     def _requests(self, versions: VersionClient) -> list[Request]:
         """Return what each client sends again and again, given a node and a new value."""
-        stage, rng = self._stage, self._rng
+        stage = self._stage
+        rng = self._rng
 
         async def swap(node: str, value: str) -> None:
-            client, target = SimClient(self._world, stage.history, value), Target("demo", "swapped")
+            client = SimClient(self._world, stage.history, value)
+            target = Target("demo", "swapped")
             await client.get(node, target)
             await client.put(node, target, value, 30, is_swap=True)
 

@@ -45,7 +45,8 @@ def _owned(stage: Stage, bucket: str) -> Target:
 
 
 async def _fail_to_replace(stage: Stage) -> Target:
-    target, client = _owned(stage, "demo"), stage.client
+    target = _owned(stage, "demo")
+    client = stage.client
     expect(await client.put("n1", target, "good", MIDDLE), "a write fails with all nodes up")
     await leave_alone_with(stage, (target, client.put(ABSENT, target, "failed", LARGE)))
     return target
@@ -77,7 +78,9 @@ async def failed_write_waits_on_a_member_that_stays_in(stage: Stage) -> None:
 async def bucket_is_deleted_during_an_absence(stage: Stage) -> None:
     """A member that is out has failed writes in two buckets. Both are deleted, and one is made again. Neither gets a
     file: not by a repair that the member sends before its review, and not afterwards."""
-    world, client, targets = stage.world, stage.client, [Target("gone", "f"), Target("again", "f")]
+    world = stage.world
+    client = stage.client
+    targets = [Target("gone", "f"), Target("again", "f")]
     for target in targets:
         await make_bucket(stage, target.bucket)
     await leave_alone_with(stage, *((one, client.put(ABSENT, one, "failed", SMALL)) for one in targets))
@@ -90,7 +93,8 @@ async def bucket_is_deleted_during_an_absence(stage: Stage) -> None:
     stop_jobs(stage, "return")
     world.network.heal()
     await world.wait_connected()
-    absent, key = world.nodes[ABSENT], targets[0].file.key
+    absent = world.nodes[ABSENT]
+    key = targets[0].file.key
     with suppress(DynafsError):
         await absent.services.cluster.call("n1", StoreRecord(key), absent.store.read_record(key))
     expect(holders_of(stage, targets[0]) == [ABSENT], "a peer takes a record from a member that is out")
@@ -108,7 +112,8 @@ async def versioning_begins_during_an_absence(stage: Stage) -> None:
     # With another versioned bucket, the switch changes nothing in the ring's state.
     await make_bucket(stage, "other")
     expect(await VersionClient(world, stage.history, "other").set_mode("n1", VersioningMode.ENABLED), "no versioning")
-    client, target = VersionClient(world, stage.history, "demo"), _owned(stage, "demo")
+    client = VersionClient(world, stage.history, "demo")
+    target = _owned(stage, "demo")
     expect(await client.put(ABSENT, target.path, "plain"), "a write fails with all nodes up")
     world.nodes[ABSENT].clock.offset_ms = 40_000
     await leave_alone_with(stage, (target, client.put(ABSENT, target.path, "failed")))
@@ -127,7 +132,8 @@ async def disks_are_replaced_during_an_absence(stage: Stage) -> None:
     write has lost its chunks, and must not become a version."""
     world = stage.world
     await make_bucket(stage, "demo")
-    client, target = VersionClient(world, stage.history, "demo"), _owned(stage, "demo")
+    client = VersionClient(world, stage.history, "demo")
+    target = _owned(stage, "demo")
     expect(await client.set_mode("n1", VersioningMode.ENABLED), "no versioning")
     expect(await client.put(ABSENT, target.path, "v1"), "a write fails with all nodes up")
 
@@ -195,7 +201,8 @@ async def file_is_deleted_during_an_absence(stage: Stage) -> None:
 async def disk_is_lost_during_an_absence(stage: Stage) -> None:
     """Two owners have a write. One goes out, and the other loses its disk. No read returns the older version that the
     third one has, and the return keeps the only copy."""
-    world, path = stage.world, _owned(stage, "demo").path
+    world = stage.world
+    path = _owned(stage, "demo").path
     _, stale, wiped = stage.owners(path)
     expect(await stage.put("n1", path, "old"), "a write fails with all nodes up")
     stop_jobs(stage, "anti-entropy", "handoff", "walk")
@@ -218,7 +225,9 @@ async def disk_is_lost_during_an_absence(stage: Stage) -> None:
 async def return_moves_only_differences(stage: Stage) -> None:
     """One percent of the data is written while a member is vacated. It gets under five percent, however long the return
     and the change back take to begin."""
-    world, chunk_bytes, received = stage.world, 32 << 10, list[int]()
+    world = stage.world
+    chunk_bytes = 32 << 10
+    received: list[int] = []
     for number in range(10):
         expect(await stage.put("n1", f"f{number}", f"v{number}", 10 * chunk_bytes), "a write fails with all nodes up")
     founded = world.ring_state.ring

@@ -94,7 +94,8 @@ async def review_finds_no_owner_to_compare_with(stage: Stage) -> None:
 async def owner_shows_an_unsynced_copy_to_a_review(stage: Stage) -> None:
     """The failed write is also in the tree of another owner, which cannot sync it. That confirms nothing."""
     world, target = stage.world, await _out_with_a_void_write(stage)
-    key, owner = target.file.key, world.nodes[_other_owners(stage, target)[0]]
+    key = target.file.key
+    owner = world.nodes[_other_owners(stage, target)[0]]
     stop_jobs(stage, "anti-entropy")
     obstacle = Obstacle(stage, "holds", lambda _, one: isinstance(one, CompareTrees))
     world.network.heal()
@@ -139,7 +140,8 @@ async def _replace_disks_in_absence(stage: Stage) -> str:
 @scenario(ONE_SPARE, faults=("lost_disk",))
 async def review_asks_every_owner_after_a_fork(stage: Stage) -> None:
     """Two disks were replaced during the absence. The first owner has the member's record, the others a newer one."""
-    world, target = stage.world, _owned(stage, "demo")
+    world = stage.world
+    target = _owned(stage, "demo")
     await make_bucket(stage, "kept")
     expect(await VersionClient(world, stage.history, "kept").set_mode("n1", VersioningMode.ENABLED), "no versioning")
     expect(await stage.client.put(ABSENT, target, "old", SMALL), "a write fails with all nodes up")
@@ -150,7 +152,8 @@ async def review_asks_every_owner_after_a_fork(stage: Stage) -> None:
         await world.wait_connected()
     await asyncio.sleep(5.0)
     stop_jobs(stage, "anti-entropy", "handoff", "walk", "absences")
-    key, (stale, fresh, _) = target.file.key, _other_owners(stage, target)
+    key = target.file.key
+    stale, fresh, _ = _other_owners(stage, target)
     obstacle = Obstacle(stage, "fails", lambda node, one: node == stale and isinstance(one, StoreRecord))
     expect(await stage.client.put(fresh, target, "new", SMALL), "two owners are not enough for a write")
     world.network.heal()

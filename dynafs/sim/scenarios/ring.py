@@ -187,7 +187,8 @@ async def write_to_last_owner(stage: Stage) -> None:
 async def create_at_second_owner(stage: Stage, owners: tuple[str, ...]) -> None:
     """Create the same file if it is absent. The first two owners promise that, and only the second one stores it. Then
     that one ends."""
-    (first, second, third), world = owners, stage.world
+    first, second, third = owners
+    world = stage.world
     world.network.cut([third], [first, second])
     world.network.cut([first, second], [third])
     for name in (first, "n4"):

@@ -126,7 +126,8 @@ async def snapshots_older_than_tombstones(stage: Stage) -> None:
 async def replaced_disk_is_started_again(stage: Stage) -> None:
     """A disk was replaced under its node's name, and is started to rescue a file that has just been deleted."""
     await stage.put("n1", "f", "deleted by mistake", LARGE)
-    snapshots, key = await _snapshots(stage, "n3"), FileName("demo", "f").key
+    snapshots = await _snapshots(stage, "n3")
+    key = FileName("demo", "f").key
     record = snapshots["n3"].index.tables["records"][key]
     stage.world.kill("n3")
     stage.world.nodes["n3"].replace_disk()
@@ -209,7 +210,8 @@ async def only_intact_disk_is_full(stage: Stage) -> None:
 async def intact_owners_disagree(stage: Stage) -> None:
     """One intact owner lacks an old version that the other has. Removing it as a zombie would delete it everywhere,
     because the record of its newer sibling stays and covers it."""
-    world, target = stage.world, Target("both", "f")
+    world = stage.world
+    target = Target("both", "f")
     policy = BucketPolicy(r=2, w=2, consistency="available", conflict="keep-both")
     await world.nodes["n1"].services.buckets.make("both", policy)
     writer = SimClient(world, History())
@@ -269,7 +271,8 @@ async def backup_meets_a_new_cluster(stage: Stage) -> None:
 async def rolled_back_owner_is_no_source(stage: Stage) -> None:
     """The only owner with the last write is down while it is being replaced. An owner that missed the write and one
     that was rolled back are not enough to pull from."""
-    world, (holder, stale, restored) = stage.world, stage.owners("f")
+    world = stage.world
+    holder, stale, restored = stage.owners("f")
     await stage.put(holder, "f", "old")
     snapshots = await _snapshots(stage, restored)
     stop_jobs(stage, "handoff")
@@ -356,7 +359,8 @@ async def both_disks_were_replaced_before_the_snapshot(stage: Stage) -> None:
 async def last_replica_is_restored_twice(stage: Stage) -> None:
     """The other owner was refilled without an object, and has reaped later tombstones. The disk with the last replica
     returns, and goes back in time again before repair has run. Only after repair does the other owner count again."""
-    world, key = stage.world, FileName("demo", "f").key
+    world = stage.world
+    key = FileName("demo", "f").key
     await stage.put("n1", "other", "other")
     without = await _snapshots(stage, "n2")
     await stage.put("n1", "f", "v")

@@ -15,7 +15,8 @@ ABOVE_SOFT = 0.92
 async def _wait_at_the_soft_mark(stage: Stage) -> None:
     """n4 is to replace n3, and has no room. Unforced changes never pass the soft mark: it gets nothing of the records,
     copies and fragments that were stored before, from its own jobs or from those of others."""
-    world, platter = stage.world, stage.world.nodes["n4"].platter
+    world = stage.world
+    platter = stage.world.nodes["n4"].platter
     expect(await stage.put("n1", "small", "v", SMALL), "a write fails with all nodes up")
     expect(await stage.put("n1", "copies", "w", LARGE), "a write fails with all nodes up")
     for name in world.running:

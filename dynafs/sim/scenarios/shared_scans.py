@@ -35,7 +35,8 @@ SMALL_STEPS = {"PAGE_RECORDS": 1, "REPLIES_SIZE_BYTES_MAX": 1}
 ONE_COPY = WorldOptions(nodes=2, n=1, r=1, w=1)
 #: Jobs that would bring back a reference or a chunk.
 REPAIRS = "walk", "anti-entropy"
-DEAD_UPLOAD, DEAD_KEY = bytes(16), FileName("demo", "gone").key
+DEAD_UPLOAD = bytes(16)
+DEAD_KEY = FileName("demo", "gone").key
 POLL_S = 0.05
 
 
@@ -116,7 +117,8 @@ def _path_at(stage: Stage, owner: str) -> str:
 async def collectors_share_one_pass(stage: Stage) -> None:
     """Six collectors, each with its own timer and a wrong clock, free a file. No member reads a record twice."""
     await _begin(stage, 12)
-    nodes, kept = stage.world.nodes, chunk_count(stage)
+    nodes = stage.world.nodes
+    kept = chunk_count(stage)
     expect(await stage.put("n1", "large", "large", LARGE), "a write fails")
     await asyncio.sleep(1.0)
     expect(await stage.client.delete("n1", Target("demo", "large")), "a delete fails")
@@ -135,7 +137,8 @@ async def collector_joins_a_pass_under_way(stage: Stage) -> None:
     """A pass for one collector has gone by the place where a file is then written. Another collector, which has that
     file's chunk without its reference, begins to scan. What was read before does not count for it."""
     await _begin(stage, 12)
-    chunk_id, jobs = await _put(stage, "old", "same"), [n.services.collector.job for n in stage.world.nodes.values()]
+    chunk_id = await _put(stage, "old", "same")
+    jobs = [n.services.collector.job for n in stage.world.nodes.values()]
     await _endanger_all(stage)
     expect(await stage.client.delete("n1", Target("demo", "old")), "a delete fails")
     await asyncio.sleep(HEALING.collection_grace_s / 2)
@@ -157,7 +160,8 @@ async def collector_joins_a_pass_under_way(stage: Stage) -> None:
 async def collector_pauses_in_a_shared_pass(stage: Stage) -> None:
     """An operator pauses one collector half way. The others finish without it, and it finishes later."""
     await _begin(stage, 8)
-    copies, reads = await _endanger_all(stage), RecordReads(stage, delay_s=0.2)
+    copies = await _endanger_all(stage)
+    reads = RecordReads(stage, delay_s=0.2)
     await until(lambda: reads.counts["n1"] >= 4, POLL_S)
     stage.world.nodes["n3"].services.collector.job.pause()
     await _expect_kept(stage, {copy for copy in copies if copy[0] != "n3"})
@@ -170,12 +174,14 @@ async def record_is_handed_off_during_a_batch(stage: Stage) -> None:
     """A fallback has the only record of a file. It hands it to the owner, whose pass is over, after the request for its
     own last batch has arrived."""
     await _begin(stage)
-    path, (owner, fallback) = _path_at(stage, "n1"), stage.world.nodes.values()
+    path = _path_at(stage, "n1")
+    owner, fallback = stage.world.nodes.values()
     await _put(stage, path, "v")
     key = FileName("demo", path).key
     await fallback.store.put_record(key, owner.store.read_record(key))
     await owner.store.put_record(key, b"")
-    copies, reads = await _endanger_all(stage), RecordReads(stage)
+    copies = await _endanger_all(stage)
+    reads = RecordReads(stage)
     reads.held.add("n2")
     await until(lambda: reads.waiting, POLL_S)
     await asyncio.sleep(0.1)
@@ -191,11 +197,13 @@ async def versions_move_to_rows_during_a_scan(stage: Stage) -> None:
     """One member is slow to read its heads. Meanwhile their versions move to rows, some of them on the quick member."""
     await _begin(stage)
     await stage.client.ask("n1", lambda services: services.buckets.find_or_make("demo"))
-    client, paths = VersionClient(stage.world, stage.history, "demo"), [f"f{number}" for number in range(16)]
+    client = VersionClient(stage.world, stage.history, "demo")
+    paths = [f"f{number}" for number in range(16)]
     expect(await client.set_mode("n1", VersioningMode.ENABLED), "versioning cannot be enabled")
     for path in paths:
         expect(await client.put("n1", path, f"{path}.1", CHUNK_SIZE_BYTES), "a write fails")
-    copies, reads = await _endanger_all(stage), RecordReads(stage)
+    copies = await _endanger_all(stage)
+    reads = RecordReads(stage)
     reads.held.add("n2")
     await until(lambda: reads.waiting, POLL_S)
     await asyncio.sleep(0.1)
@@ -208,7 +216,8 @@ async def versions_move_to_rows_during_a_scan(stage: Stage) -> None:
 async def ring_changes_during_a_scan(stage: Stage) -> None:
     """While collectors stand still, records that they have not seen yet move to a new member."""
     await _begin(stage, 16)
-    copies, reads = await _endanger_all(stage), RecordReads(stage, delay_s=0.2)
+    copies = await _endanger_all(stage)
+    reads = RecordReads(stage, delay_s=0.2)
     await until(reads.counts.total, POLL_S)
     stop_jobs(stage, "collection")
     await change(stage, Change("replace", "n2", by="n3"))
@@ -233,7 +242,9 @@ async def member_fails_during_a_scan(stage: Stage) -> None:
     world.start("n3")
     stop_jobs(stage, *REPAIRS)
     conditions = world.network.conditions
-    conditions.lost, conditions.repeated, conditions.late = 0.03, 0.2, 0.03
+    conditions.lost = 0.03
+    conditions.repeated = 0.2
+    conditions.late = 0.03
     await _expect_kept(stage, copies)
 
 
@@ -242,7 +253,8 @@ async def only_copy_is_outside_its_partition(stage: Stage) -> None:
     """The only copy of a live chunk is on a node that does not own it."""
     await _begin(stage)
     stop_jobs(stage, "handoff")
-    chunk_id, world = await _put(stage, "f", "v"), stage.world
+    chunk_id = await _put(stage, "f", "v")
+    world = stage.world
     stray, owner = sorted(world.nodes.values(), key=lambda node: node.name in world.owners(chunk_id))
     (reference,) = await owner.store.scan_references(b"", 2)
     await stray.store.put_chunk(chunk_id, reference.upload_id, reference.key, await owner.store.read_chunk(chunk_id))

@@ -55,7 +55,8 @@ async def _start(stage: Stage, *names: str) -> None:
 async def mistyped_rule_is_undone(stage: Stage) -> None:
     """A rule of four days becomes one of a day. Only the earlier one acts, also at a node that misses the undoing and
     returns after the wait. Stored again and left alone, the new rule acts after a day."""
-    world, (first, second, away) = stage.world, _shuffled(stage)[:3]
+    world = stage.world
+    first, second, away = _shuffled(stage)[:3]
     await set_rules(world, stage.history, "demo", _after(4))
     old, young = await _store(stage, "old"), await _store(stage, "young")
     await stage.client.ask(first, lambda one: one.lifecycle.set("demo", _after(1)))
@@ -76,7 +77,8 @@ async def mistyped_rule_is_undone(stage: Stage) -> None:
 @scenario(SMALL_WORLD, faults=("clock_jump",))
 async def rule_through_a_slow_clock(stage: Stage) -> None:
     """The node that stores a rule is two days behind. The rule gets the date of the others."""
-    world, slow = stage.world, _shuffled(stage)[0]
+    world = stage.world
+    slow = _shuffled(stage)[0]
     await _store(stage, "f")
     world.nodes[slow].clock.offset_ms -= 2 * DAY_MS
     await stage.client.ask(slow, lambda one: one.lifecycle.set("demo", _after(1)))
@@ -90,7 +92,8 @@ async def rule_through_a_slow_clock(stage: Stage) -> None:
 async def pause_outlasts_absence_and_restart(stage: Stage) -> None:
     """Expiry is paused while a node is dead, and the others lose power. It is resumed while another one is dead. Even
     then, nothing expires just after a start."""
-    world, (first, second, away) = stage.world, _shuffled(stage)[:3]
+    world = stage.world
+    first, second, away = _shuffled(stage)[:3]
     await set_rules(world, stage.history, "demo")
     paths = await _store(stage, "f")
     expect(await _left_after_a_run(stage, paths, ends_hold=False) == paths, "files expire just after a start")

@@ -69,7 +69,8 @@ async def clocks_go_back(stage: Stage) -> None:
     """All clocks go back by months, at a restart or without one. One node has coordinated no write before; one may be
     off all the time, or get a new disk. After the correction, locks and lifetimes last as long as they should."""
     world, rng = stage.world, random.Random(f"{stage.world.options.seed} slow clocks")  # noqa: S311
-    locks, (busy, other, idle) = await _locked_buckets(stage), ("n1", *rng.sample(["n2", "n3"], 2))
+    locks = await _locked_buckets(stage)
+    busy, other, idle = ("n1", *rng.sample(["n2", "n3"], 2))
     await set_rules(world, stage.history, "demo", RULES)
     await set_rules(world, stage.history, "history", Lifecycle(()))
     await stage.client.ask(busy, lambda one: one.versioning.set_mode("history", VersioningMode.ENABLED))
@@ -117,7 +118,8 @@ async def clocks_go_back(stage: Stage) -> None:
 async def clock_of_an_idle_node_goes_back(stage: Stage) -> None:
     """Only the clock of a node that has coordinated no write goes back, and stays so. Whatever it writes then is as
     young for the others as it really is."""
-    world, paths = stage.world, [f"new/{number}" for number in range(6)]
+    world = stage.world
+    paths = [f"new/{number}" for number in range(6)]
     await set_rules(world, stage.history, "demo", RULES)
     world.sleep(DAYS + 40)
     expect(await stage.put("n1", "f", "before"), "a write fails")
@@ -136,10 +138,12 @@ async def locks_outlast_clocks_that_are_ahead(stage: Stage) -> None:
     """One clock or all of them run ahead, for minutes or for days, and are corrected; one node coordinates no writes.
     Locks end early only as the manual says. Once the date is confirmed, they are no longer than asked for."""
     world, rng = stage.world, random.Random(f"{stage.world.options.seed} fast clocks")  # noqa: S311
-    locks, writers = await _locked_buckets(stage), ["n1", rng.choice(["n2", "n3"])]
+    locks = await _locked_buckets(stage)
+    writers = ["n1", rng.choice(["n2", "n3"])]
     expect(await _put_locked(stage, locks, "n1", "before"), "a write fails")
     wrong = rng.sample(world.names, (3, 1)[world.options.seed % 4 == 3])
-    ahead_ms, is_long = rng.choice([2 * HOUR_MS, 60 * DAY_MS, 10 * YEAR_MS]), world.options.seed % 2 == 1
+    ahead_ms = rng.choice([2 * HOUR_MS, 60 * DAY_MS, 10 * YEAR_MS])
+    is_long = world.options.seed % 2 == 1
     await set_clocks(stage, wrong, ahead_ms, restarts=rng.random() < 0.5)
     for step in range(2):
         for node in writers:

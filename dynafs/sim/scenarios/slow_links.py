@@ -89,7 +89,8 @@ async def _until_stored_thrice(stage: Stage, path: str) -> None:
 
 async def _cross(stage: Stage) -> None:
     """Upload three files at once through n1, and download them at once through n4, which has no copies."""
-    paths, client = ["a", "b", "c"], _client(stage)
+    paths = ["a", "b", "c"]
+    client = _client(stage)
     await stage.put("n1", "small", "first")
     uploads = asyncio.gather(*(_put(stage, "n1", path, 2 * MIB + 5) for path in paths))
     expect(all(await _beside(uploads, lambda: _expect_connected(stage))), "an upload fails on a link that moves")
@@ -112,7 +113,8 @@ async def files_cross_a_lossy_link(stage: Stage) -> None:
 @scenario(_world(THIN, THIN, THIN, chunk_kib=1024))
 async def decisions_pass_uploads_in_a_deep_queue(stage: Stage) -> None:
     """Uploads begin one after another. A round trip stays under a second, and small writes and listings work."""
-    cluster, written = stage.world.nodes["n1"].services.cluster, list[str]()
+    cluster = stage.world.nodes["n1"].services.cluster
+    written: list[str] = []
     await stage.put("n1", "small", "first")
     stage.world.links.conditions["n1"] = replace(THIN, mbit_per_s=10)
 
@@ -210,7 +212,8 @@ async def first_owner_loses_its_disk_during_a_slow_write(stage: Stage) -> None:
 
 
 async def _outrun_n3(stage: Stage) -> None:
-    world, size_bytes = stage.world, 6 * MIB
+    world = stage.world
+    size_bytes = 6 * MIB
     limits = world.settings("n1").limits
 
     async def look() -> None:
@@ -268,7 +271,8 @@ async def repair_crosses_a_thin_link(stage: Stage) -> None:
 @scenario(_world(*[LinkConditions(mbit_per_s=20, delay_s=0.0125, queue_s=0.2)] * 3, zones="abc"))
 async def coded_read_spares_the_link(stage: Stage) -> None:
     """An entry node decodes with its own fragments, so only half of the file crosses the link, which stays busy."""
-    world, size_bytes = stage.world, 8 * MIB
+    world = stage.world
+    size_bytes = 8 * MIB
     await set_code(stage)
     expect(await _put(stage, "n1", "f", size_bytes), "the upload fails")
     expect(not nodes_with(stage, "copies"), "a slow link makes a write fall back on copies")
@@ -310,7 +314,8 @@ async def _widen(stage: Stage) -> None:
 @scenario(_world(*[HELD_BACK] * 4, chunk_kib=512), faults=("lost_disk",))
 async def transfers_spread_over_a_lossy_link(stage: Stage) -> None:
     """An upload, a download and a refill each go at a multiple of one connection's rate. Then the connections close."""
-    world, size_bytes = stage.world, 4 * MIB
+    world = stage.world
+    size_bytes = 4 * MIB
     alone_s = size_bytes / HELD_BACK_BYTES_PER_S
     await stage.put("n1", "small", "first")
     most, took_s = await _timed(stage, _most_connections(stage, _put(stage, "n1", "f", size_bytes)))

@@ -16,7 +16,9 @@ from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken, SimulationError
 from dynafs.sim.run import Outcome, run_script, run_world
 
-SMALL, MIDDLE, LARGE = 200, 4_000, 12_000
+SMALL = 200
+MIDDLE = 4_000
+LARGE = 12_000
 POLLS_MAX = 20_000
 
 

@@ -25,7 +25,8 @@ from dynafs.wire.messages.message import Message
 
 def _expect_referenced(stage: Stage, path: str) -> None:
     """Without its references, a node that is collecting may remove a piece just before the file is committed."""
-    world, (version, chunk_ids) = stage.world, stored_file(stage, path)
+    world = stage.world
+    version, chunk_ids = stored_file(stage, path)
 
     def count(places: list[Place]) -> int:
         return sum(world.nodes[node].store.reference(one, version.upload_id) is not None for node, one in places)
@@ -71,7 +72,8 @@ async def wrong_fragment_has_a_valid_checksum(stage: Stage) -> None:
     """A read of the chunk finds the fragment that does not fit its id, does without it, and replaces it."""
     await put_coded(stage)
     place = slot_places(stage.world.ring_state.ring, stored_file(stage, "f")[1][0])[0]
-    store, right = stage.world.nodes[place.node].store, body_at(stage.world, place)
+    store = stage.world.nodes[place.node].store
+    right = body_at(stage.world, place)
     reference = store.reference_of(place.piece_id)
     assert reference is not None
     assert right is not None
@@ -121,7 +123,8 @@ async def shared_stripe_loses_a_reference(stage: Stage) -> None:
     await put_coded(stage, 1024)
     await stage.put("n1", "g", "v", 1024)
     stop_jobs(stage, "walk")
-    node, upload_id = stage.world.nodes["n3"], stored_file(stage, "g")[0].upload_id
+    node = stage.world.nodes["n3"]
+    upload_id = stored_file(stage, "g")[0].upload_id
     for piece_id in list(node.platter.index.tables["chunks"]):
         reference = node.store.reference(piece_id, upload_id)
         assert reference is not None

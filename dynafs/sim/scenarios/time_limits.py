@@ -39,11 +39,9 @@ POLL_S = 0.1
 async def _restart(stage: Stage, name: str, request_s: float = 4.0, healing: HealingSettings = HEALING) -> None:
     """Restart one node with other settings."""
     world = stage.world
-    before, world.timeouts, world.healing = (
-        (world.timeouts, world.healing),
-        TimeoutSettings(request_s=request_s),
-        healing,
-    )
+    before = (world.timeouts, world.healing)
+    world.timeouts = TimeoutSettings(request_s=request_s)
+    world.healing = healing
     world.kill(name)
     world.start(name)
     world.timeouts, world.healing = before
@@ -52,7 +50,8 @@ async def _restart(stage: Stage, name: str, request_s: float = 4.0, healing: Hea
 
 async def _delay_next_commit(stage: Stage, owner: str, delay_s: float) -> None:
     """Keep the next commit that the entry node forwards on its way for some time."""
-    network, path = stage.world.network, FILE.file.key
+    network = stage.world.network
+    path = FILE.file.key
     commit = Obstacle(stage, "holds", lambda _, one: isinstance(one, CommitVersion) and one.key == path)
     await commit.met()
     network.clogged[ENTRY_NODE, owner] = stage.world.loop.time() + delay_s
@@ -115,10 +114,12 @@ async def longer_timeout_is_learned_during_a_refill(stage: Stage) -> None:
 async def patient_first_attempt_arrives_last(stage: Stage) -> None:
     """A forwarded write arrives within its entry node's timeout, but long after those of the node at which the client
     repeats it. A second client then replaces the file. The first attempt must not bring back what was replaced."""
-    world, (first, second, _) = stage.world, stage.owners(FILE.path)
+    world = stage.world
+    first, second, _ = stage.owners(FILE.path)
     expect(await stage.put(second, FILE.path, "old"), "a write fails")
     await _restart(stage, ENTRY_NODE, request_s=25.0)
-    delay, began_s = asyncio.create_task(_delay_next_commit(stage, first, 45.0)), world.loop.time()
+    delay = asyncio.create_task(_delay_next_commit(stage, first, 45.0))
+    began_s = world.loop.time()
     client = PersistentClient(stage, "persistent", random.Random(f"{world.options.seed} repeats"), [second])  # noqa: S311
     expect(await client.put(ENTRY_NODE, FILE, "new", 30, request=RequestKey.of("client", "key")), "there is no result")
     await delay

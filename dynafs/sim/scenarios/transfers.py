@@ -65,7 +65,9 @@ async def distant_node_is_refilled_in_batches(stage: Stage) -> None:
 @scenario(WorldOptions(nodes=4, network=DISTANT))
 async def distant_hints_and_walks_share_round_trips(stage: Stage) -> None:
     """Handoff and the walk work on many files at once."""
-    world, count, round_trip_s = stage.world, 100, 2 * DISTANT.delay_s
+    world = stage.world
+    count = 100
+    round_trip_s = 2 * DISTANT.delay_s
     stop_jobs(stage, *OTHER_HEALERS)
     world.kill("n4")
     await asyncio.sleep(1.0)
@@ -75,8 +77,10 @@ async def distant_hints_and_walks_share_round_trips(stage: Stage) -> None:
     stop_jobs(stage, *OTHER_HEALERS)
     await world.wait_connected()
     await asyncio.sleep(5.0)
-    hints, jobs = world.nodes["n1"].platter.index.tables["hints"], world.nodes["n1"].services.jobs
-    within_s, runs = len(hints) * round_trip_s / 3, jobs["walk"].status.runs
+    hints = world.nodes["n1"].platter.index.tables["hints"]
+    jobs = world.nodes["n1"].services.jobs
+    within_s = len(hints) * round_trip_s / 3
+    runs = jobs["walk"].status.runs
     expect(hints, "n1 stores no hints")
     jobs["handoff"].run_now()
     await _until(lambda: not hints, "hints are delivered one after the other", within_s)
@@ -133,7 +137,8 @@ async def refill_resumes_after_a_power_cut(stage: Stage) -> None:
 async def refill_gives_way_to_clients_of_a_source(stage: Stage) -> None:
     """Only n1 has clients. The refill of n3 ignores a few milliseconds more. When they become slow, it falls to its
     least share, and still ends."""
-    chunks, latency_s = await _fill(stage, 30), 0.002
+    chunks = await _fill(stage, 30)
+    latency_s = 0.002
 
     async def serve() -> None:
         while True:
@@ -143,7 +148,8 @@ async def refill_gives_way_to_clients_of_a_source(stage: Stage) -> None:
     clients = asyncio.create_task(serve())
     await asyncio.sleep(10.0)
     await _begin_refill(stage)
-    job, latency_s = stage.world.nodes["n3"].services.jobs["refill"], 0.006
+    job = stage.world.nodes["n3"].services.jobs["refill"]
+    latency_s = 0.006
     # Else it could end before any throttle has had enough samples.
     job.limit(4096)
     await asyncio.sleep(5.0)
@@ -162,7 +168,8 @@ async def refill_gives_way_to_clients_of_a_source(stage: Stage) -> None:
 async def refill_gives_way_to_a_heavy_load(stage: Stage) -> None:
     """Eight clients of n1 send one request after the other. Four milliseconds more cost them two thirds of their
     throughput, so the refill of n3 slows down."""
-    chunks, latency_s = await _fill(stage, 30), 0.002
+    chunks = await _fill(stage, 30)
+    latency_s = 0.002
 
     async def serve() -> None:
         while True:
@@ -188,7 +195,8 @@ async def refill_gives_way_to_a_heavy_load(stage: Stage) -> None:
 @scenario(faults=("lost_disk",))
 async def disk_is_rolled_back_during_its_refill(stage: Stage) -> None:
     """The node resumes its slow refill, and then learns of the rollback. Its reads do not wait for the chunks."""
-    chunks, world = await _fill(stage), stage.world
+    chunks = await _fill(stage)
+    world = stage.world
     world.kill("n3")
     world.nodes["n3"].replace_disk()
     world.start("n3")
@@ -235,21 +243,24 @@ async def last_copies_spread_during_a_slow_refill(stage: Stage) -> None:
 @scenario(faults=("lost_disk",))
 async def anti_entropy_rests_during_a_slow_refill(stage: Stage) -> None:
     """Its interval is long. It compares nothing while the refill goes on, and takes over soon when that is paused."""
-    world, usual = stage.world, stage.world.healing
+    world = stage.world
+    usual = stage.world.healing
     await restart_with(stage, replace(usual, anti_entropy_interval_s=3600.0))
     chunks = await _fill(stage)
     world.kill("n3")
     world.nodes["n3"].replace_disk()
     world.start("n3")
     stop_jobs(stage, "walk", "handoff")
-    refill, jobs = world.nodes["n3"].services.jobs["refill"], world.nodes["n1"].services.jobs
+    refill = world.nodes["n3"].services.jobs["refill"]
+    jobs = world.nodes["n1"].services.jobs
     await _until(lambda: refill.status.phase == "chunks", "the refill does not begin")
     refill.limit(1)
     for node in world.nodes.values():
         node.services.jobs["anti-entropy"].resume()
     await asyncio.sleep(40.0)
     status = jobs["anti-entropy"].status
-    runs, items = status.runs, status.items
+    runs = status.runs
+    items = status.items
     await asyncio.sleep(100.0)
     expect(status.items - items <= status.runs - runs + 1, f"trees are compared again and again: {status}")
     expect(_chunks(stage, "n3") != chunks, "the limit does not hold the refill back")
@@ -263,7 +274,8 @@ async def wiped_node_keeps_up_with_writes(stage: Stage) -> None:
     """It counts for no write yet, but gets each of them without a read or a job."""
     await _fill(stage)
     await _begin_refill(stage)
-    own, other = stage.world.nodes["n3"], stage.world.nodes["n1"]
+    own = stage.world.nodes["n3"]
+    other = stage.world.nodes["n1"]
     await _until(lambda: own.services.disk.is_complete, "the refill does not end")
     targets = [Target("demo", f"f{number}") for number in range(7)]
     done = [await stage.put(node, path, f"new {path}") for node, path in (("n1", "f0"), ("n3", "f1"), ("n2", "f6"))]
@@ -282,13 +294,15 @@ async def wiped_node_keeps_up_with_writes(stage: Stage) -> None:
 async def old_hint_is_renewed_while_handoff_waits(stage: Stage) -> None:
     """Handoff has read a hint that is too old, and a write replaces it. That copy may count for a quorum: it stays."""
     writer, _, away = stage.owners("f")
-    world, fallback = stage.world, stage.non_owner("f")
+    world = stage.world
+    fallback = stage.non_owner("f")
     stop_jobs(stage, *OTHER_HEALERS)
     world.kill(away)
     await asyncio.sleep(1.0)
     expect(await stage.put(writer, "f", "old"), "two owners of three cannot write")
     await asyncio.sleep(world.healing.hint_age_s + 1)
-    job, tables = world.nodes[fallback].services.jobs["handoff"], world.nodes[fallback].platter.index.tables
+    job = world.nodes[fallback].services.jobs["handoff"]
+    tables = world.nodes[fallback].platter.index.tables
     job.run_now()
     while job.status.state != "busy":  # noqa: ASYNC110  pauses it before its first read has ended
         await asyncio.sleep(0)
@@ -329,7 +343,8 @@ async def power_fails_when_a_pull_is_reported(stage: Stage) -> None:
 @scenario(WorldOptions(nodes=4, founders=3, network=DISTANT), faults=("full_disk",))
 async def disk_fills_up_during_a_pull(stage: Stage) -> None:
     """The ring waits until the new owner has room for the rest."""
-    chunks, platter = await _fill(stage), stage.world.nodes["n4"].platter
+    chunks = await _fill(stage)
+    platter = stage.world.nodes["n4"].platter
     await change(stage, Change("replace", "n1", by="n4"))
     await _until(lambda: _chunks(stage, "n4"), "the pull does not begin")
     platter.is_full = True

@@ -53,7 +53,8 @@ async def member_without_a_disk_serves_reads_while_out(stage: Stage) -> None:
 @scenario(replace(THREE_OWNERS, nodes=5), faults=("sync_failure",))
 async def disk_rejects_writes_while_another_member_goes_out(stage: Stage) -> None:
     """The node counts for reads and serves them. It confirms the new state only once that is on its disk."""
-    world, failing = stage.world, stage.world.nodes["n2"]
+    world = stage.world
+    failing = stage.world.nodes["n2"]
     await _put_all(stage)
     failing.platter.sync_failures = ALL_SYNCS
     # So that a read brings the new state.
@@ -87,7 +88,8 @@ async def _confirms_ring(stage: Stage, node: str) -> bool:
 @scenario(THREE_OWNERS, faults=("fill",))
 async def member_returns_with_a_failed_write_to_full_disks(stage: Stage) -> None:
     """The others have no room for the chunks of a write that only it has. It returns without that write."""
-    world, target = stage.world, Target("demo", "f")
+    world = stage.world
+    target = Target("demo", "f")
     expect(await stage.client.put("n1", target, "good", MIDDLE), "a write fails with all nodes up")
     await leave_alone_with(stage, (target, stage.client.put(ABSENT, target, "failed", LARGE)))
     await gone_out(stage)

@@ -173,7 +173,8 @@ async def tags_change_after_they_are_judged(stage: Stage) -> None:
     """The job has read tagged versions, first noncurrent and then current ones. Some lose the tag before their turn."""
     world, client = stage.world, await versioned_client(stage, is_checked=False)
     # Each node begins with files that stay due, and is stopped there.
-    due, saved = [f"a{number}" for number in range(18)], [f"z{number}" for number in range(3)]
+    due = [f"a{number}" for number in range(18)]
+    saved = [f"z{number}" for number in range(3)]
     old, new = [{path: await client.put("n1", path, value) for path in due + saved} for value in ("old", "new")]
     rule = LifecycleRule(id="tagged", tags={"deleted": "true"}, expire_days=1, noncurrent_days=1)
     await set_rules(world, stage.history, BUCKET, Lifecycle((rule,)))

@@ -22,8 +22,10 @@ from dynafs.sim.versions.client import VersionChange, VersionClient
 from dynafs.sim.versions.log import MARKER, NULL
 from dynafs.sim.versions.workload import grow_old
 
-ENABLED, SUSPENDED = VersioningMode.ENABLED, VersioningMode.SUSPENDED
-GOVERNANCE, COMPLIANCE = RetentionMode.GOVERNANCE, RetentionMode.COMPLIANCE
+ENABLED = VersioningMode.ENABLED
+SUSPENDED = VersioningMode.SUSPENDED
+GOVERNANCE = RetentionMode.GOVERNANCE
+COMPLIANCE = RetentionMode.COMPLIANCE
 ONE_CHUNK = 900
 
 
@@ -59,7 +61,8 @@ async def _stored(stage: Stage, node: str, name: FileName) -> None:
 
 async def _split_owners(stage: Stage) -> tuple[str, ...]:
     """Cut the link between the first two owners of f, so that both decide its changes; return all owners."""
-    world, owners = stage.world, stage.owners("f")
+    world = stage.world
+    owners = stage.owners("f")
     world.network.cut(owners[:2], owners[:2])
     await until(lambda: not any(world.nodes[a].peers.is_up(b) for a, b in permutations(owners[:2])), poll_s=0.5)
     return owners
@@ -72,7 +75,8 @@ def _retention(stage: Stage, mode: RetentionMode, seconds: float) -> Retention:
 @scenario(SMALL_WORLD)
 async def slow_write_spans_enabling_versioning(stage: Stage) -> None:
     """A write that began in an unversioned bucket is delayed. It must not overwrite a history."""
-    client, network = await _unversioned(stage), stage.world.network
+    client = await _unversioned(stage)
+    network = stage.world.network
     first, second, last = stage.owners("f")
     await client.put(last, "f", "plain")
     network.clogged = {(last, other): stage.world.loop.time() + 1.0 for other in (first, second)}
@@ -90,7 +94,8 @@ async def slow_write_spans_enabling_versioning(stage: Stage) -> None:
 @scenario(SMALL_WORLD)
 async def failed_write_surfaces_in_a_versioned_bucket(stage: Stage) -> None:
     """One owner, whose clock is ahead, holds a failed write from before versioning. It must not outrank a history."""
-    client, world = await _unversioned(stage), stage.world
+    client = await _unversioned(stage)
+    world = stage.world
     first, second, last = stage.owners("f")
     stop_jobs(stage, "anti-entropy", "handoff", "walk")
     world.nodes[last].clock.offset_ms = 40_000
@@ -110,7 +115,8 @@ async def failed_write_surfaces_in_a_versioned_bucket(stage: Stage) -> None:
 @scenario(SMALL_WORLD)
 async def switch_while_a_clock_is_far_ahead(stage: Stage) -> None:
     """A node takes part in a switch while its clock is a year ahead. Once that is corrected, no trace of it stays."""
-    client, clock = await _unversioned(stage), stage.world.nodes["n3"].clock
+    client = await _unversioned(stage)
+    clock = stage.world.nodes["n3"].clock
     clock.offset_ms = 365 * 86_400_000
     expect(not await client.set_mode("n1", ENABLED), "a wrong clock has set the floor of all versions")
     clock.offset_ms = 0
@@ -139,14 +145,17 @@ async def null_version_is_replaced(stage: Stage) -> None:
 @scenario(SMALL_WORLD)
 async def owners_compete_for_a_history(stage: Stage) -> None:
     """Two owners cannot reach each other, so both decide the changes of one file. Messages are late, nodes restart."""
-    client, world = await _versioned(stage, has_lock=True), stage.world
+    client = await _versioned(stage, has_lock=True)
+    world = stage.world
     rng = random.Random(f"{world.options.seed} histories")  # noqa: S311
     ids, rivals = [await client.put("n1", "f", "first")], (await _split_owners(stage))[:2]
-    world.network.conditions.late, world.network.conditions.late_s = 0.1, 0.3
+    world.network.conditions.late = 0.1
+    world.network.conditions.late_s = 0.3
 
     async def work(node: str) -> None:
         for step in range(20):
-            value, target = f"{node}.{step}", rng.choice(ids[-3:])
+            value = f"{node}.{step}"
+            target = rng.choice(ids[-3:])
             edits: list[VersionChange] = [
                 SetTags(target, encoded_tags([("by", value)], 1)),
                 SetLegalHold(target, is_on=True),
@@ -164,7 +173,8 @@ async def owners_compete_for_a_history(stage: Stage) -> None:
 @scenario(SMALL_WORLD)
 async def owner_stalls_in_every_step_of_a_change(stage: Stage) -> None:
     """The messages of an owner are held up, a little later each time, while another owner reads and purges."""
-    client, world = await _versioned(stage), stage.world
+    client = await _versioned(stage)
+    world = stage.world
     slow, rival, witness = await _split_owners(stage)
     await client.put(slow, "f", "oldest")
     for step in range(8):
@@ -186,7 +196,8 @@ async def owner_stalls_in_every_step_of_a_change(stage: Stage) -> None:
 async def batch_of_purges_meets_holds(stage: Stage) -> None:
     """One request purges a whole history, while another owner places legal holds, purges and writes. With every other
     seed, messages are late and nodes restart."""
-    client, world = await _versioned(stage, has_lock=True), stage.world
+    client = await _versioned(stage, has_lock=True)
+    world = stage.world
     rng = random.Random(f"{world.options.seed} batches")  # noqa: S311
     ids = [await client.put("n1", "f", f"old {number}") for number in range(8)]
     await client.change("n1", "f", SetLegalHold(rng.choice(ids[:-1]), is_on=True))
@@ -204,7 +215,8 @@ async def batch_of_purges_meets_holds(stage: Stage) -> None:
 
     work = [purge(), interfere()]
     if world.options.seed % 2:
-        world.network.conditions.late, world.network.conditions.late_s = 0.1, 0.3
+        world.network.conditions.late = 0.1
+        world.network.conditions.late_s = 0.3
         work.append(restart_some(stage, rng, loses_disk=False))
     await asyncio.gather(*work)
 
@@ -212,7 +224,8 @@ async def batch_of_purges_meets_holds(stage: Stage) -> None:
 @scenario(SMALL_WORLD)
 async def owner_dies_in_a_batch_of_purges(stage: Stage) -> None:
     """The owner dies after it has stored the head. Readers see none of the versions, and all that follow them."""
-    client, world = await _versioned(stage), stage.world
+    client = await _versioned(stage)
+    world = stage.world
     stop_jobs(stage, "walk")
     first, *others = stage.owners("f")
     ids = [await client.put(first, "f", str(number)) for number in range(8)]
@@ -234,7 +247,9 @@ async def owner_dies_in_a_batch_of_purges(stage: Stage) -> None:
 @scenario(SMALL_WORLD)
 async def purge_reaches_one_owner(stage: Stage) -> None:
     """Only its coordinator stores a purge, and finds it at the next write. It happens wholly or not at all."""
-    client, world, name = await _versioned(stage), stage.world, FileName("demo", "f")
+    client = await _versioned(stage)
+    world = stage.world
+    name = FileName("demo", "f")
     stop_jobs(stage, "anti-entropy", "handoff", "walk")
     first, rival, witness = await _split_owners(stage)
     older, _ = [await client.put(first, "f", value) for value in ("older", "current")]
@@ -256,7 +271,8 @@ async def purge_reaches_one_owner(stage: Stage) -> None:
 async def versions_move_to_new_owners(stage: Stage) -> None:
     """Twenty versions share a chunk while N is raised and the only owner leaves. All but one are purged, a disk is
     lost, and that noncurrent version keeps its bytes through collection."""
-    client, world = await _versioned(stage), stage.world
+    client = await _versioned(stage)
+    world = stage.world
     ids = [await client.put("n1", "f", "v0", ONE_CHUNK)]
     ids += [await client.copy("n1", "f", f"v{i}", CopySource(FileName("demo", "f"))) for i in range(1, 20)]
     garbage = await client.put("n1", "f", "garbage", ONE_CHUNK)
@@ -280,7 +296,8 @@ async def versions_move_to_new_owners(stage: Stage) -> None:
 @scenario(SMALL_WORLD)
 async def locks_outlast_a_wrong_clock(stage: Stage) -> None:
     """The clock of each node in turn is ahead, by less than the allowed skew and by days. No lock ends early."""
-    client, world = await _versioned(stage, has_lock=True), stage.world
+    client = await _versioned(stage, has_lock=True)
+    world = stage.world
     kept = await client.put("n1", "f", "compliance", lock=Lock(_retention(stage, COMPLIANCE, 15)))
     held = await client.put("n1", "f", "held", lock=Lock(legal_hold=True))
     expect(await client.set_lock("n2", GOVERNANCE), "the default retention cannot be set")
@@ -310,7 +327,8 @@ async def locks_outlast_a_wrong_clock(stage: Stage) -> None:
 @scenario(SMALL_WORLD)
 async def old_versions_expire(stage: Stage) -> None:
     """Lifecycle rules remove what has long been noncurrent, unless it is locked or becomes current meanwhile."""
-    client, world = await _versioned(stage, has_lock=True), stage.world
+    client = await _versioned(stage, has_lock=True)
+    world = stage.world
     await client.put("n1", "locked", "retained", lock=Lock(_retention(stage, GOVERNANCE, 1_000_000)))
     await client.put("n1", "locked", "held", lock=Lock(legal_hold=True))
     for path in (*["gone"] * 6, "locked", "replaced", "undone"):
@@ -333,7 +351,8 @@ async def old_versions_expire(stage: Stage) -> None:
 @scenario(SMALL_WORLD)
 async def restore_is_interrupted_and_undone(stage: Stage) -> None:
     """A restore of more files than fit a page loses its node. Another one completes it, and a third one undoes it."""
-    client, world = await _versioned(stage), stage.world
+    client = await _versioned(stage)
+    world = stage.world
     for number in range(8):
         await client.put("n1", f"f{number}", f"good {number}", ONE_CHUNK if number < 2 else 30)
     good_s, good = world.true_s(), await _current(client)

@@ -40,7 +40,8 @@ def _write_row(node: SimNode, family: str, key: bytes, value: bytes | None) -> N
 
 def _lose_reference(stage: Stage, name: str, path: str) -> Callable[[], object]:
     """Remove the reference to the first chunk of a file; return a test for its return."""
-    (version, ids), node = stored_file(stage, path), stage.world.nodes[name]
+    version, ids = stored_file(stage, path)
+    node = stage.world.nodes[name]
     _write_row(node, "references", ids[0] + version.upload_id, None)
     return lambda: node.store.reference(ids[0], version.upload_id)
 
@@ -60,7 +61,8 @@ async def _lose_piece(stage: Stage, name: str, piece_id: bytes) -> Callable[[], 
 async def unchanged_store_is_still_repaired(stage: Stage) -> None:
     """No record changes after a walk. The next ones restore a reference and a copy, and remove a tombstone that has
     come due."""
-    world, gone = stage.world, FileName("demo", "gone").key
+    world = stage.world
+    gone = FileName("demo", "gone").key
     for path in ("f", "g", "gone"):
         expect(await stage.put("n1", path, path, MIDDLE), "a write fails")
     expect(await stage.client.delete("n1", Target("demo", "gone")), "a delete fails")
@@ -106,7 +108,8 @@ async def walk_rebuilds_a_fragment(stage: Stage) -> None:
 @scenario(WorldOptions(nodes=4))
 async def small_stray_is_handed_over(stage: Stage) -> None:
     """A record without chunks lies on a node that does not own it, and has no hint."""
-    world, key = stage.world, FileName("demo", "f").key
+    world = stage.world
+    key = FileName("demo", "f").key
     expect(await stage.put("n1", "f", "v"), "a write fails")
     await _walk(stage)
     stranger = world.nodes[stage.non_owner("f")].store
@@ -119,14 +122,17 @@ async def small_stray_is_handed_over(stage: Stage) -> None:
 async def record_rots_in_an_unchanged_store(stage: Stage) -> None:
     """A bit flips in the contents of a small file, which changes no tree. The node reports it once its shortlist has
     expired."""
-    world, key, lifetime_s = stage.world, FileName("demo", "f").key, 30.0
+    world = stage.world
+    key = FileName("demo", "f").key
+    lifetime_s = 30.0
     expect(await stage.put("n1", "f", "v"), "a write fails")
     await asyncio.sleep(SETTLE_S)
     await restart_with(stage, replace(HEALING, tree_rebuild_interval_s=lifetime_s))
     stop_jobs(stage, "anti-entropy")
     await _walk(stage)
     node = world.nodes["n2"]
-    sound, status = node.store.read_record(key), node.services.walker.job.status
+    sound = node.store.read_record(key)
+    status = node.services.walker.job.status
     inline = stored_record(sound).versions[0].inline or b""
     _write_row(node, "records", key, sound.replace(inline, bytes([inline[0] ^ 1]) + inline[1:]))
     await asyncio.sleep(lifetime_s)

@@ -38,7 +38,8 @@ async def _left(stage: Stage, node: str, paths: list[str]) -> list[str]:
 
 
 async def _replace(stage: Stage, rng: random.Random, nodes: list[str], path: str) -> None:
-    client, target = SimClient(stage.world, stage.history, f"client of {path}"), Target("demo", path)
+    client = SimClient(stage.world, stage.history, f"client of {path}")
+    target = Target("demo", path)
     await client.get(rng.choice(nodes), target)
     await asyncio.sleep(rng.uniform(0, 0.08))
     await client.put(rng.choice(nodes), target, f"new {path}", 30, is_swap=rng.random() < 0.5)
@@ -65,7 +66,8 @@ async def wave_meets_writes(stage: Stage) -> None:
 async def wave_at_an_owner_that_missed_writes(stage: Stage) -> None:
     """The node that expires files has missed the new versions of some. These stay, and the others go."""
     judge, paths = await _old_files(stage, 6)
-    others, replaced = _others(stage, judge), paths[::2]
+    others = _others(stage, judge)
+    replaced = paths[::2]
     stop_jobs(stage, "anti-entropy", "walk")
     stage.world.network.cut(others[:1], [judge])
     for path in replaced:
@@ -82,7 +84,8 @@ async def wave_at_an_owner_that_missed_writes(stage: Stage) -> None:
 async def power_cut_after_a_wave(stage: Stage) -> None:
     """All nodes lose power as soon as a wave is acknowledged; its files stay deleted."""
     judge, paths = await _old_files(stage, 5)
-    world, status = stage.world, stage.world.nodes[judge].services.lifecycle.job.status
+    world = stage.world
+    status = stage.world.nodes[judge].services.lifecycle.job.status
     for node in world.nodes.values():
         node.disk.conditions.sync_s = 0.05
     apply_rules(world, judge)

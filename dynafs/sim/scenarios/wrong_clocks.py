@@ -21,7 +21,8 @@ from dynafs.sim.scenarios.stage import MIDDLE, Stage, expect, resume_jobs, scena
 from dynafs.sim.versions.client import VersionClient
 from dynafs.wire.messages.records import PrepareRecord
 
-HOUR_MS, DAY_MS = 3_600_000, 86_400_000
+HOUR_MS = 3_600_000
+DAY_MS = 86_400_000
 YEAR_MS = 365 * DAY_MS
 #: Days after which the true time has passed every wrong one.
 CAUGHT_UP_DAYS = 3700
@@ -56,7 +57,8 @@ async def clocks_are_corrected(stage: Stage) -> None:
     """The clocks of one, two or all nodes run hours or years ahead while clients write. They are corrected one after
     the other, with a restart or without one, and clients go on. From then on nothing is refused."""
     world, rng = stage.world, random.Random(f"{stage.world.options.seed} clocks")  # noqa: S311
-    strong, available = [Target("demo", "f"), Target("demo", "missed")], [Target("loose", "f"), Target("both", "f")]
+    strong = [Target("demo", "f"), Target("demo", "missed")]
+    available = [Target("loose", "f"), Target("both", "f")]
     await _make_available(stage, "loose", "last-writer-wins")
     await _make_available(stage, "both", "keep-both")
     expect(await stage.put("n1", "f", "before"), "a write fails")
@@ -103,7 +105,8 @@ async def _put_without(stage: Stage, absent: str, path: str) -> None:
 async def writes_meet_above_a_wrong_time(stage: Stage) -> None:
     """A file has a stamp from a wrong clock. One node replaces it twice, with a restart in between. Only another owner
     stores the first write, and is down during the second. The two must not have the same stamp."""
-    world, (first, second, third) = stage.world, stage.owners("f")
+    world = stage.world
+    first, second, third = stage.owners("f")
     await set_clocks(stage, world.names, YEAR_MS)
     expect(await stage.put(first, "f", "ahead"), "a write fails though the clocks agree")
     await set_clocks(stage, world.names, 0, restarts=True)
@@ -119,7 +122,8 @@ async def writes_meet_above_a_wrong_time(stage: Stage) -> None:
     await asyncio.sleep(0.1)
     world.kill(first, second, third)
     await lost
-    world.nodes[first].platter.used_share, world.network.slow = 0.0, {}
+    world.nodes[first].platter.used_share = 0.0
+    world.network.slow = {}
     world.start(first, third)
     await world.wait_connected()
     expect(await stage.put(first, "f", "last"), "two owners of three cannot write")
@@ -132,7 +136,8 @@ async def writes_meet_above_a_wrong_time(stage: Stage) -> None:
 async def disk_is_lost_after_a_correction(stage: Stage) -> None:
     """Two owners have a version from a wrong clock, and one of them loses its disk. While it refills, the third writes
     the file in one round. The empty disk must not count as having nothing newer."""
-    world, (first, second, third) = stage.world, stage.owners("f")
+    world = stage.world
+    first, second, third = stage.owners("f")
     await set_clocks(stage, world.names, YEAR_MS)
     expect(await stage.put(first, "other", "ahead"), "a write fails though the clocks agree")
     await _put_without(stage, third, "f")
@@ -179,7 +184,8 @@ async def disk_is_lost_under_wrong_clocks(stage: Stage) -> None:
 async def promise_above_a_wrong_time_is_lost(stage: Stage) -> None:
     """A file has a stamp from a wrong clock. An owner loses its disk, and with it what it may have promised above that
     stamp. For a while it must not count for conditional writes of the file, as for those of any other."""
-    world, (first, second, third) = stage.world, stage.owners("f")
+    world = stage.world
+    first, second, third = stage.owners("f")
     await set_clocks(stage, world.names, YEAR_MS)
     expect(await stage.put(first, "f", "ahead"), "a write fails though the clocks agree")
     await set_clocks(stage, world.names, 0)
@@ -200,7 +206,8 @@ async def promise_above_a_wrong_time_is_lost(stage: Stage) -> None:
 @scenario(SMALL_WORLD)
 async def one_owner_has_promised_a_wrong_time(stage: Stage) -> None:
     """Only one owner has promised a stamp from a wrong clock. It gets the later versions of the file nevertheless."""
-    world, (first, _, last) = stage.world, stage.owners("f")
+    world = stage.world
+    first, _, last = stage.owners("f")
     expect(await stage.put(first, "f", "before"), "a write fails")
     await set_clocks(stage, world.names, YEAR_MS)
     request = PrepareRecord(FileName("demo", "f").key, await world.nodes[first].services.stamps.next(above=0), 0)
@@ -213,7 +220,8 @@ async def one_owner_has_promised_a_wrong_time(stage: Stage) -> None:
 @scenario(SMALL_WORLD)
 async def versioning_begins_after_a_correction(stage: Stage) -> None:
     """One owner holds a failed write from a wrong clock. It must not outrank a history that begins afterwards."""
-    world, (first, _, last) = stage.world, stage.owners("f")
+    world = stage.world
+    first, _, last = stage.owners("f")
     client = VersionClient(world, stage.history, "demo")
     await stage.client.ask(first, lambda services: services.buckets.find_or_make("demo"))
     stop_jobs(stage, "anti-entropy", "walk", "handoff")
@@ -249,7 +257,8 @@ async def _store_locked(stage: Stage, client: VersionClient) -> str:
 async def all_clocks_jump_ahead(stage: Stage) -> None:
     """All clocks jump by a month or a year, while the nodes run or at a restart, and are corrected some minutes later.
     No file has expired, no lock has ended, and no tombstone is gone."""
-    world, locked = stage.world, VersionClient(stage.world, stage.history, "locked")
+    world = stage.world
+    locked = VersionClient(stage.world, stage.history, "locked")
     await set_rules(world, stage.history, "demo")
     kept = await _store_locked(stage, locked)
     for node in world.names:
@@ -283,7 +292,8 @@ def _expect_no_doubt(stage: Stage) -> None:
 async def every_boot_has_a_wrong_clock(stage: Stage) -> None:
     """All machines boot a year ahead, are corrected soon after, and lose power while they are idle. They come back at
     once or days later, as wrong as before. No file expires, and no lock ends."""
-    world, locked = stage.world, VersionClient(stage.world, stage.history, "locked")
+    world = stage.world
+    locked = VersionClient(stage.world, stage.history, "locked")
     await set_rules(world, stage.history, "demo", Lifecycle((LifecycleRule(id="all", expire_days=30),)))
     kept = await _store_locked(stage, locked)
     expect(await stage.put("n1", "young", "young"), "a write fails")

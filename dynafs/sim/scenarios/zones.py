@@ -17,7 +17,8 @@ ON_ONE_DISK = ("n4", "n5", "n6")
 async def zone_loses_power(stage: Stage) -> None:
     """Three machines have two nodes each. One machine after the other loses power during an upload, and the last one
     comes back with empty disks. The others serve every acknowledged file and keep taking writes."""
-    world, expected = stage.world, dict[str, str]()
+    world = stage.world
+    expected: dict[str, str] = {}
     await change(stage, *(Change("zone", node, zone=zone) for zone, nodes in MACHINES.items() for node in nodes))
     await settled(stage)
     for zone, dark in MACHINES.items():
@@ -41,7 +42,8 @@ async def zone_loses_power(stage: Stage) -> None:
 async def shared_disk_is_lost(stage: Stage) -> None:
     """Three nodes on one disk join three others in their zone. The disk is lost: every file can still be read and
     written, and the nodes refill on its replacement."""
-    world, expected = stage.world, dict[str, str]()
+    world = stage.world
+    expected: dict[str, str] = {}
     await _join_shared_disk(stage)
     for prefix in "abcd":
         await _write(stage, world.names, prefix, expected)

@@ -27,7 +27,9 @@ class _File:
     """The versions of one file that any response has shown."""
 
     def __init__(self, name: str, bucket: BucketLog, path: str) -> None:
-        self._name, self._bucket, self._reads = name, bucket, bucket.reads_of(path)
+        self._name = name
+        self._bucket = bucket
+        self._reads = bucket.reads_of(path)
         self._additions = [*bucket.files[path].additions, *bucket.failed_restores]
         self._edits = bucket.files[path].edits
         self._sightings: dict[str, list[tuple[Span, Seen]]] = {}
@@ -63,10 +65,8 @@ class _File:
     def _merged(self, key: str) -> Seen:
         """Return all that the responses tell of a version. They must agree."""
         shown = [seen for _, seen in self._sightings[key]]
-        values, dates = (
-            {one.value for one in shown} - {ANY},
-            {(one.number, one.created_s) for one in shown if one.number},
-        )
+        values = {one.value for one in shown} - {ANY}
+        dates = {(one.number, one.created_s) for one in shown if one.number}
         if len(values) > 1 or len(dates) > 1:
             self._fail(shown[0], f"has changed: {sorted(values)} {sorted(dates)}")
         return Seen(shown[0].version_id, min(values, default=ANY), *min(dates, default=(0, 0.0)))
@@ -132,7 +132,8 @@ class _File:
             return [origin.properties]
         # The nodes choose the date of a default retention, and a restore copies the tags of its source.
         shown = [seen.properties for _, seen in self._sightings[version.key] if seen.properties is not None]
-        first_s, last_s = origin.span.called + DAY_S - SKEW_S, origin.span.returned + DAY_S + SKEW_S
+        first_s = origin.span.called + DAY_S - SKEW_S
+        last_s = origin.span.returned + DAY_S + SKEW_S
         dates = {first_s, *(one.until_s for one in shown if first_s < one.until_s < last_s)}
         all_tags = {origin.properties.tags, *(one.tags for one in shown if origin.restores_s)}
         return sorted(
@@ -151,7 +152,8 @@ class _File:
     def _expiry_spans(self, version: Seen) -> Iterator[Span]:
         """Yield when lifecycle rules may remove a version: while it is noncurrent, if it was so before the bucket aged,
         or when it is a marker without older versions."""
-        aged_s, newer = self._bucket.aged_s, self._newer(version)
+        aged_s = self._bucket.aged_s
+        newer = self._newer(version)
         if any(self._births[one.key].called < aged_s for one in newer):
             purged = {
                 one.target: one.span.returned for one in self._edits if one.kind == "purge" and one.outcome == "done"

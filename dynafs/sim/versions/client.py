@@ -42,13 +42,17 @@ class VersionClient:
     """Sends requests to any node. Writes return the id of their version, empty unless they were acknowledged."""
 
     def __init__(self, world: World, history: History, bucket: str, name: str = "client") -> None:
-        self._world, self._history, self._name = world, history, name
+        self._world = world
+        self._history = history
+        self._name = name
         self._connection = SimClient(world, history, name)
-        self.bucket, self.log = bucket, history.versioned.setdefault(bucket, BucketLog())
+        self.bucket = bucket
+        self.log = history.versioned.setdefault(bucket, BucketLog())
 
     async def call(self, kind: str, nodes: Sequence[str], work: Work[T], subject: object = "") -> T:
         """Send a request, and count its outcome. It goes to the next node while its outcome is unknown."""
-        connection, note = self._connection, self._world.trace.note
+        connection = self._connection
+        note = self._world.trace.note
         note(self._name, f"{kind} sent", (nodes[0], subject))
         try:
             result = await (connection.repeat(nodes, work) if nodes[1:] else connection.ask(nodes[0], work))
@@ -77,7 +81,9 @@ class VersionClient:
 
     async def set_lock(self, node: str, default: RetentionMode | None = None) -> bool:
         """Turn Object Lock on, with a default retention of a day or none; return whether that was acknowledged."""
-        called_s, is_done, retention = self._world.true_s(), False, DefaultRetention(default, 1) if default else None
+        called_s = self._world.true_s()
+        is_done = False
+        retention = DefaultRetention(default, 1) if default else None
         with suppress(*FAILURES):
             await self.call("lock", [node], lambda one: one.versioning.set_lock(self.bucket, retention), default)
             is_done = True
@@ -102,14 +108,16 @@ class VersionClient:
         write = Write(FileName(self.bucket, path), condition, request, lock=lock)
 
         async def work(services: Services) -> Seen:
-            info, pieces = BodyInfo(len(body), metadata={"value": value}), pieces_of(body, PIECE_BYTES, CLIENT_DELAY_S)
+            info = BodyInfo(len(body), metadata={"value": value})
+            pieces = pieces_of(body, PIECE_BYTES, CLIENT_DELAY_S)
             return _named((await services.gateway.put(write, info, pieces)).receipt.version.version_id, value)
 
         return await self._add("put", [node, *others], path, value, work, lock, _seen(over).key if over else "")
 
     async def upload(self, nodes: Sequence[str], path: str, value: str, size_bytes: int, lock: Lock = NO_LOCK) -> str:
         """Write a file as a multipart upload, whose completion is retried at all nodes."""
-        body, name = self._history.new_body(value, size_bytes), FileName(self.bucket, path)
+        body = self._history.new_body(value, size_bytes)
+        name = FileName(self.bucket, path)
 
         async def send_parts(services: Services) -> str:
             info = BodyInfo(content_type="", metadata={"value": value})
@@ -166,7 +174,8 @@ class VersionClient:
         lock: Lock = NO_LOCK,
         follows: str = "",
     ) -> str:
-        called_s, file = self._world.true_s(), self.log.files[path]
+        called_s = self._world.true_s()
+        file = self.log.files[path]
         addition = Addition(Span(called_s), value, None, _properties(lock), follows)
         try:
             result = await self.call(kind, nodes, work, (path, value))
@@ -182,7 +191,8 @@ class VersionClient:
 
     async def change(self, node: str, path: str, change: VersionChange) -> bool:
         """Purge a version, or change its tags or its lock; return whether that was acknowledged."""
-        name, kind = FileName(self.bucket, path), _edit(Span(0), change).kind
+        name = FileName(self.bucket, path)
+        kind = _edit(Span(0), change).kind
         request = self.call(kind, [node], lambda one: one.gateway.change(name, change), (path, change))
         return await self._log_change(path, change, request)
 
@@ -202,7 +212,8 @@ class VersionClient:
         return await asyncio.gather(*(self._log_change(path, Purge(one.version_id), removed(one)) for one in entries))
 
     async def _log_change(self, path: str, change: VersionChange, request: Awaitable[Version]) -> bool:
-        called_s, file = self._world.true_s(), self.log.files[path]
+        called_s = self._world.true_s()
+        file = self.log.files[path]
         edit = _edit(Span(called_s), change)
         try:
             version = await request
@@ -222,7 +233,9 @@ class VersionClient:
     async def get(self, node: str, path: str, version_id: str = "", at_s: float = math.inf) -> Version | None:
         """Read the current version, that of an id or that of a time, and check its bytes. Returns None if there is no
         such file or the read fails."""
-        called_s, reads, name = self._world.true_s(), self.log.files[path].reads, FileName(self.bucket, path)
+        called_s = self._world.true_s()
+        reads = self.log.files[path].reads
+        name = FileName(self.bucket, path)
 
         async def work(services: Services) -> Version:
             wanted = version_id or None
@@ -282,7 +295,8 @@ class VersionClient:
                 listed += some
         except FAILURES:
             return None
-        span, found = self._since(called_s), dict[str, list[Seen]]()
+        span = self._since(called_s)
+        found: dict[str, list[Seen]] = {}
         for one in listed:
             if one.path < max(found, default="") or not (one.is_latest or one.path in found):
                 self.log.wrong_responses.append(f"{one.path} is listed out of order, or without a latest version")
@@ -294,7 +308,8 @@ class VersionClient:
 
     async def restore(self, node: str, at_s: float) -> list[Restored] | None:
         """Restore the bucket to a time, page by page; return the result for each file, None if a page fails."""
-        wanted, results = Restore(self.bucket, "", round(at_s * 1000)), list[Restored]()
+        wanted = Restore(self.bucket, "", round(at_s * 1000))
+        results: list[Restored] = []
 
         async def page(services: Services) -> tuple[list[Restored], str | None]:
             authorize = partial(services.authorize, ROOT_KEY)
@@ -315,7 +330,8 @@ class VersionClient:
 
     def _note_restored(self, one: Restored, span: Span, at_s: float) -> None:
         self._history.count(f"restored file {one.outcome}")
-        file, value = self.log.files[one.path], ANY if one.version_id else MARKER
+        file = self.log.files[one.path]
+        value = ANY if one.version_id else MARKER
         if one.outcome is RestoreOutcome.UNAVAILABLE:
             return
         if not one.version_id:

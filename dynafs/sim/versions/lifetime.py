@@ -96,13 +96,15 @@ def first_impossible(events: Sequence[Event]) -> Event | None:
     ordered = sorted(events, key=lambda one: one.span.returned)
     required = sum(1 << i for i, one in enumerate(ordered) if not one.is_optional)
     stack: list[tuple[int, State, float]] = [(0, "unborn", -math.inf)]
-    visited, furthest = set(stack), 0
+    visited = set(stack)
+    furthest = 0
     while stack:
         done, state, earliest = stack.pop()
         if not (left := required & ~done):
             return None
         due = (left & -left).bit_length() - 1
-        furthest, latest = max(furthest, due), ordered[due].span.returned
+        furthest = max(furthest, due)
+        latest = ordered[due].span.returned
         moves = []
         for i, event in enumerate(ordered):
             if done >> i & 1 or event.span.called > latest or event.span.returned < earliest:

@@ -10,8 +10,10 @@ BUCKET = "kept"
 #: One is a prefix of the others, as it is of the names of its own rows.
 PATHS = ("a", "a/b", "ab")
 SIZES_BYTES = (30, 30, 200, 300, 1500, 2500)
-START_S, END_S = 2.0, 14.0
-CLIENT_STEPS, PRELUDE_STEPS = 28, 14
+START_S = 2.0
+END_S = 14.0
+CLIENT_STEPS = 28
+PRELUDE_STEPS = 14
 #: {kind of step: weight}
 WEIGHTS: dict[StepKind, float] = {
     "put": 8, "upload": 0.7, "copy": 1, "move": 0.7, "delete": 2, "purge": 5, "tag": 1.5, "get": 4, "list": 1.5,

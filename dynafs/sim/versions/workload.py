@@ -28,7 +28,8 @@ SWITCHES_MAX = 4
 
 async def run_prelude(world: World, history: History, steps: Sequence[Step]) -> None:
     """Carry out steps over a reliable network, so that the run starts from a known state."""
-    conditions, world.network.conditions = world.network.conditions, NetworkConditions()
+    conditions = world.network.conditions
+    world.network.conditions = NetworkConditions()
     await act(world, history, "early", steps)
     world.network.conditions = conditions
 
@@ -53,13 +54,19 @@ class _Action:
     """One step. Version ids are not known when a plan is drawn, so the step seeds the choice of its arguments."""
 
     def __init__(self, world: World, history: History, name: str, step: Step) -> None:
-        self._world, self._history, self._step = world, history, step
+        self._world = world
+        self._history = history
+        self._step = step
         self._client = VersionClient(world, history, step.bucket, name)
         self._rng = random.Random(f"{name} {step.at_s} {step.kind} {step.path}")  # noqa: S311
 
     async def run(self, value: str) -> None:
-        client, step, rng = self._client, self._step, self._rng
-        node, path, source = step.node, step.path, FileName(step.bucket, step.source)
+        client = self._client
+        step = self._step
+        rng = self._rng
+        node = step.node
+        path = step.path
+        source = FileName(step.bucket, step.source)
         others = [name for name in self._world.names if name != node]
         match step.kind:
             case "put":
@@ -84,7 +91,8 @@ class _Action:
                 await self._use_history(value)
 
     async def _use_history(self, value: str) -> None:
-        client, step = self._client, self._step
+        client = self._client
+        step = self._step
         match step.kind:
             case "rewind":
                 await client.get(step.node, step.path, at_s=self._past_s())
@@ -100,7 +108,8 @@ class _Action:
                     apply_rules(self._world, name)
 
     async def _switch(self) -> None:
-        client, step = self._client, self._step
+        client = self._client
+        step = self._step
         mode = VersioningMode.ENABLED if step.kind == "enable" else VersioningMode.SUSPENDED
         default = self._rng.choice([None, None, *RetentionMode])
         for _ in range(SWITCHES_MAX):
@@ -116,7 +125,8 @@ class _Action:
 
     def _version_id(self, path: str) -> str:
         """Choose a version that any client has seen, mostly a recent one that was not purged."""
-        log, rng = self._client.log, self._rng
+        log = self._client.log
+        rng = self._rng
         known = {one.version_id for read in log.reads_of(path) for one in read.found}
         known |= {one.result.version_id for one in log.files[path].additions if one.result is not None}
         if rng.random() < 0.9:
@@ -124,7 +134,8 @@ class _Action:
         return rng.choice(sorted(known)[: rng.choice([1, 2, 4, None])] or [NULL])
 
     def _change(self, value: str) -> VersionChange:
-        version_id, rng = self._version_id(self._step.path), self._rng
+        version_id = self._version_id(self._step.path)
+        rng = self._rng
         match self._step.kind:
             case "purge":
                 return Purge(version_id, bypasses_governance=rng.random() < 0.3)

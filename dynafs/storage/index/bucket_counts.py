@@ -47,7 +47,8 @@ SIZE_CLASSES = 17
 CACHED_ROWS_MAX = 4096
 
 _PREFIX = b"count:"
-_CLASSES_AT, _SEAL_AT = 2 * ROW_SLICES, 2 * ROW_SLICES + SIZE_CLASSES
+_CLASSES_AT = 2 * ROW_SLICES
+_SEAL_AT = 2 * ROW_SLICES + SIZE_CLASSES
 _SMALL_BYTES_MAX = 1 << (SIZE_CLASSES - 1)
 _UPLOADS = UPLOADS_BUCKET.encode()
 #: The state of the counts, stored in `node`. With any other value, they must be built.
@@ -62,7 +63,8 @@ class CountWrites:
 
     def __init__(self, index: Index | None, known: dict[bytes, list[int]]) -> None:
         """known: {row of counts: counts}, cached from the index. Changed here. index: None to count from zero."""
-        self._index, self._known = index, known
+        self._index = index
+        self._known = known
         #: {key: its listing row}, as of this batch
         self._rows: dict[bytes, bytes] = {}
         self._changed: set[bytes] = set()
@@ -74,7 +76,8 @@ class CountWrites:
         if before is None and had_record and self._index is not None:
             before = self._index.get("live", key)
         self._rows[key] = row
-        removed, added = _counted(key, before) if before else (), _counted(key, row) if row else ()
+        removed = _counted(key, before) if before else ()
+        added = _counted(key, row) if row else ()
         if removed != added:
             number, position = divmod(leaf_of(place) // BRANCH_LEAVES, ROW_SLICES)
             for sign, counted in ((-1, removed), (1, added)):
@@ -114,7 +117,8 @@ def _count(index: Index, bucket: str, slices: bytes) -> Usage:
     heads, rows = (_start_of(name) for name in (bucket, rows_bucket(bucket)))
     files = size_bytes = 0
     for key, value in chain(_rows_from(index, heads), _rows_from(index, rows)):
-        counts, first = _decoded(value), key[-1] * ROW_SLICES
+        counts = _decoded(value)
+        first = key[-1] * ROW_SLICES
         selected = slices[first : first + ROW_SLICES]
         files += sum(compress(counts, selected))
         size_bytes += sum(compress(counts[ROW_SLICES:], selected))
@@ -132,7 +136,8 @@ def sum_counters(index: Index, prefix: str, slices: bytes) -> dict[str, int]:
 
 def small_bytes(index: Index, size_bytes_max: int) -> int:
     """Return the size of clients' files and parts up to a size, which is rounded down to a power of two."""
-    classes, total = slice(_CLASSES_AT, _CLASSES_AT + min(size_bytes_max.bit_length(), SIZE_CLASSES)), 0
+    classes = slice(_CLASSES_AT, _CLASSES_AT + min(size_bytes_max.bit_length(), SIZE_CLASSES))
+    total = 0
     for key, value in _rows_from(index, _PREFIX):
         if (counter := _counter_of(key)) not in SYSTEM_BUCKETS and not counter.startswith(PROMOTED_PREFIX):
             total += sum(_decoded(value)[classes])
@@ -172,7 +177,8 @@ def _recount_unsealed(index: Index) -> None:
     if unsealed:
         log.info("store.recounting", buckets=len(unsealed))
     for bucket in sorted(unsealed):
-        names, batch = (bucket, rows_bucket(bucket)), index.batch()
+        names = (bucket, rows_bucket(bucket))
+        batch = index.batch()
         derived = _PREFIX + PARTS_PREFIX.encode() if bucket == UPLOADS_BUCKET else _start_of(PROMOTED_PREFIX + bucket)
         for start in (*map(_start_of, names), derived):
             for key, _ in _rows_from(index, start):

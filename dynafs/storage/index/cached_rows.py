@@ -13,14 +13,17 @@ class CachedRows(Generic[V]):
 
     def __init__(self, index: Index, rows_max: int) -> None:
         """rows_max: with more rows, the cache starts over."""
-        self._index, self._opening, self._rows_max = index, index.opening, rows_max
+        self._index = index
+        self._opening = index.opening
+        self._rows_max = rows_max
         #: {key of the row: its value}
         self._rows: dict[bytes, V] = {}
 
     def take(self) -> dict[bytes, V]:
         """Take out the cached rows for a new batch."""
         rows = self._rows if self._opening == self._index.opening else {}
-        self._rows, self._opening = {}, self._index.opening
+        self._rows = {}
+        self._opening = self._index.opening
         return rows
 
     def put_back(self, rows: dict[bytes, V]) -> None:

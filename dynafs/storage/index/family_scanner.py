@@ -22,20 +22,23 @@ class FamilyScanner:
 
     def __init__(self, index: Path, family: Callable[[], Any], failure: Callable[[Exception], StoreError]) -> None:
         """family: returns RocksDB's handle. failure: translates its errors."""
-        self._family, self._failure = family, failure
+        self._family = family
+        self._failure = failure
         self._ahead = TableReadAhead(index, lambda: family().property_value("rocksdb.sstables"), self._load)
         self._brief = ReadOptions()
         self._brief.set_max_skippable_internal_keys(BRIEF_MARKS_MAX)
         self._bulk = ReadOptions()
         self._bulk.fill_cache(False)  # noqa: FBT003  rocksdict takes no keywords
-        self._slices, self._sliced_version = KeySlices([], 0), -1
+        self._slices = KeySlices([], 0)
+        self._sliced_version = -1
 
     def slices(self, slice_bytes_min: int) -> KeySlices:
         """See `Index.slices`."""
         version = self._family().property_int_value("rocksdb.current-super-version-number")
         if version != self._sliced_version:
             tables = table_extents(self._family().property_value("rocksdb.sstables"))
-            self._slices, self._sliced_version = KeySlices(tables, slice_bytes_min), version
+            self._slices = KeySlices(tables, slice_bytes_min)
+            self._sliced_version = version
         return self._slices
 
     def _load(self, keys: list[bytes]) -> None:

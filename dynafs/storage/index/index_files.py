@@ -37,7 +37,8 @@ def is_older(index: Path, copy: Path) -> bool:
 
     A manifest only grows, until one with a higher number replaces it.
     """
-    then, now = manifest_position(copy), manifest_position(index)
+    then = manifest_position(copy)
+    now = manifest_position(index)
     return then is not None and now is not None and now < then
 
 

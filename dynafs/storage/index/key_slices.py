@@ -18,8 +18,10 @@ class KeySlices:
     """Slices are numbered in key order. A table counts for the slice in which it ends; the last slice has no end."""
 
     def __init__(self, tables: Sequence[TableExtent], slice_bytes_min: int) -> None:
-        by_first, by_last = sorted(tables), sorted(tables, key=lambda one: one.last)
-        self._firsts, self._lasts = [one.first for one in by_first], [one.last for one in by_last]
+        by_first = sorted(tables)
+        by_last = sorted(tables, key=lambda one: one.last)
+        self._firsts = [one.first for one in by_first]
+        self._lasts = [one.last for one in by_last]
         self._begun_bytes = [0, *accumulate(one.size_bytes for one in by_first)]
         self._ended_bytes = [0, *accumulate(one.size_bytes for one in by_last)]
         self._ends: list[bytes] = []

@@ -56,7 +56,8 @@ class LogPadding:
 
     def before_sync(self, *, has_room: bool) -> None:
         """Append zeros if the log has none left, and several syncs like this one would fit into them."""
-        size_bytes, self.unsynced_bytes = self.unsynced_bytes, 0
+        size_bytes = self.unsynced_bytes
+        self.unsynced_bytes = 0
         if self._slow_syncs >= SLOW_SYNCS and has_room and 0 < size_bytes <= PADDING_BYTES // 2:
             # The sync reports a failing disk.
             with suppress(OSError):
@@ -129,7 +130,8 @@ def find_endings(index: Path) -> dict[Path, tuple[int, Ending]]:
 
 def _sequence_numbers(path: Path, end: int) -> range | None:
     """Return the sequence numbers of the whole batches before an offset, None if there is no batch."""
-    found, head = None, b""
+    found = None
+    head = b""
     for kind, start in _records(path, end):
         head = start if kind in (_FULL, _FIRST) else (head + start)[: _BATCH.size]
         if kind in (_FULL, _LAST) and len(head) == _BATCH.size:

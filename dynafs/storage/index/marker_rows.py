@@ -16,7 +16,8 @@ class MarkerWrites:
     """The changes of marker rows in one batch of writes."""
 
     def __init__(self, index: Index, batch: Batch) -> None:
-        self._index, self._batch = index, batch
+        self._index = index
+        self._batch = batch
         self._added: set[bytes] = set()
 
     def set_record(self, key: bytes, data: bytes, *, has_file: bool, had_record: bool) -> None:

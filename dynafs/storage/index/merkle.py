@@ -16,14 +16,16 @@ from dynafs.ring.fragments import is_fragment
 from dynafs.storage.disk import Batch, Index
 from dynafs.wire.records import record_digest
 
-RECORDS, CHUNKS = "records", "chunks"
+RECORDS = "records"
+CHUNKS = "chunks"
 SUM_SIZE_BYTES = 16
 #: Sums that a store keeps in memory for one tree: all of them.
 SUMS_MAX = LEAF_COUNT + LEAF_COUNT // BRANCH_LEAVES
 
 #: {kind: first byte of its rows}
 _KINDS = {RECORDS: b"r", CHUNKS: b"c"}
-_BRANCH, _LEAF = b"\0", b"\1"
+_BRANCH = b"\0"
+_LEAF = b"\1"
 _NUMBER_SIZE_BYTES = 2
 #: Bytes of the key's hash that precede the key in `by_partition`.
 _PLACE_SIZE_BYTES = 8
@@ -37,7 +39,8 @@ class TreeWrites:
 
     def __init__(self, index: Index, known: dict[bytes, int] | None = None) -> None:
         """known: {row of `trees`: sum}, cached from the index."""
-        self._index, self._known = index, {} if known is None else known
+        self._index = index
+        self._known = {} if known is None else known
         #: {row of `trees`: sum}
         self._sums: dict[bytes, int] = {}
         #: {row of `by_partition`: digest} and {chunk id: whether it is stored}, including changes in this batch
@@ -56,7 +59,8 @@ class TreeWrites:
         after = self._digests[row] = record_digest(data)
         if before != after:
             removed = _item(RECORDS, place, before) if before else 0
-            leaf, change = leaf_of(place), removed ^ _item(RECORDS, place, after)
+            leaf = leaf_of(place)
+            change = removed ^ _item(RECORDS, place, after)
             self._leaves[leaf] = self._leaves[leaf] ^ change if leaf in self._leaves else change
         return bool(before)
 
@@ -75,7 +79,8 @@ class TreeWrites:
 
     def recount(self, kind: str, branch: int) -> None:
         """Recompute a branch and its leaves from the index, without the changes of this batch."""
-        first, total = branch * BRANCH_LEAVES, 0
+        first = branch * BRANCH_LEAVES
+        total = 0
         for leaf in range(first, first + BRANCH_LEAVES):
             right = 0
             for row, digest in leaf_rows(self._index, kind, leaf, b""):
@@ -130,7 +135,9 @@ def tree_sums(index: Index, kind: str, firsts: Sequence[int], span: int) -> list
     number, value = _next_sum(scan, None, prefix)
     sums: list[bytes] = []
     for first in firsts:
-        start, stop, total = first // step, (first + span - 1) // step + 1, 0
+        start = first // step
+        stop = (first + span - 1) // step + 1
+        total = 0
         if number < start:
             number, value = _next_sum(scan, row_of(kind, start), prefix)
         while number < stop:

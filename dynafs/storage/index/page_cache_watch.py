@@ -29,8 +29,10 @@ class PageCacheWatch:
     """Observes the reads that miss RocksDB's cache, in any thread."""
 
     def __init__(self) -> None:
-        self._streak_rows, self._read_s = 0, 0.0
-        self._trusted_from_s, self._seek_share = 0.0, 0.5
+        self._streak_rows = 0
+        self._read_s = 0.0
+        self._trusted_from_s = 0.0
+        self._seek_share = 0.5
 
     @property
     def is_serving(self) -> bool:
@@ -41,7 +43,9 @@ class PageCacheWatch:
         """Call a function that reads this many rows, and return its result."""
         if _THREAD is None:
             return read()
-        began_s, blocks, is_hit = time.monotonic(), resource.getrusage(_THREAD).ru_inblock, False
+        began_s = time.monotonic()
+        blocks = resource.getrusage(_THREAD).ru_inblock
+        is_hit = False
         try:
             result = read()
             took_s = time.monotonic() - began_s

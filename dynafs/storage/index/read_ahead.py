@@ -68,8 +68,11 @@ class TableReadAhead:
 
     def __init__(self, index: Path, describe: Callable[[], str], load: Callable[[list[bytes]], object]) -> None:
         """describe: returns the property "rocksdb.sstables". load: a multi-get."""
-        self._index, self._describe, self._load = index, describe, load
-        self._version, self._check_at_s = -1, 0.0
+        self._index = index
+        self._describe = describe
+        self._load = load
+        self._version = -1
+        self._check_at_s = 0.0
         self._tables: dict[str, Table] = {}
         self._runs: list[Run] = []
         self._last = KeyWindow(END, b"", 0.0, [], [])
@@ -82,7 +85,9 @@ class TableReadAhead:
         instead of reading."""
         if version != self._version:
             with self._lock:
-                self._runs, self._version, self._check_at_s = self._list_runs(), version, 0.0
+                self._runs = self._list_runs()
+                self._version = version
+                self._check_at_s = 0.0
         last = previous = self._last
         if last.runs is not self._runs or time.monotonic() - last.read_s >= IDLE_S_MAX:
             last = KeyWindow(END, b"", 0.0, self._runs, [])
@@ -123,7 +128,8 @@ class TableReadAhead:
         bounds: list[bytes] = []
         oldest_s = now_s = time.monotonic()
         for number in range(bisect_left(run, key, key=by_last_key), len(run)):
-            table, cold = run[number], []
+            table = run[number]
+            cold = []
             try:
                 for span in islice(table.spans_from(key, may_wait=may_wait), count - len(bounds)):
                     bounds.append(min(span.last_key, table.last_key))
@@ -157,7 +163,8 @@ class TableReadAhead:
 
     def _list_runs(self) -> list[Run]:
         runs: list[Run] = []
-        known, self._tables = self._tables, {}
+        known = self._tables
+        self._tables = {}
         for level, text in enumerate(self._describe().split("--- level ")[1:]):
             tables = {
                 number: known.get(number)

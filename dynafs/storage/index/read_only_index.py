@@ -46,7 +46,8 @@ class ReadOnlyIndex(Index):
     ) -> None:
         """is_salvage: ignore the manifest, and read whatever tables there are. scratch: replaces $TMPDIR.
         data: the data directory, whose position file tells what was confirmed. Raises OSError."""
-        self.path, self._scratch = path.absolute(), tempfile.TemporaryDirectory(prefix="dynafs-", dir=scratch)
+        self.path = path.absolute()
+        self._scratch = tempfile.TemporaryDirectory(prefix="dynafs-", dir=scratch)
         self._tables: dict[str, Any] = {}
         self._scanners: dict[str, FamilyScanner] = {}
         self.manifest: Path | None = None
@@ -65,16 +66,20 @@ class ReadOnlyIndex(Index):
             self.damage = "the index is missing"
             return
         if is_salvage:
-            links, self.damage = self._link(data_files(self.path)), "the index was read without its manifest"
+            links = self._link(data_files(self.path))
+            self.damage = "the index was read without its manifest"
             with suppress(Exception):
                 Rdict.repair(str(links), _options())
             self._open(links, DBRecoveryMode.skip_any_corrupted_record())
             return
-        current, endings = current_manifest(self.path), _log_endings(self.path)
+        current = current_manifest(self.path)
+        endings = _log_endings(self.path)
         confirmed = None if data is None else confirmed_position(data, self.path)
         for manifest in sorted(manifests(self.path), key=lambda one: one != current):
             if _may_be_power_cut(endings, confirmed) and self._open_prefix(manifest, confirmed):
-                self.manifest, self.damage, self.is_torn = manifest, "", True
+                self.manifest = manifest
+                self.damage = ""
+                self.is_torn = True
                 return
             links = self._link_with(manifest, data_files(self.path))
             # The first mode rejects a damaged log; the second skips the damage.

@@ -78,11 +78,14 @@ class RocksIndex(Index):
             self.ballast = Ballast(path.with_name(BALLAST_FILE), write_buffer_size_bytes)
         except OSError as error:
             raise translate(error, "open the ballast file") from error
-        self._cache_size_bytes, self._write_buffer_size_bytes = cache_size_bytes, self.ballast.write_buffer_size_bytes
+        self._cache_size_bytes = cache_size_bytes
+        self._write_buffer_size_bytes = self.ballast.write_buffer_size_bytes
         self._is_damaged = os.access(path / DAMAGED_FILE, os.F_OK)
         #: its lock guards the attributes below
         self._writers = Writers()
-        self._is_broken, self._closing, self._retry_at_s = False, threading.Event(), 0.0
+        self._is_broken = False
+        self._closing = threading.Event()
+        self._retry_at_s = 0.0
         #: whether the index is broken for lack of space
         self._was_full = False
         #: why it is broken, if that says nothing about the disk
@@ -95,7 +98,8 @@ class RocksIndex(Index):
         self._reopener_lock = threading.Lock()
         self._resident = ResidentRows()
         self._page_cache = PageCacheWatch()
-        self._padding, self._log_lock = LogPadding(path), threading.Lock()
+        self._padding = LogPadding(path)
+        self._log_lock = threading.Lock()
         self._at_once = WriteOptions()
         self._at_once.no_slowdown = True
         try:
@@ -254,7 +258,8 @@ class RocksIndex(Index):
 
     def _wait_until(self, is_done: Callable[[], bool]) -> None:
         """Wait for RocksDB's flushes and compactions to catch up. Raises StoreFull if they keep failing."""
-        failures, pause_s = self._background_failures() + STALL_FAILURES_MAX, STALL_PAUSE_S_MIN
+        failures = self._background_failures() + STALL_FAILURES_MAX
+        pause_s = STALL_PAUSE_S_MIN
         while not is_done():
             self._check_background(failures)
             time.sleep(pause_s)
@@ -453,7 +458,8 @@ class RocksIndex(Index):
         if not all(map(self._may_flush, FAMILIES)):
             # rocksdict flushes each family that it lets go of, holding the interpreter lock. The rows are in the log.
             self._db.cancel_all_background(wait=False)
-        self._writers.is_open, self._resident.rows = False, None
+        self._writers.is_open = False
+        self._resident.rows = None
         self._tables.clear()
         self._handles.clear()
         try:

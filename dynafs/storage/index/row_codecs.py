@@ -56,8 +56,10 @@ def decode_hint(row: bytes, value: bytes) -> Hint:
     """Return the hint in a row. Raises struct.error or ValueError for damaged values."""
     target, _, item = row.partition(b"\0")
     since_ms, size_bytes, is_counted = _HINT.unpack_from(value)
-    kind, item = item[:1], item[1:]
+    kind = item[:1]
+    item = item[1:]
     if kind == b"r":
         return Hint(target.decode(), item, b"", b"", since_ms, size_bytes, is_counted)
-    chunk_id, upload_id = item[:CHUNK_ID_SIZE_BYTES], item[CHUNK_ID_SIZE_BYTES:]
+    chunk_id = item[:CHUNK_ID_SIZE_BYTES]
+    upload_id = item[CHUNK_ID_SIZE_BYTES:]
     return Hint(target.decode(), value[_HINT.size :], chunk_id, upload_id, since_ms, size_bytes, is_counted)

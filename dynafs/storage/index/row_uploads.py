@@ -10,7 +10,8 @@ from dynafs.files.name import ROWS_PREFIX
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.storage.disk import Batch, Index
 
-_PREFIX, _ROWS = b"row:", ROWS_PREFIX.encode()
+_PREFIX = b"row:"
+_ROWS = ROWS_PREFIX.encode()
 
 
 def index_upload(batch: Batch, key: bytes, *, has_version: bool) -> None:

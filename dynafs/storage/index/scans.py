@@ -47,7 +47,8 @@ def list_records(
     rest is skipped. Tombstones before it are returned as well, for the comparison with other replicas, except with
     is_live.
     """
-    base, paths = bucket.encode() + b"\0", PathRange(prefix, delimiter, after, limit)
+    base = bucket.encode() + b"\0"
+    paths = PathRange(prefix, delimiter, after, limit)
     scan = (index.scan_briefly if is_brief else index.scan)("live" if is_live else "records", base + paths.start)
     return _page(scan, next(scan, None), base, paths, _room_bytes(size_bytes_max), is_live=is_live)
 
@@ -65,7 +66,8 @@ def list_ranges(
     remaining pages are empty and not at their end. with_markers: include `marker_rows`. is_bulk: see
     `Index.scan_in_bulk`. Raises StoreCorrupt."""
     pages: list[RecordPage] = []
-    base, scan_from = bucket.encode() + b"\0", partial(index.scan_in_bulk if is_bulk else index.scan, "live")
+    base = bucket.encode() + b"\0"
+    scan_from = partial(index.scan_in_bulk if is_bulk else index.scan, "live")
     room_bytes = _room_bytes(size_bytes_max)
     for paths in ranges:
         if room_bytes <= 0:
@@ -110,7 +112,8 @@ def _page(
     """Return the page that begins with a scan's current row. base: what precedes the path in a key."""
     prefix, delimiter, _, limit = paths
     found: list[ListedRecord] = []
-    base_size, last = len(base), base + prefix.encode() + LAST
+    base_size = len(base)
+    last = base + prefix.encode() + LAST
     is_end = True
     with suppress(StopIteration):
         while row is not None and row[0] <= last:
@@ -171,7 +174,8 @@ def stored_keys(index: Index, keys: Sequence[bytes]) -> list[bytes]:
     """Return those keys that have a record, and maybe others. One scan finds them if the keys are ascending and few
     records lie between them."""
     if keys and all(map(lt, keys, keys[1:])):
-        last, limit = keys[-1], SCANNED_PER_KEY_MAX * len(keys)
+        last = keys[-1]
+        limit = SCANNED_PER_KEY_MAX * len(keys)
         rows = takewhile(lambda row: row[0] <= last, index.scan_in_bulk("records", keys[0]))
         if len(found := [key for key, _ in islice(rows, limit)]) < limit:
             return found
@@ -235,7 +239,8 @@ def bucket_of(key: bytes) -> bytes:
 
 def promised_buckets(index: Index) -> set[bytes]:
     """Return the buckets with a promise about any record, by one look at each."""
-    found, scan = set[bytes](), index.scan("node", PROMISE)
+    found: set[bytes] = set()
+    scan = index.scan("node", PROMISE)
     row = next(scan, None)
     while row is not None and row[0].startswith(PROMISE):
         bucket = bucket_of(row[0][len(PROMISE) :])

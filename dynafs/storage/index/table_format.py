@@ -18,10 +18,12 @@ _MAGIC = 0x88E241B785F4CFF7.to_bytes(8, "little")
 _FOOTER_BYTES = 53
 #: After each block: its kind of compression and its checksum.
 _TRAILER_BYTES = 5
-_PLAIN, _LZ4 = 0, 4
+_PLAIN = 0
+_LZ4 = 4
 _PARTITIONED = 2
 _INDEX_IN_META_VERSION = 6
-_LZ4_MORE, _LZ4_MORE_STILL = 15, 255
+_LZ4_MORE = 15
+_LZ4_MORE_STILL = 255
 
 
 class Extent(NamedTuple):
@@ -65,7 +67,8 @@ def read_layout(fd: int, size_bytes: int) -> TableLayout:
         root, _ = _handle(meta[b"rocksdb.index"], 0)
     else:
         extent, at = _handle(footer, 1)
-        meta, root = dict(_entries(_block(fd, extent))), _handle(footer, at)[0]
+        meta = dict(_entries(_block(fd, extent)))
+        root = _handle(footer, at)[0]
     properties = dict(_entries(_block(fd, _handle(meta[b"rocksdb.properties"], 0)[0])))
     return TableLayout(
         root,
@@ -77,7 +80,9 @@ def read_layout(fd: int, size_bytes: int) -> TableLayout:
 
 def read_index(fd: int, layout: TableLayout, extent: Extent) -> list[tuple[bytes, Extent]]:
     """Return the blocks that an index block lists, each with an upper bound of its keys. Raises like `read_layout`."""
-    block, found, at = _block(fd, extent), [], 0
+    block = _block(fd, extent)
+    found = []
+    at = 0
     end = _entries_end(block)
     while at < end:
         if block[at]:
@@ -94,7 +99,9 @@ def read_index(fd: int, layout: TableLayout, extent: Extent) -> list[tuple[bytes
 
 
 def _entries(block: bytes) -> Iterator[tuple[bytes, bytes]]:
-    key, at, end = b"", 0, _entries_end(block)
+    key = b""
+    at = 0
+    end = _entries_end(block)
     while at < end:
         shared_bytes, at = _varint(block, at)
         key_bytes, at = _varint(block, at)
@@ -118,13 +125,16 @@ def _handle(data: bytes, at: int) -> tuple[Extent, int]:
 def _varint(data: bytes, at: int) -> tuple[int, int]:
     value = shift = 0
     while (byte := data[at]) & 0x80:
-        value, shift, at = value | (byte & 0x7F) << shift, shift + 7, at + 1
+        value = value | (byte & 0x7F) << shift
+        shift = shift + 7
+        at = at + 1
     return value | byte << shift, at + 1
 
 
 def _block(fd: int, extent: Extent) -> bytes:
     data = os.pread(fd, _checked_size(extent.stop - extent.start), extent.start)
-    body, compression = data[:-_TRAILER_BYTES], data[-_TRAILER_BYTES]
+    body = data[:-_TRAILER_BYTES]
+    compression = data[-_TRAILER_BYTES]
     if compression not in (_PLAIN, _LZ4):
         raise ValueError(f"unknown compression {compression}")
     return body if compression == _PLAIN else _decompress(body)
@@ -138,7 +148,8 @@ def _checked_size(size_bytes: int) -> int:
 
 def _decompress(data: bytes) -> bytes:
     """Decode a size and an LZ4 block. Index blocks have 4 KiB, which is not worth a library."""
-    plain, (_, at) = bytearray(), _varint(data, 0)
+    plain = bytearray()
+    _, at = _varint(data, 0)
     while True:
         token = data[at]
         length, at = _lz4_length(token >> 4, data, at + 1)
@@ -150,7 +161,8 @@ def _decompress(data: bytes) -> bytes:
         length, at = _lz4_length(token & 15, data, at + 2)
         if not 0 < distance <= len(plain):
             raise ValueError("a match is outside its block")
-        start, length = len(plain) - distance, length + 4
+        start = len(plain) - distance
+        length = length + 4
         _checked_size(len(plain) + length)
         # A match that overlaps its own output repeats.
         plain += (plain[start : start + length] * (length // distance + 1))[:length]
@@ -159,5 +171,7 @@ def _decompress(data: bytes) -> bytes:
 def _lz4_length(length: int, data: bytes, at: int) -> tuple[int, int]:
     has_more = length == _LZ4_MORE
     while has_more:
-        length, has_more, at = length + data[at], data[at] == _LZ4_MORE_STILL, at + 1
+        length = length + data[at]
+        has_more = data[at] == _LZ4_MORE_STILL
+        at = at + 1
     return length, at

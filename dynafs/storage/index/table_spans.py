@@ -39,7 +39,10 @@ class Table:
     only repeat a read. Methods raise OSError and FORMAT_ERRORS."""
 
     def __init__(self, path: str, size_bytes: int, first_key: bytes, last_key: bytes) -> None:
-        self._path, self.size_bytes, self.first_key, self.last_key = path, size_bytes, first_key, last_key
+        self._path = path
+        self.size_bytes = size_bytes
+        self.first_key = first_key
+        self.last_key = last_key
         #: the layout, and each partition with an upper bound of its keys
         self._outline: tuple[TableLayout, list[tuple[bytes, Extent]]] | None = None
         self._spans: dict[Extent, list[BlockSpan]] = {}
@@ -67,7 +70,8 @@ class Table:
 
     def read(self, spans: Sequence[BlockSpan]) -> None:
         """Bring the bytes from the first of these spans to the last into the page cache."""
-        first, last = spans[0], spans[-1]
+        first = spans[0]
+        last = spans[-1]
         with self._opened(may_wait=True) as fd:
             for start, stop in (first.partition.start, last.partition.stop), (first.rows.start, last.rows.stop):
                 for offset in range(start, min(stop, self.size_bytes), READ_BYTES_MAX):
@@ -83,7 +87,8 @@ class Table:
 
     def forget(self) -> None:
         """Free the memory of the decoded block index."""
-        self._outline, self._spans = None, {}
+        self._outline = None
+        self._spans = {}
 
     @contextmanager
     def _opened(self, *, may_wait: bool) -> Iterator[int]:
@@ -97,7 +102,9 @@ class Table:
 
 
 def _grouped(blocks: list[tuple[bytes, Extent]], partition: Extent) -> list[BlockSpan]:
-    spans, start, end = [], blocks[0][1].start, blocks[-1][1].stop
+    spans = []
+    start = blocks[0][1].start
+    end = blocks[-1][1].stop
     for key, (_, stop) in blocks:
         if stop == end or start + SPAN_BYTES <= stop <= end - SPAN_BYTES:
             spans.append(BlockSpan(key, Extent(start, stop), partition))

@@ -26,11 +26,14 @@ def last_used_segment(disk: Disk) -> int:
 def quarantine_lost_chunks(index: Index, segments: SegmentMedium, now_ms: int) -> bool:
     """Quarantine the chunks whose segment is missing or too short; return whether there were any. An interrupted run
     is finished by the next."""
-    sizes, ends = {number: segments.size_bytes(number) for number in segments.numbers()}, indexed_ends(index)
+    sizes = {number: segments.size_bytes(number) for number in segments.numbers()}
+    ends = indexed_ends(index)
     short = {number: sizes.get(number, 0) for number, end in ends.items() if end > sizes.get(number, -1)}
     if not short:
         return False
-    batch, trees, count = index.batch(), TreeWrites(index), 0
+    batch = index.batch()
+    trees = TreeWrites(index)
+    count = 0
     for chunk_id, packed in index.scan_in_bulk("chunks", b""):
         place = decode_place(packed)
         if place.segment in short and place.end > short[place.segment]:
@@ -38,7 +41,8 @@ def quarantine_lost_chunks(index: Index, segments: SegmentMedium, now_ms: int) -
             if count % BATCH_CHUNKS == 0:
                 trees.write_to(batch)
                 index.apply(batch)
-                batch, trees = index.batch(), TreeWrites(index)
+                batch = index.batch()
+                trees = TreeWrites(index)
             batch.delete("chunks", chunk_id)
             batch.put("quarantine", chunk_id, encode_quarantined(place, now_ms))
             remove_sums(batch, chunk_id, place)

@@ -19,7 +19,8 @@ class QuarantineCounts:
     """Counted once for each opening of the index. Only the chunk lane changes the counts, and any thread reads them."""
 
     def __init__(self, index: Index, *, counts_accepted: bool = True) -> None:
-        self._index, self._counts_accepted = index, counts_accepted
+        self._index = index
+        self._counts_accepted = counts_accepted
         self._held: dict[int, Held] = {}
         #: of the index for which the counts are exact
         self._opening: int | None = None
@@ -28,7 +29,8 @@ class QuarantineCounts:
     def _catch_up(self) -> None:
         if self._opening != (opening := self._index.opening):
             with suppress(StoreError):  # `by_segment` raises it
-                self._held, self._opening = self._count(), opening
+                self._held = self._count()
+                self._opening = opening
 
     def _count(self) -> dict[int, Held]:
         held: dict[int, Held] = {}

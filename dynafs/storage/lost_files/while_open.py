@@ -38,8 +38,12 @@ class FileCheck:
         submit: Callable[[ChunkWrite], asyncio.Future[None]],
     ) -> None:
         """submit: queues a write in the lane."""
-        self._disk, self._index, self._files, self._table = disk, disk.index, files, table
-        self._progress, self._submit = progress, submit
+        self._disk = disk
+        self._index = disk.index
+        self._files = files
+        self._table = table
+        self._progress = progress
+        self._submit = submit
         self._future = asyncio.get_running_loop().create_future
 
     def lost_files(self) -> list[LostFile]:
@@ -87,7 +91,8 @@ class FileCheck:
             raise translate(error, "check the segment files") from error
 
     def _suspects(self) -> list[int]:
-        ends, sizes = indexed_ends(self._index), dict[int, int]()
+        ends = indexed_ends(self._index)
+        sizes: dict[int, int] = {}
         for number in self._disk.segments.numbers():
             with suppress(FileNotFoundError):
                 sizes[number] = self._disk.segments.size_bytes(number)
@@ -95,7 +100,8 @@ class FileCheck:
 
     def _confirm(self, numbers: list[int]) -> tuple[dict[int, int], dict[int, int]]:
         """Return {segment: size} of those that have lost bytes, and of those that have gained some."""
-        short, grown = {}, {}
+        short = {}
+        grown = {}
         for number in numbers:
             size_bytes = self._files.size_on_disk(number)
             if size_bytes < indexed_end(self._index, number):
@@ -122,7 +128,8 @@ class FileCheck:
 
     async def _index_returned(self, number: int, end: int) -> None:
         """Index a file where it is, which needs no room for its chunks."""
-        opening, count = self._index.opening, 0
+        opening = self._index.opening
+        count = 0
         await self._disk.read(self._files.reopen, number)
         entries = await self._disk.read(unindexed_entries, self._index, self._disk.segments, number)
         while page := await self._disk.read(_next_page, entries):

@@ -15,7 +15,8 @@ class FactTable:
     """Stores facts, and keeps the recent ones in memory."""
 
     def __init__(self, disk: Disk, lane: RecordLane) -> None:
-        self._index, self._lane = disk.index, lane
+        self._index = disk.index
+        self._lane = lane
         self._loop = asyncio.get_running_loop()
         #: facts are read too seldom to stay in the index's cache
         self._facts, self._unwritten_facts = RecentRows(disk.index), dict[bytes, RowWrite]()

@@ -17,7 +17,9 @@ class HintTable:
     """Stores and finds hints. That of a record can also go in one batch with it: see `RecordTable.put_record`."""
 
     def __init__(self, disk: Disk, lane: RecordLane) -> None:
-        self._disk, self._index, self._lane = disk, disk.index, lane
+        self._disk = disk
+        self._index = disk.index
+        self._lane = lane
 
     def put_hint(self, hint: Hint) -> asyncio.Future[None]:
         """Store a hint for an item that is already stored."""

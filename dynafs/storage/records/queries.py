@@ -28,7 +28,9 @@ class RecordQueries:
 
     def __init__(self, disk: Disk, wait_durable: Callable[[str, Iterable[str]], Awaitable[None]]) -> None:
         """wait_durable: returns when what a scan has seen in a bucket, under some prefixes, is durable."""
-        self._disk, self._index, self._wait_durable = disk, disk.index, wait_durable
+        self._disk = disk
+        self._index = disk.index
+        self._wait_durable = wait_durable
 
     async def list_records(
         self,

@@ -46,7 +46,8 @@ def decode_error(head: bytes) -> ErrorReply:
 
 def _encodable(evidence: dict[str, object]) -> dict[str, object]:
     """Return the items that can be encoded and fit together, in their order."""
-    kept, size_bytes = {}, 0
+    kept = {}
+    size_bytes = 0
     for name, value in evidence.items():
         try:
             item_bytes = len(msgspec.msgpack.encode((name, value)))

@@ -31,7 +31,8 @@ def weight_problems(survey: Survey) -> Iterator[Problem]:
 
 def shrinking_cures(survey: Survey) -> dict[str, str]:
     """Return {node: what to do if it is full} for the nodes that a change of the ring is relieving."""
-    before, after = survey.view.state.ring, survey.view.state.newest
+    before = survey.view.state.ring
+    after = survey.view.state.newest
     return dict(_freeing_cures(survey)) | {
         node: f"{WAIT}: {node} gives up data when the ring has changed; `dynafs ring transfers` shows how far"
         for node, load in after.loads.items()
@@ -41,6 +42,7 @@ def shrinking_cures(survey: Survey) -> dict[str, str]:
 
 def _freeing_cures(survey: Survey) -> Iterator[tuple[str, str]]:
     for node, report in survey.reports.items():
-        size_bytes, space = sum(report.freeing.values()), report.status.disk.space
+        size_bytes = sum(report.freeing.values())
+        space = report.status.disk.space
         if size_bytes and space and size_bytes >= ENOUGH_SHARE * space.total_bytes:
             yield node, f"{WAIT}: {node} is freeing {human_size(size_bytes)} of data that has moved to other nodes"

@@ -32,7 +32,10 @@ class ReplacedDisks:
     """Notices replaced disks of this node's machine."""
 
     def __init__(self, cluster: Cluster, consensus: RingConsensus, changes: RingChanges, store: Store) -> None:
-        self._cluster, self._consensus, self._changes, self._store = cluster, consensus, changes, store
+        self._cluster = cluster
+        self._consensus = consensus
+        self._changes = changes
+        self._store = store
         self._known: dict[str, _Disk] = {}
 
     async def follow(self, keys: Mapping[str, bytes]) -> None:
@@ -63,7 +66,8 @@ class ReplacedDisks:
         """Leave it to the operator if other changes are staged or the data would not fit; the status then advises."""
         state = self._consensus.state
         members = state.ring.members
-        sizes, others = await self._changes.weigher.sizes(members), [one for one in members if one.node not in new]
+        sizes = await self._changes.weigher.sizes(members)
+        others = [one for one in members if one.node not in new]
         due = {one: newcomer_weight(one, others, sizes) for one in members if one.node in resized and one.node in sizes}
         changes = tuple(Change("weight", one.node, weight=due[one]) for one in due if due[one] != one.weight)
         if not changes or state.staged not in ((), changes):

@@ -38,7 +38,9 @@ class Weigher:
     ) -> None:
         """connect: starts to connect to {node: HOST:PORT}."""
         self._connect = connect
-        self._cluster, self._surveyor, self._newcomers = cluster, surveyor, newcomers
+        self._cluster = cluster
+        self._surveyor = surveyor
+        self._newcomers = newcomers
 
     async def weighed(self, state: RingState, changes: Sequence[Change], *, must_answer: bool = False) -> list[Change]:
         """Return changes that are to follow the staged ones, with a weight for each newcomer that has none.
@@ -54,7 +56,8 @@ class Weigher:
         gaps = [f"{one.newcomer} does not answer" for one in unweighed if not self._cluster.is_up(one.newcomer)]
         if must_answer and gaps:
             raise NodesApart("; ".join(gaps), gaps=gaps)
-        sizes, found = await self.sizes(list(by_name.values())), list(changes)
+        sizes = await self.sizes(list(by_name.values()))
+        found = list(changes)
         for change in unweighed:
             new = by_name[change.newcomer]
             if change.kind == "join":

@@ -71,7 +71,8 @@ def server(
         from dynafs.cli.minio.server.translator import Options, translate  # noqa: PLC0415
         from dynafs.cli.nodes.errors import message_with_cure  # noqa: PLC0415
 
-    root, before = context.find_root(), context.parent.params if context.parent else {}
+    root = context.find_root()
+    before = context.parent.params if context.parent else {}
     for option in ("data", "url", "token", "ca"):
         if is_given(root, option):
             fail(f"dynafs minio server has no option --{option}", EXIT_USAGE)

@@ -57,7 +57,8 @@ def translate_credentials(found: Translation) -> None:
 
 def _value_of(found: Translation, name: str) -> tuple[str, str]:
     """Return (source, value). As on MinIO, a file overrides the variable, and any user may be able to read it."""
-    value, source = found.take(name), f"{name}_FILE"
+    value = found.take(name)
+    source = f"{name}_FILE"
     if not (file := found.take(source)):
         return name, value
     if value:

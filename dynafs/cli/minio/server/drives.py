@@ -70,7 +70,8 @@ class _Contents(NamedTuple):
 
 def _contents_of(directories: Sequence[Path]) -> dict[Path, _Contents]:
     """Leave out disks that fail or hang: `serve` starts without them, or says why it cannot."""
-    found, calls = {}, DiskCalls()
+    found = {}
+    calls = DiskCalls()
     for data in directories:
         with suppress(DynafsError, OSError):
             found[data] = calls.run(data, partial(_look_into, data))
@@ -101,7 +102,8 @@ def translate_drives(found: Translation, directories: Sequence[Path]) -> list[Pa
     if not any(map(found.own, variables)):
         for variable, share in variables.items():
             found.set("the size of the disk", variable, share)
-    sources, in_the_way = dict[str, str](), []
+    sources: dict[str, str] = {}
+    in_the_way = []
     for entry in found.take("MINIO_DEFAULT_BUCKETS").replace(",", " ").replace(";", " ").split():
         bucket, _, policy = entry.partition(":")
         found.problems.check("MINIO_DEFAULT_BUCKETS", lambda text, _: check_bucket(text), bucket)

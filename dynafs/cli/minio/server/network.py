@@ -17,11 +17,15 @@ from dynafs.config.user_files import user_path
 from dynafs.ring.names import excerpt, is_address
 
 MINIO_PORT = 9000
-CERTIFICATE, KEY, USUAL_CERTIFICATES = "public.crt", "private.key", "~/.minio/certs"
+CERTIFICATE = "public.crt"
+KEY = "private.key"
+USUAL_CERTIFICATES = "~/.minio/certs"
 #: Ports that nobody has chosen are looked for in these blocks, below those that the kernel hands out. A block has a
 #: machine's ports for peers, for gossip, and for the console.
 BLOCKS, CONSOLE_IN_BLOCK = range(20_000, 32_000, 300), 200
-_S3, _HTTP, _PEERS = "DYNAFS_S3_LISTEN", "DYNAFS_HTTP_LISTEN", "DYNAFS_NODE_LISTEN"
+_S3 = "DYNAFS_S3_LISTEN"
+_HTTP = "DYNAFS_HTTP_LISTEN"
+_PEERS = "DYNAFS_NODE_LISTEN"
 
 
 def translate_addresses(found: Translation, address: str, console: str, node_count: int) -> None:
@@ -78,8 +82,10 @@ def translate_names(found: Translation) -> None:
 
 def translate_certificate(found: Translation, chosen: Path | None) -> None:
     """Serve HTTPS if a folder has a certificate, and otherwise plain HTTP. Raises OSError."""
-    source, folder = "--certs-dir" if chosen else USUAL_CERTIFICATES, (chosen or user_path(USUAL_CERTIFICATES))
-    certificate, key = folder.absolute() / CERTIFICATE, folder.absolute() / KEY
+    source = "--certs-dir" if chosen else USUAL_CERTIFICATES
+    folder = chosen or user_path(USUAL_CERTIFICATES)
+    certificate = folder.absolute() / CERTIFICATE
+    key = folder.absolute() / KEY
     is_readable = os.access(folder, os.R_OK | os.X_OK) and is_dir(folder)
     is_missing = not (lexists(folder) if chosen else os.path.lexists(folder))
     if chosen and is_missing:

@@ -23,7 +23,8 @@ def copies_to_found(launch: Launch, given: Settings, disks: int) -> int:
 
     given: see `Launch.given`.
     """
-    cluster, asked = given.cluster, launch.copies
+    cluster = given.cluster
+    asked = launch.copies
     if launch.join or cluster.seeds:
         if asked:
             raise ConfigError(
@@ -62,7 +63,8 @@ def check_single(launch: Launch) -> list[str]:
 
 def survival_of(ring: Ring) -> str:
     """Return what the loss of a disk does to a ring on one machine."""
-    disks, w = disk_count(ring.members), QuorumPolicy(1, 1, 1).at(ring.n).w
+    disks = disk_count(ring.members)
+    w = QuorumPolicy(1, 1, 1).at(ring.n).w
     kept = f"{counted(ring.n, 'replica')} on {counted(disks, 'disk')}"
     if ring.n == 1:
         return f"{kept}: a disk that fails loses objects"

@@ -59,8 +59,11 @@ class Directories:
 
     def __init__(self, launch: Launch, paths: Sequence[Path], nodes_per_disk: int) -> None:
         """Recognise the machine, or plan a new one. Nothing is written before `establish`."""
-        self._launch, self._nodes_per_disk, self._calls = launch, nodes_per_disk, DiskCalls()
-        self._paths, self._given = [path.absolute() for path in paths], launch.given()
+        self._launch = launch
+        self._nodes_per_disk = nodes_per_disk
+        self._calls = DiskCalls()
+        self._paths = [path.absolute() for path in paths]
+        self._given = launch.given()
         #: whether the machine takes the place, and the node names, of a lost one
         self._is_replacement = False
         #: {path: numbers} while the setup of a volume fails; it may have written them already
@@ -77,7 +80,8 @@ class Directories:
             seat = self._first_seat(found)
             path = Path(seat.volume.path)
             found[path] = found[path]._replace(seat=seat)
-        self.roster, self._found = replace(seat.roster), found
+        self.roster = replace(seat.roster)
+        self._found = found
         self._check(found)
         #: a node whose settings are valid, and these settings
         self.first = self._first_usable(found)
@@ -91,7 +95,10 @@ class Directories:
 
     def _plan_copies(self) -> list[str]:
         """Put the copies of a new cluster into the roster; return the warnings about --copies for an existing one."""
-        launch, roster, found, state = self._launch, self.roster, self._found, latest_ring(self._found)
+        launch = self._launch
+        roster = self.roster
+        found = self._found
+        state = latest_ring(self._found)
         has_data = any(one.has_data for one in found.values())
         is_first = self.first.seat is not None and self.first.seat.number == 1
         # A node of an existing cluster is empty, too, on a replaced disk. But it has seeds then.
@@ -112,7 +119,8 @@ class Directories:
     def protection(self) -> tuple[Ring, int] | None:
         """Return the ring and the bytes of files that fit into it; None unless it is all on usable disks here."""
         found, _ = self._look()
-        writable, mark = dict[str, int](), self.settings.storage.hard_mark
+        writable: dict[str, int] = {}
+        mark = self.settings.storage.hard_mark
         for path, one in found.items():
             with suppress(DynafsError, OSError):
                 size_bytes = self._calls.run(path, partial(writable_bytes, path, mark))
@@ -144,7 +152,9 @@ class Directories:
         return list(self._failing)
 
     def _look(self) -> tuple[dict[Path, Finding], dict[Path, str | Obstacle]]:
-        found, problems, storage = {}, dict[Path, str | Obstacle](self._failing), self._given.storage
+        found = {}
+        problems = dict[Path, str | Obstacle](self._failing)
+        storage = self._given.storage
         for path in self._paths:
             if path in problems:
                 continue
@@ -185,7 +195,8 @@ class Directories:
             )
 
     def _check(self, found: dict[Path, Finding]) -> None:
-        problems, node = list(conflicts(self.roster, found).values()), self._given.node
+        problems = list(conflicts(self.roster, found).values())
+        node = self._given.node
         if node.name not in ("", self.roster.machine):
             problems.append(f"node.name: the directories belong to machine {self.roster.machine}, not {node.name}")
         if node.machine or node.disk or node.data_dir:
@@ -222,7 +233,8 @@ class Directories:
     def existing(self) -> tuple[list[Launch], list[str]]:
         """Return the nodes that a check can look at, and why directories would get none."""
         inventory = Inventory(replace(self.roster), self._paths, self._found)
-        launches, problems = [self.first], list(map(str, self._problems.values()))
+        launches = [self.first]
+        problems = list(map(str, self._problems.values()))
         for path in self._found:
             try:
                 folders = _folders(inventory.volume_for(path)).values()
@@ -256,7 +268,8 @@ class Directories:
         inventory = Inventory(self.roster, self._paths, {path: found[path] for path in found if path not in problems})
         # Without the ring, it is unknown which names are free.
         inheritance = self._inheritance(inventory) if inventory.ring else None
-        volumes, nodes = {}, {}
+        volumes = {}
+        nodes = {}
         for path, one in inventory.found.items():
             try:
                 volume = inventory.volume_for(path)
@@ -308,8 +321,10 @@ class Directories:
         return replace(volume, numbers=tuple(numbers))
 
     def _set_up(self, volume: Volume, inventory: Inventory, inheritance: Inheritance) -> None:
-        path, roster = Path(volume.path), replace(self.roster)
-        known, is_confirmed = roster.volumes.get(volume.numbers[0]), inventory.found[path].is_confirmed
+        path = Path(volume.path)
+        roster = replace(self.roster)
+        known = roster.volumes.get(volume.numbers[0])
+        is_confirmed = inventory.found[path].is_confirmed
         roster.put(volume)
         for place, (number, data) in enumerate(_folders(volume).items()):
             if inventory.is_member(number):

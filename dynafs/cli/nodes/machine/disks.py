@@ -23,7 +23,8 @@ from dynafs.storage.mounts import check_mounts
 from dynafs.storage.other_stores import check_no_other_store
 
 ANSWER_S_MAX = 15.0
-BLOCK_DEVICES, BTRFS = Path("/sys/dev/block"), Path("/sys/fs/btrfs")
+BLOCK_DEVICES = Path("/sys/dev/block")
+BTRFS = Path("/sys/fs/btrfs")
 
 T = TypeVar("T")
 

@@ -17,7 +17,8 @@ from dynafs.ring.transition import RingState
 
 def conflicts(roster: Roster, found: Mapping[Path, Finding]) -> dict[Path, str]:
     """Return {directory: why it cannot be part of this machine}."""
-    problems, seen = {}, dict[int, Path]()
+    problems = {}
+    seen: dict[int, Path] = {}
     for path, one in found.items():
         if one.seat is None and not one.node:
             continue
@@ -64,7 +65,8 @@ class Inventory:
 
     def __init__(self, roster: Roster, paths: Sequence[Path], found: Mapping[Path, Finding]) -> None:
         """Update the roster. found: those of the paths that can be read and have no conflict."""
-        self._roster, self.found = roster, found
+        self._roster = roster
+        self.found = found
         self.ring = latest_ring(found)
         # Disks that were away have older rosters.
         known = sorted([*(one.seat.roster for one in found.values() if one.seat), roster], key=lambda r: r.revision)
@@ -91,12 +93,14 @@ class Inventory:
 
     def is_former(self, number: int) -> bool:
         """Return whether a node has left the ring or was expelled. Its name cannot be used again."""
-        node, ring = self._roster.name_of(number), self.ring
+        node = self._roster.name_of(number)
+        ring = self.ring
         return ring is not None and node in ring.keys.pinned and (node not in ring.nodes or ring.keys.is_expelled(node))
 
     def volume_for(self, path: Path) -> Volume:
         """Return the volume that a directory holds or is to get; a new one has no numbers. Raises StoreRefused."""
-        one, roster = self.found[path], self._roster
+        one = self.found[path]
+        roster = self._roster
         if one.seat is not None:
             return roster.volumes[one.seat.number]
         if (expected := self._expected.get(path)) is None:

@@ -27,7 +27,9 @@ class DiskProbe:
     def __init__(self, path: Path) -> None:
         self._path = path
         self._thread: threading.Thread | None = None
-        self._started_s, self._failures, self._error = 0.0, 0, ""
+        self._started_s = 0.0
+        self._failures = 0
+        self._error = ""
         self._write_due_s = 0.0
 
     def poll(self, *, is_resting: bool = False) -> str:
@@ -59,6 +61,7 @@ class DiskProbe:
             # Nodes handle an unmounted disk themselves, and report obstacles.
             obstacle = obstacle_of(error, self._path)
             if not isinstance(error, FileNotFoundError) and (obstacle is None or obstacle.is_disk_fault):
-                self._error, self._failures = str(error), self._failures + 1
+                self._error = str(error)
+                self._failures = self._failures + 1
                 return
         self._failures = 0

@@ -22,7 +22,8 @@ class NodeProcess:
 
     def __init__(self, launch: Launch, node: LocalNode, node_count: int) -> None:
         """node_count: of the machine, whose memory they share. Raises OSError."""
-        self.node, self.started_s = node, time.monotonic()
+        self.node = node
+        self.started_s = time.monotonic()
         #: its readiness, or what it does instead
         self.status = OPENING
         self._kill_at_s: float | None = None

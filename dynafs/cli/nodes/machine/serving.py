@@ -45,7 +45,8 @@ def run_machine(launch: Launch, paths: Sequence[Path], nodes_per_disk: int) -> N
 
 
 def _welcome(directories: Directories, is_member: bool) -> None:
-    endpoint, data = endpoint_of(directories.settings), Path(directories.settings.node.data_dir)
+    endpoint = endpoint_of(directories.settings)
+    data = Path(directories.settings.node.data_dir)
     rows = {}
     if directories.is_founder and (found := directories.protection()):
         ring, size_bytes = found

@@ -32,7 +32,8 @@ class Supervisor:
 
     def __init__(self, directories: Directories, on_started: Callable[[bool], None]) -> None:
         """on_started: called once, when the nodes listen, with whether any is a member of the ring."""
-        self._directories, self._on_started = directories, on_started
+        self._directories = directories
+        self._on_started = on_started
         timeouts = directories.settings.timeouts
         self._stop_s = timeouts.drain_s + timeouts.shutdown_s + STOP_MARGIN_S
         self._stock = Stock({}, {}, is_complete=False)
@@ -101,7 +102,8 @@ class Supervisor:
         return is_waiting and time.monotonic() > self._looked_s + LOOK_S
 
     def _start_nodes(self) -> None:
-        before, self._stock = self._stock, self._directories.take_stock(self._pauses.keys() - self._running.keys())
+        before = self._stock
+        self._stock = self._directories.take_stock(self._pauses.keys() - self._running.keys())
         self._looked_s = time.monotonic()
         for path, problem in self._stock.problems.items():
             if before.problems.get(path) != problem:
@@ -141,7 +143,8 @@ class Supervisor:
 
     def _located(self, running: list[LocalNode]) -> list[LocalNode]:
         """Return all nodes of the machine with their directories, so that those that run can name a failed disk."""
-        roster, found = self._directories.roster, {one.node: one for one in running}
+        roster = self._directories.roster
+        found = {one.node: one for one in running}
         for volume in (one for one in roster.volumes.values() if one.path):
             problems = [text for path, text in self._stock.problems.items() if path.is_relative_to(volume.path)]
             problem, cure = _text_and_cure(problems[0] if problems else "")

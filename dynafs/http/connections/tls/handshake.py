@@ -82,7 +82,8 @@ class Handshake(asyncio.Protocol):
     _timer: asyncio.TimerHandle
 
     def __init__(self, handshakes: Handshakes) -> None:
-        self._handshakes, self._connection = handshakes, handshakes.connect()
+        self._handshakes = handshakes
+        self._connection = handshakes.connect()
         self._session: Session | None = None
         #: how much longer the client may keep the node waiting, as of `_since_s`
         self._left_s = handshakes.timeout_s

@@ -30,7 +30,8 @@ class LentSession(LentSocket):
         return filled_bytes
 
     def _write(self, data: memoryview) -> int:
-        session, taken_bytes = self._session, 0
+        session = self._session
+        taken_bytes = 0
         try:
             self._flush()
             while taken_bytes < len(data) and not session.has_failed:

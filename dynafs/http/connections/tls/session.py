@@ -22,7 +22,8 @@ class Session:
     __slots__ = ("_incoming", "_outgoing", "_unread", "has_ended", "has_failed", "is_established", "tls", "unsent")
 
     def __init__(self, context: ssl.SSLContext) -> None:
-        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._incoming = ssl.MemoryBIO()
+        self._outgoing = ssl.MemoryBIO()
         self._unread: bytes | memoryview = b""
         self.tls = context.wrap_bio(self._incoming, self._outgoing, server_side=True)
         self.is_established = self.has_failed = False
@@ -47,7 +48,8 @@ class Session:
 
     def _refill(self) -> bool:
         """Give OpenSSL more of what was fed; return whether there was any."""
-        part, self._unread = self._unread[:REFILL_SIZE_BYTES], self._unread[REFILL_SIZE_BYTES:] or b""
+        part = self._unread[:REFILL_SIZE_BYTES]
+        self._unread = self._unread[REFILL_SIZE_BYTES:] or b""
         return bool(part) and self._incoming.write(part) > 0
 
     def take_output(self) -> bytes:
@@ -81,7 +83,9 @@ class Session:
 
     def decrypt_into(self, room: memoryview) -> int:
         """Like `decrypt`, as far as there is room; return the size."""
-        read, filled_bytes, room_bytes = self.tls.read, 0, len(room)
+        read = self.tls.read
+        filled_bytes = 0
+        room_bytes = len(room)
         while filled_bytes < room_bytes and not self.has_ended:
             try:
                 # With a buffer, the result is a size, which the type stubs do not know.

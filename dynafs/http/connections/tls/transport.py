@@ -28,7 +28,9 @@ class TlsTransport(Lender, asyncio.Transport, asyncio.Protocol):
 
     def __init__(self, tcp: asyncio.Transport, session: Session, protocol: asyncio.Protocol) -> None:
         super().__init__(tcp.get_extra_info("socket").fileno())
-        self._tcp, self._session, self._protocol = tcp, session, protocol
+        self._tcp = tcp
+        self._session = session
+        self._protocol = protocol
         self._info = {"ssl_object": session.tls, "sslcontext": session.tls.context}
         self._held_input = b""
         self._held_output: list[bytes] = []
@@ -147,7 +149,8 @@ class TlsTransport(Lender, asyncio.Transport, asyncio.Protocol):
         self._control_writing()
 
     def _control_writing(self) -> None:
-        was_paused, self._is_writing_paused = self._is_writing_paused, self._is_tcp_full or bool(self._held_output)
+        was_paused = self._is_writing_paused
+        self._is_writing_paused = self._is_tcp_full or bool(self._held_output)
         if self._is_writing_paused and not was_paused:
             self._protocol.pause_writing()
         elif was_paused and not self._is_writing_paused:
@@ -187,11 +190,13 @@ class TlsTransport(Lender, asyncio.Transport, asyncio.Protocol):
         return asyncio.shield(running)
 
     def _take_back(self, _job: object) -> None:
-        self._is_lent, session = False, self._session
+        self._is_lent = False
+        session = self._session
         if self._protocol is _NOBODY:
             self._discard()
             return
-        unsent, session.unsent = session.unsent, b""
+        unsent = session.unsent
+        session.unsent = b""
         self._send(bytes(unsent))  # a view would keep the whole batch
         while self._held_output:
             self._encrypt(self._held_output.pop(0))
@@ -240,11 +245,14 @@ class TlsTransport(Lender, asyncio.Transport, asyncio.Protocol):
         self._is_closing = True
         if self._linger_timer is not None:
             self._linger_timer.cancel()
-        protocol, self._protocol = self._protocol, _NOBODY
+        protocol = self._protocol
+        self._protocol = _NOBODY
         if not self._is_lent:
             self._discard()
         protocol.connection_lost(exc)
 
     def _discard(self) -> None:
-        self._info, self._held_input, self._held_output = {}, b"", []
+        self._info = {}
+        self._held_input = b""
+        self._held_output = []
         self._session.discard()

@@ -40,7 +40,8 @@ class LockRoutes:
 
     async def set_retention(self, call: Call[FileName, RetentionQuery, RetentionChange]) -> web.StreamResponse:
         """Set, extend or remove a version's retention."""
-        query, wanted = call.query, call.body.retention
+        query = call.query
+        wanted = call.body.retention
         retention = None if wanted is None else Retention(wanted.mode, wanted.until_unix_ms)
         await self._admit(call, Action.PUT_RETENTION, Lock(retention), bypasses=query.bypass_governance)
         change = SetRetention(query.version_id, retention, query.bypass_governance)
@@ -55,7 +56,9 @@ class LockRoutes:
 
     async def purge(self, call: Call[FileName, DeleteQuery, None], version_id: str) -> web.StreamResponse:
         """Remove a version permanently."""
-        request, name, query = call.request, call.target, call.query
+        request = call.request
+        name = call.target
+        query = call.query
         await self._admit(call, Action.DELETE_VERSION, NO_LOCK, bypasses=query.bypass_governance)
         if request_key(request) is not None:
             raise RequestInvalid("Idempotency-Key", "removing a version takes no key; a repeated request gets 404")

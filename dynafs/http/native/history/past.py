@@ -64,7 +64,8 @@ async def wanted_version_id(services: Services, name: FileName, query: VersionQu
 
 async def past_page(access: Access, bucket: str, at: str, query: FilesQuery, limit: int) -> FilePage:
     """Return a page of a bucket's files as they were."""
-    services, files = access.services, []
+    services = access.services
+    files = []
     position = _Position.of(services.clock.wall_ms(), at, query.cursor)
     page = await services.history.list_at(bucket, query.prefix, query.delimiter, position.after, limit, position.at_ms)
     for one in page.versions:
@@ -82,7 +83,9 @@ class RestoreRoutes:
 
     async def restore(self, call: Call[str, NoQuery, RestoreRequest]) -> web.StreamResponse:
         """Restore one page of files."""
-        services, bucket, body = self._services, call.target, call.body
+        services = self._services
+        bucket = call.target
+        body = call.body
         position = _Position.of(await services.history.now_ms(), body.at, body.cursor)
         if not body.dry_run:
             # One refusal instead of one for each file.

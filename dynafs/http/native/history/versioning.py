@@ -33,7 +33,9 @@ class VersioningRoutes:
 
     async def change(self, call: Call[str, NoQuery, VersioningChange]) -> web.StreamResponse:
         """Enable or suspend versioning, and set how long versions stay."""
-        bucket, status, days = call.target, call.body.status, call.body.keep_days
+        bucket = call.target
+        status = call.body.status
+        days = call.body.keep_days
         if days is not UNSET:
             await call.access.require(Action.PUT_LIFECYCLE, bucket)
             await self._rules_with(bucket, days)  # fail before the switch, which cannot be taken back
@@ -63,7 +65,8 @@ class VersioningRoutes:
 
     async def _response(self, bucket: str) -> web.StreamResponse:
         settings = await self._services.bucket_settings.read(bucket)
-        versioning, lifecycle = versioning_of(settings), Lifecycle.of(settings)
+        versioning = versioning_of(settings)
+        lifecycle = Lifecycle.of(settings)
         own = keep_rule(lifecycle)
         others = [one.id for one in lifecycle.rules if one.expires_versions and (one is not own or one.keep_noncurrent)]
         return json_response(

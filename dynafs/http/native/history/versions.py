@@ -33,10 +33,12 @@ class VersionRoutes:
     @in_listing_slot
     async def of_bucket(self, call: Call[str, VersionsQuery, None]) -> web.StreamResponse:
         """List those below a prefix."""
-        bucket, query = call.target, call.query
+        bucket = call.target
+        query = call.query
         access = call.access.given(listing_facts(query.delimiter, query.limit))
         await access.require(Action.LIST_VERSIONS, bucket, query.prefix)
-        after, limit = resumed(query.cursor, Position()), query.limit or self._rows_max
+        after = resumed(query.cursor, Position())
+        limit = query.limit or self._rows_max
         if query.latest:
             page = await self._history.list_latest(bucket, query.prefix, query.delimiter, after.path, limit)
         else:

@@ -19,7 +19,8 @@ from dynafs.http.routing.route import Call
 from dynafs.services import Services
 from dynafs.wire.messages.audit import AuditFilter
 
-TEXT_SIZE_BYTES_MAX, OPERATIONS_MAX = 1024, 20
+TEXT_SIZE_BYTES_MAX = 1024
+OPERATIONS_MAX = 20
 
 
 class AuditQuery(msgspec.Struct, frozen=True):
@@ -41,7 +42,8 @@ class AuditRoutes:
     """Searches the audit logs of all nodes."""
 
     def __init__(self, services: Services) -> None:
-        self._search, self._clock = services.audit_search, services.clock
+        self._search = services.audit_search
+        self._clock = services.clock
 
     async def search(self, call: Call[None, AuditQuery, None]) -> web.StreamResponse:
         """Return one page."""

@@ -21,7 +21,9 @@ class EncryptionRoutes:
     """No key passes through these."""
 
     def __init__(self, services: Services) -> None:
-        self._control, self._keyring, self._settings = services.encryption, services.keyring, services.bucket_settings
+        self._control = services.encryption
+        self._keyring = services.keyring
+        self._settings = services.bucket_settings
 
     async def show(self, _: PlainCall) -> web.StreamResponse:
         """Return whether encryption is on, and which members have the master key."""
@@ -56,5 +58,6 @@ class EncryptionRoutes:
         return await self._default(call.target)
 
     async def _default(self, bucket: str) -> web.StreamResponse:
-        is_own, is_for_all = SETTING in await self._settings.read(bucket), self._keyring.stored.is_for_all
+        is_own = SETTING in await self._settings.read(bucket)
+        is_for_all = self._keyring.stored.is_for_all
         return json_response(BucketEncryption(is_own or is_for_all, is_for_all))

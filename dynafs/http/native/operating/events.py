@@ -60,7 +60,8 @@ class EventRoutes:
         """Send events until the stream is old, its rights end or the node stops. Raises TimeoutError if the client does
         not read."""
         loop = asyncio.get_running_loop()
-        end_s, data = loop.time() + LASTS_S, b"retry: %d\n\n" % RETRY_MS
+        end_s = loop.time() + LASTS_S
+        data = b"retry: %d\n\n" % RETRY_MS
         while True:
             async with asyncio.timeout(WRITE_TIMEOUT_S):
                 await response.write(data)

@@ -13,7 +13,9 @@ class HealingRoutes:
     """Shows and orders what the cluster does about absent members."""
 
     def __init__(self, services: Services) -> None:
-        self._absences, self._cluster, self._settings = services.absences, services.cluster, services.settings.healing
+        self._absences = services.absences
+        self._cluster = services.cluster
+        self._settings = services.settings.healing
 
     async def show(self, _: PlainCall) -> web.StreamResponse:
         """Return whether the cluster heals by itself, and the members that are not in."""
@@ -30,7 +32,8 @@ class HealingRoutes:
         return self._healing()
 
     def _healing(self) -> web.StreamResponse:
-        view, settings = self._cluster.view, self._settings
+        view = self._cluster.view
+        settings = self._settings
         absent = [
             AbsentMember(node, "out" if node in view.out else "returning", one.since_ms, node in view.vacated)
             for node, one in sorted(view.state.away.items())

@@ -32,7 +32,9 @@ class InspectionRoutes:
 
     async def metadata(self, call: Call[FileName, MetadataQuery, None]) -> web.StreamResponse:
         """Describe a version of a file, the holders of its record, and the copies of its chunks."""
-        services, name, query = self._services, call.target, call.query
+        services = self._services
+        name = call.target
+        query = call.query
         version_id = await wanted_version_id(services, name, query)
         record = await services.gateway.stat(name, QuorumOverride(query.r, None, query.consistency), None, version_id)
         await call.access.confirm(Action.GET_FILE if version_id is None else Action.GET_VERSION, name, *record.files)
@@ -42,7 +44,8 @@ class InspectionRoutes:
             holders = await services.inspector.holders(name.row(version.internal_id), version)
         retention, legal_hold = await visible_lock(call.access, name, version)
         shows_tags = await call.access.allows(reading_tags(version_id), name.bucket, name.path, file=version)
-        manifest, shown = version.manifest, file_version(version)
+        manifest = version.manifest
+        shown = file_version(version)
         layout = manifest.layout(version.as_stored.size_bytes) if manifest else Layout(1, ())
         total = layout.chunk_count
         first = min(query.first, total)
@@ -95,7 +98,8 @@ class InspectionRoutes:
 
     async def locate(self, call: Call[FileName, NoQuery, None]) -> web.StreamResponse:
         """List the nodes of a file's preference list, whether or not the file exists."""
-        services, name = self._services, call.target
+        services = self._services
+        name = call.target
         ring, reports = services.ring, await services.surveyor.ask()
         partition = partition_of(file_hash(name.key), ring.partition_count)
         nodes = [

@@ -44,7 +44,8 @@ class IntrospectionRoutes:
 
     async def logs(self, call: Call[None, LogsQuery, None]) -> web.StreamResponse:
         """Return the newest of the log events that nodes keep in memory."""
-        query, now_ms = call.query, self._services.clock.wall_ms()
+        query = call.query
+        now_ms = self._services.clock.wall_ms()
         since_ms = 0 if query.since is None else past_ms(query.since, now_ms, UTC, "since")
         until_ms = None if query.until is None else past_ms(query.until, now_ms, UTC, "until")
         if until_ms is not None and until_ms < since_ms:

@@ -52,7 +52,8 @@ class JobRoutes:
 
     async def start_census(self, call: Call[None, CensusQuery, None]) -> web.StreamResponse:
         """Start a census now; a deep one only on the node that serves the request. Raises NotSupported."""
-        node, census = call.query.node, self._services.census
+        node = call.query.node
+        census = self._services.census
         if node and node != self._services.cluster.me:
             if not call.query.deep:
                 return await self._control(node, ControlJob("census", "start"))

@@ -42,9 +42,12 @@ class KeyRoutes:
     """Makes and changes access keys."""
 
     def __init__(self, services: Services) -> None:
-        self._keys, self._random_bytes = services.access_keys, services.clock.random_bytes
-        self._usage, self._file_acls = services.key_usage, services.file_acls
-        self._services, self._roles = services, services.roles
+        self._keys = services.access_keys
+        self._random_bytes = services.clock.random_bytes
+        self._usage = services.key_usage
+        self._file_acls = services.file_acls
+        self._services = services
+        self._roles = services.roles
 
     async def list_all(self, _: PlainCall) -> web.StreamResponse:
         """List all keys."""
@@ -130,7 +133,8 @@ class KeyRoutes:
 
     async def _grant(self, call: Call[str, NoQuery, KeyGrant], *, is_given: bool) -> web.StreamResponse:
         await self._keys.confirm_operator(call.caller.key)
-        bucket, rights = call.body.bucket, call.body.rights
+        bucket = call.body.bucket
+        rights = call.body.rights
         if bucket:
             if any(one not in BUCKET_RIGHTS for one in rights):
                 raise RequestInvalid("rights", f"in a bucket, use some of {', '.join(BUCKET_RIGHTS)}")

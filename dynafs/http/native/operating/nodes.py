@@ -39,7 +39,8 @@ class NodeRoutes:
         if self._services.has_quorum():
             await self._services.bucket_metrics.update()
         await self._services.space_meter.update_metrics()
-        is_ready, is_refilling = self._services.readiness() == "ready", self._services.fragment_refill.is_refilling
+        is_ready = self._services.readiness() == "ready"
+        is_refilling = self._services.fragment_refill.is_refilling
         self._services.health_metrics.update(
             is_ready=is_ready, is_refilling_fragments=is_refilling, is_healing=self._services.absences.is_on
         )
@@ -57,9 +58,11 @@ class NodeRoutes:
 
     async def cluster(self, _: PlainCall) -> web.StreamResponse:
         """Return the cluster's parameters, and which nodes this one can reach."""
-        services, cluster = self._services, self._services.settings.cluster
+        services = self._services
+        cluster = self._services.settings.cluster
         is_up = {member.node: services.cluster.membership.is_up(member.node) for member in services.ring.members}
-        n, default = services.cluster.view.n, services.buckets.default
+        n = services.cluster.view.n
+        default = services.buckets.default
         return json_response(
             ClusterView(
                 cluster.id,

@@ -31,7 +31,8 @@ class ProviderRoutes:
     """What operators do with providers."""
 
     def __init__(self, services: Services) -> None:
-        self._services, self._identities = services, WebIdentities(services)
+        self._services = services
+        self._identities = WebIdentities(services)
 
     async def list_all(self, _: PlainCall) -> web.StreamResponse:
         """List the providers, and try to reach each."""
@@ -49,7 +50,8 @@ class ProviderRoutes:
         return web.Response(status=204)
 
     async def _status(self, known: KnownProvider) -> ProviderStatus:
-        settings, problem = known.client.provider, ""
+        settings = known.client.provider
+        problem = ""
         try:
             # A cache would hide an outage.
             await ProviderClient(settings, self._services.clock, self._services.settings.outbound).discover()
@@ -65,7 +67,9 @@ class LoginRoutes:
     requests, and the login page can show their errors."""
 
     def __init__(self, services: Services) -> None:
-        self._services, self._identities, self._callers = services, WebIdentities(services), Callers.of(services)
+        self._services = services
+        self._identities = WebIdentities(services)
+        self._callers = Callers.of(services)
         self._budget = ExchangeBudget()
 
     async def choices(self, _: PlainCall) -> web.StreamResponse:
@@ -84,7 +88,8 @@ class LoginRoutes:
 
     async def finish(self, call: Call[str, NoQuery, LoginCode]) -> web.StreamResponse:
         """Exchange the code, and begin a session."""
-        request, now_ms = call.request, self._services.clock.wall_ms()
+        request = call.request
+        now_ms = self._services.clock.wall_ms()
         request[DETAILS] = None  # the code is a secret
         attempts = [self._attempt(request, call.target, seed) for seed in seeds_in(request.headers.get("Cookie", ""))]
         attempt = next((one for one in attempts if one.has_state(call.body.state)), attempts[0])

@@ -64,8 +64,10 @@ class OwnerRoutes:
 
     async def owners(self, call: PlainCall) -> web.StreamResponse:
         """Return the members with their addresses for clients, and the owners of every partition."""
-        reports, view = await self._reports(), self._services.cluster.view
-        ring, is_near = view.reading_ring, is_loopback(joined(call.request.remote or "unknown", 1))
+        reports = await self._reports()
+        view = self._services.cluster.view
+        ring = view.reading_ring
+        is_near = is_loopback(joined(call.request.remote or "unknown", 1))
         nodes = [self._node(member.node, view, reports, is_near=is_near) for member in ring.members]
         return json_response(
             RingOwners(
@@ -84,7 +86,8 @@ class OwnerRoutes:
         report = reports.get(node, NodeReport(problem="not_asked"))
         peers = "" if node == self._services.cluster.me else self._services.addresses.get(node, "")
         http = report.status.http if is_for_client(report.status.http, peers, is_near=is_near) else ""
-        keys, held = view.state.store_keys, report.status.master_key
+        keys = view.state.store_keys
+        held = report.status.master_key
         if keys.current_id and keys.fingerprint not in (held.present, held.previous):
             # It would refuse encrypted files, and a client cannot send the body of a write twice.
             http = ""

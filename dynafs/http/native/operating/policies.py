@@ -26,7 +26,9 @@ class PolicyRoutes:
     """Shows, changes and validates policies."""
 
     def __init__(self, services: Services) -> None:
-        self._keys, self._policies, self._file_acls = services.access_keys, services.bucket_policies, services.file_acls
+        self._keys = services.access_keys
+        self._policies = services.bucket_policies
+        self._file_acls = services.file_acls
 
     async def show_of_bucket(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Show a bucket's policy."""
@@ -90,7 +92,8 @@ class CheckRoutes:
     """Evaluates requests without carrying them out."""
 
     def __init__(self, services: Services) -> None:
-        self._services, self._check = services, AccessCheck(services.authorizer)
+        self._services = services
+        self._check = AccessCheck(services.authorizer)
 
     async def of_key(self, call: Call[str, NoQuery, AccessQuestion]) -> web.StreamResponse:
         """Answer whether a key may do something."""

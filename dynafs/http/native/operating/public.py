@@ -19,7 +19,8 @@ class PublicRoutes:
 
     def __init__(self, services: Services) -> None:
         self._public = PublicGateway(services.access_keys, services.bucket_settings, services.gateway, services.clock)
-        self._cluster, self._needs_key = services.cluster, bool(services.settings.http.token)
+        self._cluster = services.cluster
+        self._needs_key = bool(services.settings.http.token)
 
     async def show(self, call: Call[str | None, NoQuery, None]) -> web.StreamResponse:
         """List what is public."""
@@ -27,7 +28,8 @@ class PublicRoutes:
 
     async def close(self, call: Call[str | None, ClosingQuery, None]) -> web.StreamResponse:
         """End public access, or only show what that would change."""
-        bucket, cluster = call.target or "", self._cluster
+        bucket = call.target or ""
+        cluster = self._cluster
         # As with policies themselves, no Deny stops an operator.
         if not call.caller.key.allows(Right.OPERATE):
             await call.access.require(Action.PUT_BUCKET_ACL, bucket)

@@ -45,7 +45,8 @@ class RingRoutes:
 
     async def show(self, _: PlainCall) -> web.StreamResponse:
         """Return the members with their shares."""
-        ring, cluster = self._services.ring, self._services.cluster
+        ring = self._services.ring
+        cluster = self._services.cluster
         shares = fair_shares(ring.members, ring.partition_count, ring.n)
         members = [
             RingMember(
@@ -81,7 +82,9 @@ class RingRoutes:
 
     async def stage(self, call: Call[None, NoQuery, RingChange]) -> web.StreamResponse:
         """Stage one more change; return the plan. A change that no ring can be planned for is rejected."""
-        services, body, consensus = self._services, call.body, self._services.consensus
+        services = self._services
+        body = call.body
+        consensus = self._services.consensus
         if isinstance(body, Leave) and body.is_machine:
             changes = [Change("leave", node) for node in nodes_of(services.cluster, body.node)]
         elif isinstance(body, SetWeights):
@@ -115,7 +118,8 @@ class RingRoutes:
         return json_response(await self._transfers())
 
     async def _transfers(self, *, is_after_change: bool = False) -> RingTransfers:
-        view, done = self._services.cluster.view, {}
+        view = self._services.cluster.view
+        done = {}
         try:
             if view.state.step is Step.MOVING:
                 done = await self._services.rebalancer.progress(view)
@@ -167,7 +171,8 @@ class RingRoutes:
         return await self._report(state, await plan_of(state))
 
     async def _report(self, state: RingState, plan: Plan) -> RingPlan:
-        services, needs_forms = self._services, bool(plan.after.holders)
+        services = self._services
+        needs_forms = bool(plan.after.holders)
         w, quorums = await planned_quorums(plan, services.policies)
         # One node is no sample of the rest: a few large chunks spread unevenly.
         reports = await (services.ring_changes.survey(plan) if needs_forms else services.surveyor.ask_briefly())

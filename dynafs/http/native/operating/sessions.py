@@ -46,7 +46,8 @@ class SessionRoutes:
     """Logs the console in and out, and signs URLs for a caller."""
 
     def __init__(self, services: Services) -> None:
-        self._callers, self._settings = Callers.of(services), services.settings
+        self._callers = Callers.of(services)
+        self._settings = services.settings
 
     async def show(self, call: Call[None, SessionQuery, None]) -> web.StreamResponse:
         """Show as which key this request is served."""
@@ -60,14 +61,16 @@ class SessionRoutes:
     async def log_in(self, call: Call[None, NoQuery, Login]) -> web.StreamResponse:
         """Begin a session with a key."""
         # An id that names no key may be a secret in the wrong field.
-        request, login = call.request, call.body
+        request = call.request
+        login = call.body
         del request[DETAILS]
         try:
             caller = await self._callers.log_in(Credential(login.id, login.secret))
         except Unauthorized as error:
             request[DETAILS] = {"id": error.claimed_key}
             raise
-        request[CALLER], request[DETAILS] = caller, login
+        request[CALLER] = caller
+        request[DETAILS] = login
         fields = self._callers.session_fields(caller, is_secure=_is_secure(request))
         return json_response(self._shown(caller, request), 201, fields)
 
@@ -77,14 +80,16 @@ class SessionRoutes:
 
     async def sign(self, call: Call[None, NoQuery, UrlToSign]) -> web.StreamResponse:
         """Sign a URL with the caller's key, for a file that it may get or put."""
-        caller, wanted = call.caller, call.body
+        caller = call.caller
+        wanted = call.body
         name = FileName.parse(wanted.bucket, wanted.path)
         action = Action.GET_FILE if wanted.method == "GET" else Action.PUT_FILE
         query = {}
         if wanted.version_id is not msgspec.UNSET:
             if wanted.method != "GET":
                 raise RequestInvalid("version_id", "a version cannot be overwritten; use the method GET")
-            action, query = Action.GET_VERSION, {"version_id": check_version_id(wanted.version_id)}
+            action = Action.GET_VERSION
+            query = {"version_id": check_version_id(wanted.version_id)}
         # Conditions apply to the request that uses the link, which may come from elsewhere.
         access = call.access.deferring("aws:", "s3:").on_version(query.get("version_id"))
         await access.require(action, name.bucket, name.path)
@@ -101,7 +106,8 @@ class SessionRoutes:
         return json_response(SignedUrl(url, expires_s * 1000), 201)
 
     def _shown(self, caller: Caller, request: web.BaseRequest) -> Session:
-        key, needs_key = caller.key, self._callers.needs_key
+        key = caller.key
+        needs_key = self._callers.needs_key
         endpoints = None if needs_key and key.is_anonymous else endpoints_for(self._settings, request)
         return Session(key.id, key.name, needs_key, key.expires_unix_ms, key.grants, key.rights, endpoints=endpoints)
 

@@ -22,7 +22,8 @@ class StatusRoutes:
 
     def __init__(self, services: Services) -> None:
         self._services = services
-        self._me, self._skew_ms_max = services.settings.node.name, services.settings.cluster.max_clock_skew_ms
+        self._me = services.settings.node.name
+        self._skew_ms_max = services.settings.cluster.max_clock_skew_ms
 
     async def verdict(self, _: PlainCall) -> web.StreamResponse:
         """Return whether the data is safe, and what to do next."""
@@ -37,7 +38,8 @@ class StatusRoutes:
     async def members(self, _: PlainCall) -> web.StreamResponse:
         """Return the status of every member as it reports it, and the ring's problems."""
         services, survey = self._services, await self._services.survey()
-        view, reports = survey.view, survey.reports
+        view = survey.view
+        reports = survey.reports
         can_serve = services.has_quorum(without=[node for node, one in reports.items() if not one.status.is_whole])
         can_serve = can_serve and not unreadable_partitions(view, reports)
         if (refusal := services.register.refusal) is not None:

@@ -22,8 +22,11 @@ class TargetRoutes:
     """Defines, lists, tests and removes targets."""
 
     def __init__(self, services: Services) -> None:
-        self._targets, self._control = services.targets, services.target_control
-        self._courier, self._herald, self._node = services.courier, services.herald, services.cluster.me
+        self._targets = services.targets
+        self._control = services.target_control
+        self._courier = services.courier
+        self._herald = services.herald
+        self._node = services.cluster.me
 
     async def list_all(self, _: PlainCall) -> web.StreamResponse:
         """List all targets with their backlog."""

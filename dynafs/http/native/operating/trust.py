@@ -14,7 +14,8 @@ class TrustRoutes:
     """Changes which keys the ring accepts."""
 
     def __init__(self, services: Services) -> None:
-        self._trust, self._cluster = services.trust, services.cluster
+        self._trust = services.trust
+        self._cluster = services.cluster
 
     async def expel(self, call: Call[None, NoQuery, ExpelledNode]) -> web.StreamResponse:
         """Refuse a node from now on; return the keys that are left."""

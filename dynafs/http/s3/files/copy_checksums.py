@@ -20,7 +20,8 @@ async def copied_checksum(
 ) -> dict[str, str]:
     """Return the metadata with the checksum of a range of a version. algorithm: in lower case. Raises S3Error,
     ChunkUnavailable, Overloaded."""
-    checksum, field = new_checksum(algorithm), checksum_field(algorithm)
+    checksum = new_checksum(algorithm)
+    field = checksum_field(algorithm)
     stored = services.gateway.with_customer_key(version, source.customer_key).metadata
     if (
         span == ByteRange(0, version.size_bytes)

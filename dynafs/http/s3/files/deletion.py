@@ -93,7 +93,8 @@ class DeletionOperations:
 
     async def delete_one(self, call: S3Head, subject: Subject) -> dict[str, str]:
         """Carry out a DeleteObject; return the fields of the response. subject: for the audit log."""
-        services, wanted = self._services, DeleteCondition.by_headers(call)
+        services = self._services
+        wanted = DeleteCondition.by_headers(call)
         deletion = _Deletion(services, call, call.name, call.version_id)
         request = retry_key_of(call, wanted.condition) if call.version_id is None else None
         outcome: Version | DynafsError
@@ -109,7 +110,8 @@ class DeletionOperations:
         """Delete up to DELETED_MAX files and versions. Entries with the same key take effect in their order."""
         await self._services.buckets.find(call.bucket)
         wanted = await call.document(self._services, "Delete")
-        entries, is_quiet = [_Entry(self._services, call, one) for one in wanted.all("Object")], wanted.flag("Quiet")
+        entries = [_Entry(self._services, call, one) for one in wanted.all("Object")]
+        is_quiet = wanted.flag("Quiet")
         if not 0 < len(entries) <= DELETED_MAX:
             raise S3Error("MalformedXML", f"name 1 to {DELETED_MAX} objects")
         subject_of(call.request).paths = [entry.path for entry in entries]
@@ -124,13 +126,19 @@ class _Deletion:
     """The delete of one file, or the removal of one version, which is authorized."""
 
     def __init__(self, services: Services, call: S3Head, name: FileName, version_id: str | None) -> None:
-        self._services, self._call, self._name, self._version_id = services, call, name, version_id
+        self._services = services
+        self._call = call
+        self._name = name
+        self._version_id = version_id
         self._bypasses = self._is_versioned = False
 
     async def plan(self, wanted: DeleteCondition, request: RequestKey | None = None) -> Write | Removal:
         """Return what the gateway has to do. Pass an error to `result_of`, too."""
-        call, name, version_id = self._call, self._name, self._version_id
-        recheck, actor = call.access.permit.recheck, call.access.actor
+        call = self._call
+        name = self._name
+        version_id = self._version_id
+        recheck = call.access.permit.recheck
+        actor = call.access.actor
         if version_id is None:
             return Write(name, await self._condition(wanted), request, marks_missing=True, recheck=recheck, actor=actor)
         self._bypasses = await bypasses_governance(call.access.on_version(version_id), name, call.headers)
@@ -155,7 +163,9 @@ class _Deletion:
 
     def result_of(self, outcome: Version | DynafsError, subject: Subject) -> Deleted:
         """Return what the client is told, and tell the audit log. Raises an error that is one in S3, too."""
-        call, name, version_id = self._call, self._name, self._version_id
+        call = self._call
+        name = self._name
+        version_id = self._version_id
         if version_id is None:
             if isinstance(outcome, DynafsError) and not _says_no_file(outcome):
                 raise outcome
@@ -183,19 +193,24 @@ class _Entry:
     """One entry of DeleteObjects; see `gateway.deletion.DeletionEntry`. kind, report: the element with its outcome."""
 
     def __init__(self, services: Services, call: S3Call, element: Element) -> None:
-        self._services, self._call, self._element = services, call, element
-        self.path, self.version_id = element.get("Key") or "", element.get("VersionId") or None
+        self._services = services
+        self._call = call
+        self._element = element
+        self.path = element.get("Key") or ""
+        self.version_id = element.get("VersionId") or None
         self._deletion: _Deletion | None = None
         self.kind = "Deleted"
         self.report: dict[str, Content] = {"Key": self.path, "VersionId": self.version_id}
 
     async def admit(self) -> Write | Removal:
-        services, element = self._services, self._element
+        services = self._services
+        element = self._element
         call = replace(self._call, access=self._call.access.for_one_file())
         version_id = await named_version(services, call.bucket, self.version_id)
         access = call.access.on_version(version_id).given({IF_MATCH: present(element.get("ETag"))})
         await access.require(action_on(Action.DELETE_FILE, version_id), call.bucket, self.path)
-        name, wanted = FileName.parse(call.bucket, self.path), DeleteCondition.by_element(element)
+        name = FileName.parse(call.bucket, self.path)
+        wanted = DeleteCondition.by_element(element)
         self._deletion = _Deletion(services, call, name, version_id)
         return await self._deletion.plan(wanted)
 

@@ -64,7 +64,8 @@ class MultipartOperations:
     """Begins, continues, completes and aborts uploads."""
 
     def __init__(self, services: Services) -> None:
-        self._services, self._uploads = services, services.multipart
+        self._services = services
+        self._uploads = services.multipart
         self._encrypted = partial(encryption_fields, services.settings.s3)
 
     async def create(self, call: S3Call) -> web.StreamResponse:
@@ -74,13 +75,15 @@ class MultipartOperations:
         if confirmed:
             call, attributes, tags = await attributes_in_body(call, self._services)
         else:
-            attributes, tags = attributes_of(call.headers), given_field(call.headers)
+            attributes = attributes_of(call.headers)
+            tags = given_field(call.headers)
         early = call.access.deferring(*CHECKED_ELSEWHERE["CreateMultipartUpload"])
         await early.check_completion(name)
         check_write(call.headers)
         encryption = await asked_encryption(self._services, name.bucket, call.headers, call.customer_key)
         acl = acl_field(await given_acl(early, name, call.headers))
-        kind, checksum_fields = _checksum_type(call.headers), _checksum_fields(call.headers)
+        kind = _checksum_type(call.headers)
+        checksum_fields = _checksum_fields(call.headers)
         metadata = {
             **(attributes.metadata or {}),
             **(attributes.header_fields or {}),
@@ -154,7 +157,8 @@ class MultipartOperations:
 
     async def complete(self, call: S3Call) -> web.StreamResponse:
         """Make the file out of the parts that the client names. Asked again, return the same result."""
-        services, name = self._services, call.name
+        services = self._services
+        name = call.name
         upload_id, session = await self._find(call)
         await call.access.check_preconditions(session)
         report_early(call, encrypted := self._encrypted(session.envelope, call.customer_key))
@@ -224,7 +228,8 @@ class MultipartOperations:
         parts = await self._uploads.parts(upload_id, after, most + 1)
         if (key := session.checksum_key(call.customer_key)) is not None:
             parts = [(number, key.revealed(part)) for number, part in parts]
-        shown, is_truncated = parts[:most], len(parts) > most
+        shown = parts[:most]
+        is_truncated = len(parts) > most
         return xml_response(
             "ListPartsResult",
             {
@@ -257,11 +262,14 @@ class MultipartOperations:
     async def list_uploads(self, call: S3Call) -> web.StreamResponse:
         """List the uploads of a bucket that are not complete."""
         await self._services.buckets.find(call.bucket)
-        query, fields = ListingQuery.of(call), call.parsed.query
+        query = ListingQuery.of(call)
+        fields = call.parsed.query
         most = call.number("max-uploads", UPLOADS_SHOWN_MAX, UPLOADS_SHOWN_MAX)
-        key, upload_id = fields.get("key-marker", ""), fields.get("upload-id-marker", "")
+        key = fields.get("key-marker", "")
+        upload_id = fields.get("upload-id-marker", "")
         after = OpenUpload(key, upload_id) if key else None
-        found, is_truncated = list[OpenUpload](), False
+        found: list[OpenUpload] = []
+        is_truncated = False
         if most:
             found, is_truncated = await self._uploads.list(call.bucket, query.prefix, query.delimiter, after, most)
         last = found[-1] if is_truncated and found else OpenUpload("", "")
@@ -296,7 +304,8 @@ class MultipartOperations:
 
     async def _find(self, call: S3Call) -> tuple[str, UploadSession]:
         """Return the id and the state of an upload of this file. Raises NotFound."""
-        upload_id, name = call.parsed.query["uploadId"], call.name
+        upload_id = call.parsed.query["uploadId"]
+        name = call.name
         if not UPLOAD_ID.fullmatch(upload_id):
             raise NotFound("upload", upload_id[:100])
         session = await self._uploads.find(upload_id)
@@ -367,7 +376,8 @@ def _listed_parts(listed: Sequence[Element]) -> list[WantedPart]:
     """Return the parts that a client names. Raises S3Error."""
     found = []
     for one in listed:
-        number, etag = one.get("PartNumber") or "", one.get("ETag")
+        number = one.get("PartNumber") or ""
+        etag = one.get("ETag")
         if not (etag and number.isascii() and number.isdigit() and len(number) <= 5):
             raise S3Error("MalformedXML", "every part has a PartNumber and an ETag")
         found.append(WantedPart(int(number), stored_etag(etag)))
@@ -401,7 +411,8 @@ def _check_whole(headers: Headers, parts: Sequence[Version], metadata: Mapping[s
     if headers.get("X-Amz-Mp-Object-Size", str(size_bytes)) != str(size_bytes):
         raise S3Error("InvalidRequest", f"x-amz-mp-object-size: the parts have {size_bytes} bytes together")
     for algorithm in SIZES_BYTES:
-        given, actual = headers.get(f"X-Amz-Checksum-{algorithm}"), metadata.get(checksum_field(algorithm))
+        given = headers.get(f"X-Amz-Checksum-{algorithm}")
+        actual = metadata.get(checksum_field(algorithm))
         if given is None:
             continue
         if actual is None:

@@ -65,7 +65,8 @@ def is_multipart(version: Version) -> bool:
 
 def parts_of(version: Version) -> list[Part] | None:
     """Return the parts of a file, one if it was not sent in parts; None if their sizes are not kept."""
-    runs, checksums = version.metadata.get(PARTS_FIELD, ""), version.metadata.get(PART_CHECKSUMS_FIELD, "").split()
+    runs = version.metadata.get(PARTS_FIELD, "")
+    checksums = version.metadata.get(PART_CHECKSUMS_FIELD, "").split()
     sizes = [int(size) for run in runs.split() for count, _, size in [run.partition("x")] for _ in range(int(count))]
     if not sizes:
         return None if is_multipart(version) else [Part(1, ByteRange(0, version.size_bytes), "")]

@@ -40,7 +40,8 @@ class SentForm(NamedTuple):
 
     @classmethod
     async def _read(cls, form: Form) -> "SentForm":
-        fields, size_bytes = dict[str, str](), 0
+        fields: dict[str, str] = {}
+        size_bytes = 0
         while (field := await form.next_field()) is not None:
             name = field.name.lower()
             if name == "file":
@@ -82,7 +83,8 @@ class FormClaim(NamedTuple):
             return None
         if missing:
             raise S3Error("InvalidArgument", f"Bucket POST must contain a field named '{missing[0]}'")
-        policy, key_id = fields["policy"], fields[names[0]]
+        policy = fields["policy"]
+        key_id = fields[names[0]]
         if is_old:
             return cls(key_id, policy, fields["signature"], None)
         key_id, scope = credential_in(key_id, fields["x-amz-date"], "InvalidArgument")

@@ -78,8 +78,10 @@ class FormUploads:
     """Stores the files of forms."""
 
     def __init__(self, services: Services, exchange: Exchange, callers: Callers) -> None:
-        self._services, self._exchange = services, exchange
-        self._callers, self._authenticator = callers, Authenticator(callers)
+        self._services = services
+        self._exchange = exchange
+        self._callers = callers
+        self._authenticator = Authenticator(callers)
 
     async def post(self, request: ClientRequest, parsed: S3Request) -> web.StreamResponse:
         """Store the file of a form. Raises DynafsError."""
@@ -143,7 +145,8 @@ class FormUploads:
         check_write(headers)
         check_checksum_names(headers)
         acl = acl_field(await given_acl(access, name, headers))
-        attributes, condition = attributes_of(headers), write_condition_of(headers)
+        attributes = attributes_of(headers)
+        condition = write_condition_of(headers)
         metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **tags, **acl}
         metadata |= await redirect_field(services, headers)
         lock = await given_lock(access, name, headers)
@@ -183,7 +186,8 @@ def _response(
     request: ClientRequest, parsed: S3Request, fields: Mapping[str, str], version: Version, more: Mapping[str, str]
 ) -> web.StreamResponse:
     """Return the response that the form asks for. more: further headers."""
-    etag, key = f'"{version.etag}"', fields["key"]
+    etag = f'"{version.etag}"'
+    key = fields["key"]
     headers = {"ETag": etag, **new_version_field(version.version_id), **more}
     target = fields.get("success_action_redirect") or fields.get("redirect", "")
     if _WEB_ADDRESS.fullmatch(target):

@@ -40,7 +40,8 @@ class StsCall(NamedTuple):
 
         shortens: a duration above the limit is cut instead of refused.
         """
-        fields, duration_s = self.fields, default_duration_s
+        fields = self.fields
+        duration_s = default_duration_s
         for field in fields:
             if field.startswith(_UNSUPPORTED):
                 raise RequestInvalid(field.partition(".")[0], "it is not supported; limit a session with Policy")
@@ -49,7 +50,8 @@ class StsCall(NamedTuple):
             duration_s = min(duration_s, DURATION_S_MAX) if shortens else duration_s
             if not DURATION_S_MIN <= duration_s <= DURATION_S_MAX:
                 raise RequestInvalid("DurationSeconds", f"use {DURATION_S_MIN} to {DURATION_S_MAX}")
-        policy, name = fields.get("Policy", ""), fields.get("RoleSessionName", "")
+        policy = fields.get("Policy", "")
+        name = fields.get("RoleSessionName", "")
         if "Policy" in fields and not 0 < len(policy) <= POLICY_SIZE_MAX:
             raise RequestInvalid("Policy", f"it has {len(policy)} characters; use 1 to {POLICY_SIZE_MAX}")
         if len(name) > NAME_SIZE_MAX or not name.isprintable():
@@ -59,7 +61,9 @@ class StsCall(NamedTuple):
 
     def issued(self, known: KnownSession) -> Result:
         """Note a new session for the audit log, and return it as a result."""
-        key, session, expires = known.key, known.key.session, iso_time(known.key.expires_unix_ms)
+        key = known.key
+        session = known.key.session
+        expires = iso_time(known.key.expires_unix_ms)
         self.request[DETAILS] = {
             "session": session.id,
             "name": session.terms.name,

@@ -50,7 +50,9 @@ class StsEndpoint:
     """Answers the STS requests of one node."""
 
     def __init__(self, services: Services, exchange: Exchange, authenticator: Authenticator) -> None:
-        self._services, self._exchange, self._authenticator = services, exchange, authenticator
+        self._services = services
+        self._exchange = exchange
+        self._authenticator = authenticator
         self._identities = WebIdentities(services)
 
     async def answer(self, request: ClientRequest, parsed: S3Request) -> web.StreamResponse:
@@ -61,7 +63,9 @@ class StsEndpoint:
         name = fields.get("Action", "")
         if name not in ACTIONS:
             raise StsError("InvalidAction" if name else "MissingAction", f"use an Action of {', '.join(ACTIONS)}")
-        subject.operation, subject.is_inquiry, caller = name, True, UNKNOWN
+        subject.operation = name
+        subject.is_inquiry = True
+        caller = UNKNOWN
         if fields.get("Version", VERSION) != VERSION:
             raise StsError("InvalidAction", f"use Version={VERSION}")
         if ACTIONS[name].is_signed:

@@ -63,7 +63,9 @@ def _sts_refusal_of(error: DynafsError) -> S3Refusal:
     status, code, message = error.refusal if isinstance(error, StsError) else refusal_of(error)
     status, code = _CODES.get(code, (status, code))
     if type(error) in _BY_CLASS:
-        status, code, message = 400, _BY_CLASS[type(error)], error.message
+        status = 400
+        code = _BY_CLASS[type(error)]
+        message = error.message
     return S3Refusal(status, code, message)
 
 

@@ -10,7 +10,8 @@ from dynafs.wire import features
 
 async def assume_role(call: StsCall) -> Result:
     """Issue a session of the signing key. RoleArn is ignored, as by MinIO."""
-    caller, services = call.caller, call.services
+    caller = call.caller
+    services = call.services
     if isinstance(caller.key, SessionKey) or not caller.has_own_key:
         raise Forbidden(Right.ANY, reason="only a permanent access key can begin a session")
     terms = call.terms(DURATION_S_DEFAULT)

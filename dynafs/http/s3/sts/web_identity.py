@@ -27,10 +27,12 @@ async def _assume(call: StsCall, field: str) -> Result:
     if not TOKEN_SIZE_MIN <= len(text) <= TOKEN_SIZE_MAX:
         raise RequestInvalid(field, f"use {TOKEN_SIZE_MIN} to {TOKEN_SIZE_MAX} characters")
     # MinIO's SDKs ask for the token's lifetime by themselves, and renew by the expiration in the result.
-    terms, token = call.terms(DURATION_S_MAX, shortens=True), Token.parse(text)
+    terms = call.terms(DURATION_S_MAX, shortens=True)
+    token = Token.parse(text)
     if "DurationSeconds" not in call.fields and 0 < token.registered.exp < terms.expires_unix_ms / 1000:
         terms = msgspec.structs.replace(terms, expires_unix_ms=int(token.registered.exp) * 1000)
-    provider, role = await call.identities.issuer_of(token), call.fields.get("RoleArn", "").rpartition("/")[2]
+    provider = await call.identities.issuer_of(token)
+    role = call.fields.get("RoleArn", "").rpartition("/")[2]
     return {
         **call.issued(await call.identities.issue(provider, token, terms, role)),
         f"SubjectFrom{field}": token.registered.sub,

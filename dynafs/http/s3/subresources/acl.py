@@ -77,7 +77,8 @@ class AclOperations:
         version = await services.gateway.newest(call.name, call.version_id)
         await call.access.confirm(reading_acl(call.version_id), call.name, version)
         fields = await version_field(services, call.bucket, version.version_id)
-        rules, acl = await services.bucket_policies.acl_rules(call.bucket), acl_of(version)
+        rules = await services.bucket_policies.acl_rules(call.bucket)
+        acl = acl_of(version)
         if rules.follows_acls:
             # The document cannot tell a file's own ACL from what it has by its bucket.
             fields[ACL_FIELD] = acl or "none"

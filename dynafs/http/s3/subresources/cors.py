@@ -51,11 +51,13 @@ class Pages:
     """Decides about requests that scripts of web pages send."""
 
     def __init__(self, services: Services) -> None:
-        self._bucket_settings, self._origins = services.bucket_settings, services.settings.s3.allowed_origins
+        self._bucket_settings = services.bucket_settings
+        self._origins = services.settings.s3.allowed_origins
 
     async def fields_for(self, headers: Headers, method: str, bucket: str) -> dict[str, str]:
         """Return the header fields with which a browser gives the response to the page; none for other pages."""
-        origin, method = headers["Origin"], headers.get("Access-Control-Request-Method", method)
+        origin = headers["Origin"]
+        method = headers.get("Access-Control-Request-Method", method)
         rule = await self._rule(bucket, origin, method)
         return self.fields_by_settings(origin) if rule is None else rule.fields(origin)
 
@@ -72,7 +74,8 @@ class Pages:
     async def preflight(self, headers: Headers, bucket: str) -> web.StreamResponse:
         """Answer a browser that asks whether a page may send a request (Fetch standard, CORS preflight). Raises
         S3Error."""
-        origin, method = headers.get("Origin"), headers.get("Access-Control-Request-Method")
+        origin = headers.get("Origin")
+        method = headers.get("Access-Control-Request-Method")
         if method is None or origin is None:
             raise S3Error("InvalidRequest", "OPTIONS needs Origin and Access-Control-Request-Method")
         wanted = joined(headers, "Access-Control-Request-Headers") or ""

@@ -40,7 +40,8 @@ def _rule_in(element: Element) -> CorsRule:
     )
     if not origins or not methods:
         raise S3Error("MalformedXML", "a CORSRule has an AllowedOrigin and an AllowedMethod")
-    age, rule_id = element.get("MaxAgeSeconds"), element.get("ID") or ""
+    age = element.get("MaxAgeSeconds")
+    rule_id = element.get("ID") or ""
     if age is not None and not (re.fullmatch(r"\s*[0-9]{1,10}\s*", age, re.ASCII) and int(age) < AGE_S_MAX):
         raise S3Error("MalformedXML", "MaxAgeSeconds is a number of seconds")
     return CorsRule(origins, methods, headers, exposed, None if age is None else int(age), rule_id)

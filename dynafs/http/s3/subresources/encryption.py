@@ -13,9 +13,13 @@ from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.sse import AES256, store_encryption
 from dynafs.services import Services
 
-_ROOT, _DEFAULT = "ServerSideEncryptionConfiguration", "ApplyServerSideEncryptionByDefault"
-_BUCKET_KEY, _BLOCKED, _TYPE = "BucketKeyEnabled", "BlockedEncryptionTypes", "EncryptionType"
-_NONE, _SSE_C = "NONE", "SSE-C"
+_ROOT = "ServerSideEncryptionConfiguration"
+_DEFAULT = "ApplyServerSideEncryptionByDefault"
+_BUCKET_KEY = "BucketKeyEnabled"
+_BLOCKED = "BlockedEncryptionTypes"
+_TYPE = "EncryptionType"
+_NONE = "NONE"
+_SSE_C = "SSE-C"
 #: The clauses without an effect that a client has sent and expects back. A bucket key concerns only KMS.
 NOTATION_SETTING = "encryption_notation"
 

@@ -11,7 +11,8 @@ from dynafs.files.tags import FILE_TAGS_MAX, encoded_tags
 from dynafs.http.s3.documents import Content, Element
 from dynafs.http.s3.errors import S3Error
 
-_OVER, _UNDER = "ObjectSizeGreaterThan", "ObjectSizeLessThan"
+_OVER = "ObjectSizeGreaterThan"
+_UNDER = "ObjectSizeLessThan"
 
 
 class AndForm(StrEnum):
@@ -32,7 +33,8 @@ def filter_in(element: Element) -> FileFilter:
         if not element.children:
             raise S3Error("MalformedXML", "an And needs conditions; an empty Filter is for all objects")
     _check_texts(element, ("Prefix", _OVER, _UNDER), but="Tag")
-    over, under = _size_in(element, _OVER, SizeOver), _size_in(element, _UNDER, SizeUnder)
+    over = _size_in(element, _OVER, SizeOver)
+    under = _size_in(element, _UNDER, SizeUnder)
     return FileFilter(element.get("Prefix") or "", _tags_in(element) or None, over, under)
 
 

@@ -71,7 +71,9 @@ def and_forms_in(document: Element, found: Lifecycle) -> dict[str, AndForm]:
 
 def _rule_in(element: Element, rule_id: str) -> LifecycleRule:
     _check_names(element, _RULE)
-    status, filters, prefixes = element.get("Status"), element.all("Filter"), element.all("Prefix")
+    status = element.get("Status")
+    filters = element.all("Filter")
+    prefixes = element.all("Prefix")
     if status not in ("Enabled", "Disabled"):
         raise S3Error("MalformedXML", "the Status of a rule is Enabled or Disabled")
     if len(filters) + len(prefixes) != 1:
@@ -84,7 +86,8 @@ def _rule_in(element: Element, rule_id: str) -> LifecycleRule:
     days = date = abort = markers = noncurrent_days = kept = None
     for one in element.all("Expiration"):
         _check_names(one, _EXPIRATION)
-        days, date = _days_in(one, "Days"), _date_in(one)
+        days = _days_in(one, "Days")
+        date = _date_in(one)
         markers = one.flag("ExpiredObjectDeleteMarker") if one.all("ExpiredObjectDeleteMarker") else None
     for one in element.all("NoncurrentVersionExpiration"):
         noncurrent_days, kept = _noncurrent_in(one)

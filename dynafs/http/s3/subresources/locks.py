@@ -16,7 +16,8 @@ from dynafs.http.s3.unsupported import LOCK_HEADERS
 
 _MODE_HEADER, _UNTIL_HEADER, _HOLD_HEADER = LOCK_HEADERS
 _MODES = {mode.name: mode for mode in RetentionMode}
-_EPOCH, _MILLISECOND = datetime.fromtimestamp(0, UTC), timedelta(milliseconds=1)
+_EPOCH = datetime.fromtimestamp(0, UTC)
+_MILLISECOND = timedelta(milliseconds=1)
 _INTEGER = re.compile("-?[0-9]{1,10}")
 
 

@@ -19,7 +19,8 @@ from dynafs.services import Services
 
 #: The manual's proxies take 20 s of silence for a frozen node.
 PING_S_MAX = 15
-_ROOT, _QUEUE = "NotificationConfiguration", "QueueConfiguration"
+_ROOT = "NotificationConfiguration"
+_QUEUE = "QueueConfiguration"
 _OTHER_KINDS = ("TopicConfiguration", "CloudFunctionConfiguration", "EventBridgeConfiguration")
 _ADVICE = f"use a {_QUEUE} with the Queue {target_arn('NAME')}"
 #: `mc mirror --watch` asks for them, even of a single bucket.
@@ -81,7 +82,8 @@ def _shown(rule: NotificationRule) -> Mapping[str, Content]:
 
 def _rule_in(element: Element) -> NotificationRule:
     _check_children(element, "Id", "Queue", "Filter", repeated="Event")
-    arn, events = element.get("Queue"), tuple(one.text.strip() for one in element.all("Event"))
+    arn = element.get("Queue")
+    events = tuple(one.text.strip() for one in element.all("Event"))
     if arn is None or not events:
         raise S3Error("MalformedXML", f"a {_QUEUE} has a Queue and at least one Event")
     if (target := target_of_arn(arn.strip())) is None:

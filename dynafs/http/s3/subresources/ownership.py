@@ -36,7 +36,8 @@ class OwnershipOperations:
 
     async def replace(self, call: S3Call) -> web.StreamResponse:
         """Replace the choice. A bucket that is public by its ACL has to become private first."""
-        services, bucket = self._services, call.bucket
+        services = self._services
+        bucket = call.bucket
         wanted = _wanted_in(await call.document(services, "OwnershipControls"))
         settings = await services.bucket_settings.read(bucket)
         is_granted = LEGACY_POLICY not in settings and await services.public_access.rights(bucket)

@@ -24,7 +24,9 @@ from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
 from dynafs.services import Services
 
-GET, LIST, LOCATION = "s3:GetObject", "s3:ListBucket", "s3:GetBucketLocation"
+GET = "s3:GetObject"
+LIST = "s3:ListBucket"
+LOCATION = "s3:GetBucketLocation"
 #: {right of everyone: (actions that a policy has to allow, further ones that it may allow)}
 _ACTIONS: dict[BucketRight, tuple[frozenset[str], frozenset[str]]] = {
     "get": (frozenset({GET}), frozenset({LOCATION})),
@@ -44,9 +46,11 @@ class PolicyOperations:
 
     async def show(self, call: S3Call) -> web.StreamResponse:
         """Show the policy as it was given."""
-        bucket, services = call.bucket, self._services
+        bucket = call.bucket
+        services = self._services
         settings = await services.bucket_settings.read(bucket)
-        text, legacy = policy_text(settings), policy_text(settings, LEGACY_POLICY)
+        text = policy_text(settings)
+        legacy = policy_text(settings, LEGACY_POLICY)
         if not text and legacy and (rights := await services.public_access.rights(bucket)):
             # An operator may have changed the grant since.
             is_current = given_by((public_right(legacy.encode(), bucket),)) == rights
@@ -61,7 +65,8 @@ class PolicyOperations:
 
     async def replace(self, call: S3Call) -> web.StreamResponse:
         """Replace the policy."""
-        bucket, services = call.bucket, self._services
+        bucket = call.bucket
+        services = self._services
         await services.buckets.find(bucket)
         policy = parse_policy(await call.body(services)[0].whole(services.seats), bucket, is_stored=True)
         call.request[DETAILS] = {"policy": policy_etag(policy.text), "is_public": policy.is_public}
@@ -79,7 +84,8 @@ class PolicyOperations:
 
     async def remove(self, call: S3Call) -> web.StreamResponse:
         """Remove the policy, and a public grant that may stand for one."""
-        services, bucket = self._services, call.bucket
+        services = self._services
+        bucket = call.bucket
         had_policy = bool(policy_text(await services.bucket_settings.read(bucket)))
         await services.bucket_policies.remove(bucket)
         await services.bucket_acls.withdraw_unmarked(bucket, must_be_private=not had_policy)
@@ -113,7 +119,8 @@ def _allowed_by(statement: object, bucket: str) -> set[str]:
     if statement.get("Effect") != "Allow" or statement.get("Principal") not in ("*", {"AWS": "*"}, {"AWS": ["*"]}):
         _refuse("statements that do not allow something to everyone")
     arn = f"arn:aws:s3:::{bucket}"
-    actions, resources = _listed(statement.get("Action")), _listed(statement.get("Resource"))
+    actions = _listed(statement.get("Action"))
+    resources = _listed(statement.get("Resource"))
     resources = [str(one).replace(ANY_BUCKET, arn) for one in resources]
     if not set(resources) <= {arn, f"{arn}/*"}:
         _refuse(f"resources besides {arn} and {arn}/*")

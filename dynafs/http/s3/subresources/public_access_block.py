@@ -20,7 +20,8 @@ from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.ownership import check_has_acl
 from dynafs.services import Services
 
-ACL_SWITCHES, POLICY_SWITCHES = frozenset(get_args(AclSwitch)), frozenset(get_args(PolicySwitch))
+ACL_SWITCHES = frozenset(get_args(AclSwitch))
+POLICY_SWITCHES = frozenset(get_args(PolicySwitch))
 _decoder = msgspec.json.Decoder(frozenset[str])
 
 

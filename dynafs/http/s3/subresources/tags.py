@@ -10,7 +10,8 @@ from dynafs.http.fields import Headers
 from dynafs.http.s3.documents import Content, Element
 from dynafs.http.s3.errors import S3Error
 
-HEADER, COUNT_HEADER = "X-Amz-Tagging", "X-Amz-Tagging-Count"
+HEADER = "X-Amz-Tagging"
+COUNT_HEADER = "X-Amz-Tagging-Count"
 
 
 def stored_tags(pairs: Iterable[tuple[str, str]], count_max: int) -> str:
@@ -28,7 +29,8 @@ def tags_in(document: Element, count_max: int, name: str = "TagSet") -> str:
         raise S3Error("MalformedXML", f"a {document.name} document has one {name}")
     pairs = []
     for one in sets[0].all("Tag"):
-        key, value = one.get("Key"), one.get("Value")
+        key = one.get("Key")
+        value = one.get("Value")
         if key is None or value is None:
             raise S3Error("MalformedXML", "a Tag has a Key and a Value")
         pairs.append((key, value))

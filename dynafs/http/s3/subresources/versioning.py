@@ -37,7 +37,8 @@ class VersioningOperations:
         services = self._services
         await services.buckets.find(call.bucket)
         wanted = await call.document(services, "VersioningConfiguration")
-        status, mfa_delete = wanted.get("Status"), wanted.get("MfaDelete") or wanted.get("MFADelete")
+        status = wanted.get("Status")
+        mfa_delete = wanted.get("MfaDelete") or wanted.get("MFADelete")
         if mfa_delete == "Enabled":
             raise S3Error(
                 "NotImplemented", "MFA delete is not supported; give clients keys without the `purge` permission"
