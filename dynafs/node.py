@@ -125,7 +125,9 @@ class Node:
             raise
 
     async def _start(self) -> None:
-        settings, clock, name = self.settings, self.clock, self.settings.node.name
+        settings = self.settings
+        clock = self.clock
+        name = self.settings.node.name
         check_aiohttp()
         keep_freed_memory()
         descriptors = take_descriptors(settings)
@@ -164,10 +166,6 @@ class Node:
         self.services.dispatcher.register(AskIntroduction, lambda peer, *_: self._introduce(peer))
         self.services.register.observe(self._on_ring)
         self._protect_index(directory)
-        register = self.services.register
-        credentials.ring_version, credentials.on_key_refused = lambda: register.state.version, self._on_key_refused
-        credentials.wire_version_min = lambda: wire_version_min(register.state)
-        credentials.on_accepted = lambda peer: register.note_later_ring(name, peer.node, peer.ring_version)
         await self._start_peers(credentials)
         self.aside_check = AsideCheck(self.services.cluster, self.store, ground.disk, remains)
         self.http = HttpServer(self.services, descriptors)
@@ -190,6 +188,11 @@ class Node:
         """Listen for peers, start the services, and connect."""
         settings = self.settings
         name = self.settings.node.name
+        register = self.services.register
+        credentials.ring_version = lambda: register.state.version
+        credentials.on_key_refused = self._on_key_refused
+        credentials.wire_version_min = lambda: wire_version_min(register.state)
+        credentials.on_accepted = lambda peer: register.note_later_ring(name, peer.node, peer.ring_version)
         await self._finder.start_gossip(self.services)
         self.listener = PeerListener(
             credentials,

@@ -9,16 +9,21 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-#: mallopt parameters of glibc, and the size up to which it keeps freed memory for the next chunk, instead of returning
-#: it to the kernel and faulting it in again page by page.
-M_TRIM_THRESHOLD, M_MMAP_THRESHOLD, M_ARENA_MAX = -1, -3, -8
+#: mallopt parameters of glibc.
+M_TRIM_THRESHOLD = -1
+M_MMAP_THRESHOLD = -3
+M_ARENA_MAX = -8
+#: The size up to which glibc keeps freed memory for the next chunk, instead of returning it to the kernel and faulting
+#: it in again page by page.
 KEPT_MEMORY_SIZE_BYTES = 32 << 20
 #: Random bytes read per system call. An upload takes 16; a call for each would cost 2 % of a small PUT.
 RANDOM_SIZE_BYTES = 512
 #: Time for which a busy thread keeps the GIL from one that waits for it. Python's default is 5 ms.
 SWITCH_INTERVAL_S = 0.0002
-#: Bytes of failed requests after which reference cycles are collected, and the share of the time that this may take.
-FAILED_BYTES_MAX, COLLECTION_SHARE_MAX = 64 << 20, 1 / 20
+#: Bytes of failed requests after which reference cycles are collected.
+FAILED_BYTES_MAX = 64 << 20
+#: The share of the time that this may take.
+COLLECTION_SHARE_MAX = 1 / 20
 
 
 class SystemClock:
@@ -105,7 +110,8 @@ class CycleBackstop:
         self._failed_bytes += size_bytes
         if self._failed_bytes < FAILED_BYTES_MAX or self._monotonic_s() < self._next_s or not gc.isenabled():
             return
-        self._failed_bytes, began_s = 0, self._processor_s()
+        self._failed_bytes = 0
+        began_s = self._processor_s()
         gc.collect()
         self._next_s = self._monotonic_s() + (self._processor_s() - began_s) / COLLECTION_SHARE_MAX
 

@@ -35,7 +35,8 @@ from dynafs.observe import metrics
 #: Interval at which waiting requests check for slow clients to disconnect.
 CHECK_INTERVAL_S = 0.5
 #: In a longer queue of one client they check less often: thousands of timers would slow all other clients.
-LONG_QUEUE_COUNT, LONG_QUEUE_INTERVAL_S = 64, 2.5
+LONG_QUEUE_COUNT = 64
+LONG_QUEUE_INTERVAL_S = 2.5
 
 
 class ByteBudget:

@@ -122,7 +122,8 @@ class Reservation:
             return
         if self.size_class_bytes:
             self._budget.count_declared(self._declared_bytes, -1)
-        self._declared_bytes, self.size_class_bytes = declared_bytes, self._budget.count_declared(declared_bytes, 1)
+        self._declared_bytes = declared_bytes
+        self.size_class_bytes = self._budget.count_declared(declared_bytes, 1)
 
     def try_grow(self, size_bytes: int) -> bool:
         """Reserve more, up to the declared size, if it is free and no request waits; return whether it was reserved."""

@@ -23,18 +23,26 @@ from functools import lru_cache
 from dynafs.admission.thread_share import ThreadShare
 from dynafs.errors import Overloaded
 
-#: Time for the requests of one iteration: of a lone client, of several, and while a modest one is being served.
-ALONE_QUOTA_S, SHARED_QUOTA_S, SHORT_QUOTA_S = 0.05, 0.005, 0.0003
+#: Time for the requests of one iteration, with a lone client.
+ALONE_QUOTA_S = 0.05
+#: The same with several clients.
+SHARED_QUOTA_S = 0.005
+#: The same while a modest client is being served.
+SHORT_QUOTA_S = 0.0003
 #: A modest client gets short iterations for this long with each request, and with each MiB of a body.
 SHORT_S = 0.02
 #: Where other work makes iterations long, the quota is this part of the last one.
 ITERATION_SHARE = 0.25
 #: The node counts as shared for this long after the turns of two clients have followed each other.
 SHARED_S = 0.25
-#: How far a client's time can be behind the clock, and ahead of it. Neither idling nor working alone counts for long.
-CREDIT_S, DEBT_S = 0.01, 0.2
-#: The least that a turn costs, and the weight of the latest turns in a client's average.
-TURN_S_MIN, AVERAGE_WEIGHT = 0.00002, 0.25
+#: How far a client's time can be behind the clock, so that idling does not count for long.
+CREDIT_S = 0.01
+#: How far it can be ahead, so that working alone does not count for long.
+DEBT_S = 0.2
+#: The least that a turn costs.
+TURN_S_MIN = 0.00002
+#: The weight of the latest turns in a client's average.
+AVERAGE_WEIGHT = 0.25
 ACCOUNTS_MAX = 8192
 
 

@@ -11,8 +11,10 @@ Alternatives: with a shorter switch interval instead of pauses, transfers took t
 
 from collections.abc import Callable
 
-#: Requests run for this long between two pauses, and are held back for at most that long.
-RUN_S, PAUSE_S_MAX = 0.001, 0.02
+#: Requests run for this long between two pauses.
+RUN_S = 0.001
+#: Longest time for which they are held back.
+PAUSE_S_MAX = 0.02
 #: A pause is taken in steps. The event loop's timers count whole milliseconds.
 STEP_S = 0.001
 #: Seconds of pause for each second of the requests' own steps. Parsing, TLS and their jobs in threads double those.
@@ -33,7 +35,8 @@ class ThreadShare:
         elif self._owed_s < STEP_S:
             self._run_s += spent_s
             if self._run_s >= RUN_S:
-                self._run_s, self._owed_s = 0.0, min(PAUSE_FACTOR * self._run_s, PAUSE_S_MAX)
+                self._owed_s = min(PAUSE_FACTOR * self._run_s, PAUSE_S_MAX)
+                self._run_s = 0.0
         if self._owed_s < STEP_S:
             return 0.0
         self._owed_s -= STEP_S

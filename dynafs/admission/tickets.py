@@ -56,7 +56,8 @@ class Ticket:
             await turn
         finally:
             # The parts of a request wait at the same time, which counts once.
-            began_s, self._waited_until_s = max(began_s, self._waited_until_s), self.scheduler.now_s()
+            began_s = max(began_s, self._waited_until_s)
+            self._waited_until_s = self.scheduler.now_s()
             self.queued_s += self._waited_until_s - began_s
 
 

@@ -9,8 +9,9 @@ from dynafs.api.errors import ErrorDetail
 from dynafs.api.result import Result
 from dynafs.api.scalars import FilePath, VersionId
 
-#: Of one request.
-DELETES_MAX, DELETES_SIZE_BYTES_MAX = 1000, 1 << 20
+#: Limits of one request.
+DELETES_MAX = 1000
+DELETES_SIZE_BYTES_MAX = 1 << 20
 
 
 class FileToDelete(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

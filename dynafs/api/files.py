@@ -10,7 +10,8 @@ from dynafs.api.scalars import Count, UnixMs
 from dynafs.files.acls import Acl
 
 #: The values of X-Dynafs-Encryption.
-BY_MASTER_KEY, BY_CUSTOMER_KEY = "SSE-S3", "SSE-C"
+BY_MASTER_KEY = "SSE-S3"
+BY_CUSTOMER_KEY = "SSE-C"
 
 
 class StoredFile(Result, frozen=True):

@@ -24,8 +24,10 @@ class Caveats:
 
     def __init__(self, wanted: AuditFilter) -> None:
         self._wanted = wanted
-        #: {text: nodes}
-        self._warnings, self._notes = defaultdict[str, set[str]](set), defaultdict[str, set[str]](set)
+        #: {text of a warning: nodes}
+        self._warnings = defaultdict[str, set[str]](set)
+        #: {text of a note: nodes}
+        self._notes = defaultdict[str, set[str]](set)
         self._reaches = defaultdict[str, list[AuditReach]](list)
         #: {node: when its logs begin}, if that is later than the search does
         self._late_starts: dict[str, int] = {}

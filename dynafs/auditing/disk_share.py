@@ -12,7 +12,8 @@ from dynafs.ports import Store
 #: For each of the three logs. Together they fit between the default hard and reserve marks, with room for deletes.
 DISK_SHARE = 0.0075
 #: The end of the disk that no log takes. A large disk has room for its logs above the reserve mark too.
-SPARED_SHARE, SPARED_BYTES_MAX = 0.02, 128 << 20
+SPARED_SHARE = 0.02
+SPARED_BYTES_MAX = 128 << 20
 
 
 def file_size_bytes(audit: AuditSettings, data_dir: Path) -> int:

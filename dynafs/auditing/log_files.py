@@ -14,8 +14,10 @@ from dynafs.observe.audit_file import PENDING_SIZE_BYTES_MAX, numbered, rotated_
 #: How every line begins.
 LINE_START = b'{"time":"'
 BLOCK_SIZE_BYTES = 1 << 20
-#: Bytes that are searched for a file's first time, and those with that time, which tell apart files of the same inode.
-_HEAD_SIZE_BYTES, _ID_SIZE_BYTES = 16 << 10, 36
+#: Bytes that are searched for a file's first time.
+_HEAD_SIZE_BYTES = 16 << 10
+#: The bytes with that time, which tell apart files of the same inode.
+_ID_SIZE_BYTES = 36
 _TIME = re.compile(re.escape(LINE_START) + rb'([^"]{19,26}Z)"')
 
 

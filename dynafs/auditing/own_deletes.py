@@ -14,7 +14,8 @@ EXPIRE_VERSION = "ExpireVersion"
 EXPIRE_MARKER = "ExpireDeleteMarker"
 EXPIRE_UPLOAD = "ExpireUpload"
 #: In place of a key; no key's id has a colon.
-LIFECYCLE_KEY, EXPIRY_KEY = "dynafs:lifecycle", "dynafs:expiry"
+LIFECYCLE_KEY = "dynafs:lifecycle"
+EXPIRY_KEY = "dynafs:expiry"
 #: A client has deleted, replaced or locked the version first.
 OVERTAKEN = NotFound | PreconditionFailed | VersionLocked
 

@@ -21,8 +21,10 @@ from dynafs.ports import Answer, Clock
 from dynafs.wire.messages.audit import LogPosition, SearchAudit
 from dynafs.wire.messages.operations import Report
 
-#: Time for each log in one step of a search, and the steps that a node takes at once.
-STEP_S, STEPS_MAX = 0.25, 4
+#: Time for each log in one step of a search.
+STEP_S = 0.25
+#: Steps that a node takes at once.
+STEPS_MAX = 4
 PIECE_SIZE_BYTES = 32 << 10
 #: After so much work, searches pause for as long.
 WORK_S = 0.002
@@ -121,7 +123,8 @@ class _Step:
         self._matcher = matcher
         self._pace = pace
         self._now_s = asyncio.get_running_loop().time
-        self._size_bytes, self._deadline_s = 0, self._now_s() + STEP_S
+        self._size_bytes = 0
+        self._deadline_s = self._now_s() + STEP_S
         self.found = Scanned()
         self._oldest = 0
 

@@ -92,8 +92,10 @@ class AccessKeys:
         self._cache = ExpiringCache[KnownKey | None](clock)
         #: ids without a key, apart from the others because strangers can invent any number of them
         self._missing = ExpiringCache[KnownKey | None](clock)
-        #: unknown ids that were read, until the time after them
-        self._unknown, self._unknown_until_s = 0, 0.0
+        #: the number of unknown ids that were read
+        self._unknown = 0
+        #: when that count starts again
+        self._unknown_until_s = 0.0
         #: all ids of keys under the empty prefix, None if they could not be listed
         self._listed = ExpiringCache[frozenset[str] | None](clock)
         #: {stamp of a key's version: whether it is unreadable}, so that a repeated check costs only a listing
@@ -135,7 +137,8 @@ class AccessKeys:
     async def _is_invented(self, key_id: str) -> bool:
         """Return whether there is no such key, without a read of its record. False as long as few ids are unknown."""
         if self._clock.monotonic_s() >= self._unknown_until_s:
-            self._unknown, self._unknown_until_s = 0, self._clock.monotonic_s() + LIFETIME_S
+            self._unknown = 0
+            self._unknown_until_s = self._clock.monotonic_s() + LIFETIME_S
         if self._unknown < UNKNOWN_MAX:
             self._unknown += 1
             return False

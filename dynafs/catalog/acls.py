@@ -18,8 +18,10 @@ from dynafs.coordinator.sender import without_sender
 from dynafs.errors import PublicAccessBlocked
 from dynafs.files.acl_controls import LEGACY_POLICY, SWITCHES, AclSwitch, PolicySwitch, switches_of
 
-#: The bucket's settings with the rights of its ACL: while they are granted, and while its block ignores them.
-ACL, IGNORED_ACL = "acl", "ignored_acl"
+#: The bucket's setting with the rights of its ACL while they are granted.
+ACL = "acl"
+#: The setting that has them while the bucket's block ignores them.
+IGNORED_ACL = "ignored_acl"
 _IGNORE = "IgnorePublicAcls"
 
 
@@ -71,7 +73,8 @@ class BucketAcls:
         """Replace the switches that are on, or with None remove the block; then withdraw or restore the grant."""
         stored = "" if switches is None else msgspec.json.encode(sorted(switches)).decode()
         settings = await self._settings.update(bucket, lambda _: {SWITCHES: stored})
-        on, acl = switches_of(settings), await self._marked(bucket, settings)
+        on = switches_of(settings)
+        acl = await self._marked(bucket, settings)
         if _IGNORE not in on and IGNORED_ACL in settings:
             await self.replace(bucket, acl_rights(settings, IGNORED_ACL))
             return

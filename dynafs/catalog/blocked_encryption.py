@@ -8,7 +8,8 @@ from dynafs.errors import CustomerKeyBlocked, NotFound
 from dynafs.wire import features
 
 #: Name and value of the setting of such a bucket.
-SETTING, BLOCKS = "blocked_encryption", '"SSE-C"'
+SETTING = "blocked_encryption"
+BLOCKS = '"SSE-C"'
 
 
 class BlockedEncryption:

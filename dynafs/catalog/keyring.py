@@ -16,7 +16,8 @@ from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
 
 #: Name and value of the setting of a bucket that encrypts by default.
-SETTING, ENCRYPTS = "encryption", '"AES256"'
+SETTING = "encryption"
+ENCRYPTS = '"AES256"'
 
 
 def open_key_set(key_set: KeySet, master_keys: Iterable[bytes]) -> dict[int, bytes]:

@@ -9,7 +9,8 @@ import math
 from dynafs.ring.view import RingView
 
 #: Margin above the mean, in standard deviations and in rows. About one page in a thousand is too short.
-SPARE_DEVIATIONS, SPARE_ROWS = 3, 1
+SPARE_DEVIATIONS = 3
+SPARE_ROWS = 1
 
 
 def ring_share(view: RingView, node: str) -> float:

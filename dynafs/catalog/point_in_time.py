@@ -21,8 +21,12 @@ from dynafs.files.versioning import Versioning
 from dynafs.quorum import QuorumPolicy
 from dynafs.wire.messages.listings import PathRange
 
-#: The search of folders: rounds per page, heads per round, and the factor by which a folder's share grows each round.
-SEARCH_ROUNDS_MAX, SEARCHED_HEADS_MAX, SEARCH_GROWTH = 10, 1000, 4
+#: Rounds per page in the search of folders.
+SEARCH_ROUNDS_MAX = 10
+#: Heads per round.
+SEARCHED_HEADS_MAX = 1000
+#: The factor by which a folder's share grows each round.
+SEARCH_GROWTH = 4
 #: Ends a cursor inside a folder in which nothing has been found yet. No path contains it.
 _SEARCHING = "\0"
 _REMOVED_BY = "by a key with purge or admin, by a lifecycle rule, or by a write while versioning was suspended"

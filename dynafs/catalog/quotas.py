@@ -191,7 +191,8 @@ class Quotas:
         raise QuotaExceeded(bucket, quota.files_max, quota.size_bytes_max, *usage, uploads_bytes)
 
     def _keep(self, known: _Known, usage: Usage, size_bytes: int) -> None:
-        known.usage, known.usage_until_s = usage, self._now_s() + USAGE_LIFETIME_S
+        known.usage = usage
+        known.usage_until_s = self._now_s() + USAGE_LIFETIME_S
         known.files = 1
         known.size_bytes = size_bytes
 
@@ -199,7 +200,8 @@ class Quotas:
         """Return whether the bucket stays below its quota even if every node writes as much as this one."""
         if known.usage is None or self._now_s() >= known.usage_until_s:
             return False
-        known.files, known.size_bytes = known.files + 1, known.size_bytes + size_bytes
+        known.files += 1
+        known.size_bytes += size_bytes
         nodes = len(self._cluster.view.nodes)
         return known.quota.allows(
             known.usage.files + nodes * known.files, known.usage.size_bytes + nodes * known.size_bytes

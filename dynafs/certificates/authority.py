@@ -13,8 +13,10 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 #: Browsers refuse much longer lifetimes.
 LIFETIME = timedelta(days=365)
-#: An authority outlives any wrong clock. The end means "no expiry" (RFC 5280 section 4.1.2.5).
-AUTHORITY_FROM, AUTHORITY_UNTIL = datetime(1970, 1, 1, tzinfo=UTC), datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC)
+#: An authority outlives any wrong clock.
+AUTHORITY_FROM = datetime(1970, 1, 1, tzinfo=UTC)
+#: This date means "no expiry" (RFC 5280 section 4.1.2.5).
+AUTHORITY_UNTIL = datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC)
 #: Allows for clients whose clock is behind.
 BACKDATE = timedelta(days=1)
 LOOPBACK_HOSTS = ("localhost", "127.0.0.1", "::1")

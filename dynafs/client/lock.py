@@ -27,8 +27,10 @@ from dynafs.errors import (
 )
 
 LEASE_S = 15.0
-#: Shares of the lease after which the holder renews it, and after which it gives up: before others may take the lock.
-RENEWED_AFTER, LOST_AFTER = 0.2, 0.7
+#: Share of the lease after which the holder renews it.
+RENEWED_AFTER = 0.2
+#: Share after which the holder gives up, before others may take the lock.
+LOST_AFTER = 0.7
 #: Seconds between two looks at a lock that another client holds.
 LOOK_INTERVAL_S = 0.5
 ENTRY_SIZE_BYTES_MAX = 4096

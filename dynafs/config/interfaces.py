@@ -6,13 +6,16 @@ from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Any
 
-#: Every interface, in both address families. 0.0.0.0 means IPv4 alone.
-EVERY_HOST, EVERY_IPV4_HOST = "::", "0.0.0.0"  # noqa: S104
+#: Every interface, in both address families.
+EVERY_HOST = "::"
+#: Every interface, for IPv4 alone.
+EVERY_IPV4_HOST = "0.0.0.0"  # noqa: S104
 #: Addresses for documentation, which only a default route leads to.
 _FAR_HOSTS = ("203.0.113.1", "2001:db8:ffff::1")
 _ANY_PORT = 9
 #: Linux's socket option of RFC 5014, which Python does not name.
-_IPV6_ADDR_PREFERENCES, _IPV6_PREFER_SRC_PUBLIC = 72, 2
+_IPV6_ADDR_PREFERENCES = 72
+_IPV6_PREFER_SRC_PUBLIC = 2
 
 
 def hosts_to_bind(host: str) -> list[str]:

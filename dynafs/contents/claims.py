@@ -25,9 +25,12 @@ from dynafs.quorum import QuorumPolicy, WriteFold
 from dynafs.ring.fragments import is_codable
 
 #: The wait for a holder: the time of moving the chunks at this rate, up to a limit, in whole polls.
-MOVE_BYTES_PER_S, WAIT_S_MAX, POLL_S = 200 << 20, 15.0, 0.1
+MOVE_BYTES_PER_S = 200 << 20
+WAIT_S_MAX = 15.0
+POLL_S = 0.1
 #: What one claim moves at a time.
-BATCH_BYTES, BATCH_CHUNKS_MAX = 8 << 20, 4
+BATCH_BYTES = 8 << 20
+BATCH_CHUNKS_MAX = 4
 #: First pause before nodes are asked again that failed although they are up. It doubles.
 RETRY_S = 1.0
 

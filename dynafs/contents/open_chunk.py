@@ -28,9 +28,11 @@ from dynafs.threads.pool import HANDED_SIZE_BYTES_MIN, compute
 from dynafs.wire.buffers import copy_into, uncleared_buffer
 from dynafs.wire.segments import transfer_checksum
 
-#: Earlier slices stay in memory while no more than this share of the budget is in use. If the spool refuses them, as
-#: on a full disk, the upload is not failed before the second share is. The first one suits aws, with ten parts at once.
-KEPT_PERCENT_MAX, KEPT_WITHOUT_SPOOL_PERCENT_MAX = 40, 75
+#: Earlier slices stay in memory while no more than this share of the budget is in use. It suits aws, with ten parts at
+#: once.
+KEPT_PERCENT_MAX = 40
+#: If the spool refuses them, as on a full disk, the upload does not fail before this share is in use.
+KEPT_WITHOUT_SPOOL_PERCENT_MAX = 75
 
 
 class _Sums:
@@ -144,7 +146,9 @@ class OpenChunk:
             self._kept.pop()[1].release()
         if self._slots:
             self._spool.release(self._slots)
-        self._slots, self._sums, self.size_bytes = [], _Sums(), 0
+        self._slots = []
+        self._sums = _Sums()
+        self.size_bytes = 0
         self._spooled_bytes = 0
 
 

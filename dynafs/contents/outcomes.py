@@ -167,7 +167,8 @@ class Outcomes:
         digest = request.digest or _digest(name.key, *_repeatable(draft).contents, *lock)
         reading = asyncio.create_task(self._newest(name))
         reading.add_done_callback(note_failure)
-        condition, earlier = IF_ABSENT, await self._read(request.id)
+        condition = IF_ABSENT
+        earlier = await self._read(request.id)
         if earlier is not None:
             if (receipt := await self._result(earlier, digest)) is not None:
                 if earlier.attempt.result is None:
@@ -243,7 +244,8 @@ class Outcomes:
         if attempt.result is not None:
             return Receipt(attempt.result, attempt.stored_on)
         # Before the file is read: an attempt that has ended by now wrote nothing later.
-        has_ended, policy = self._has_ended(kept), await self._quorum_of(attempt.name)
+        has_ended = self._has_ended(kept)
+        policy = await self._quorum_of(attempt.name)
         record = await self._records.read_durable(attempt.name.key, policy)
         for version in record.versions:
             if version.upload_id == attempt.upload_id:

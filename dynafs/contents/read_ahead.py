@@ -25,9 +25,10 @@ from dynafs.ports.spool import Spool
 
 #: The client is read after this many checks, `DELAY_S` apart, without a read.
 QUIET_CHECKS = 3
-#: How much is read then, and the end of a body that is read at once. Linux gives a sender up to 4 MiB of buffer, and a
-#: receiver up to 6.
-STEP_BYTES, TAIL_BYTES = 2 << 20, 16 << 20
+#: How much is read then.
+STEP_BYTES = 2 << 20
+#: The end of a body that is read at once. Linux gives a sender up to 4 MiB of buffer, and a receiver up to 6.
+TAIL_BYTES = 16 << 20
 #: Collected in memory for one slot of the spool. No budget covers it, like the buffers of the connection.
 BATCH_BYTES = 256 << 10
 #: Reading ahead pauses while the spool holds this much, which leaves half of it to `open_chunk`.

@@ -41,7 +41,8 @@ CONFIRMING_MAX = 512
 #: About the time that it takes to store a chunk again, which a late node can save by confirming it.
 MOVE_S = 0.02
 #: First and longest pause before releases that have failed at a running node are sent again.
-RETRY_S_MIN, RETRY_S_MAX = 2.0, 60.0
+RETRY_S_MIN = 2.0
+RETRY_S_MAX = 60.0
 
 
 class _Release(NamedTuple):

@@ -27,8 +27,10 @@ SCAN_S = 3.0
 PAGE_ROWS = 128
 #: Of the pages of one queue that fall to one node. Beyond it, the oldest are dropped.
 BACKLOG_BYTES_MAX = 32 << 20
-#: Scans after which another owner makes sure that the first one has a page, and such repairs per scan.
-REPAIR_AFTER_SCANS, REPAIRS_MAX = 3, 32
+#: Scans after which another owner makes sure that the first one has a page.
+REPAIR_AFTER_SCANS = 3
+#: Such repairs per scan.
+REPAIRS_MAX = 32
 
 
 @dataclass(slots=True)

@@ -21,10 +21,14 @@ from dynafs.ports import Clock
 
 #: A page is full at this size. Each group commit writes the open one whole.
 EVENT_PAGE_BYTES = 16 << 10
-#: Pages in memory from which on new entries are left to the backlog, and from which on none are taken.
-SENDING_PAGES_MAX, HELD_PAGES_MAX = 64, 1024
-#: Pause before a store that no client waits for, and between retries of the open page's entries.
-TIDY_S, RETRY_S = 0.5, 3.0
+#: With this many pages in memory, new entries are left to the backlog.
+SENDING_PAGES_MAX = 64
+#: With this many, no new entries are taken.
+HELD_PAGES_MAX = 1024
+#: Pause before a store that no client waits for.
+TIDY_S = 0.5
+#: Pause between retries of the open page's entries.
+RETRY_S = 3.0
 HEAD_START_S = 0.01
 #: After the clock was set back by this much, other nodes may reject the stamps of a page as too far ahead.
 CLOCK_STEP_MS = 10_000
@@ -161,7 +165,8 @@ class EventOutbox:
                     self.remove(slot)
                 elif error != self._error:
                     slot.page.is_dirty = True  # operators read the error in the page
-                self._error, self._is_quick = error, not error and self._loop.time() - since_s < HEAD_START_S
+                self._error = error
+                self._is_quick = not error and self._loop.time() - since_s < HEAD_START_S
         finally:
             self._senders -= 1
 

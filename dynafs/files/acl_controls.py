@@ -5,8 +5,10 @@ from typing import Literal
 
 import msgspec
 
-#: The bucket's settings: a sorted list of the switches that are on, and one choice.
-SWITCHES, OWNERSHIP = "public_access_block", "ownership"
+#: The bucket's setting with a sorted list of the switches that are on.
+SWITCHES = "public_access_block"
+#: The bucket's setting with its choice of ownership.
+OWNERSHIP = "ownership"
 #: The setting in which nodes before wire version 5 keep the text of a policy that they have turned into a public grant.
 LEGACY_POLICY = "policy"
 

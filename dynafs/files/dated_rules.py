@@ -22,7 +22,8 @@ from dynafs.files.rule_clauses import action_of, clauses_of, deletes, includes, 
 #: The bucket's setting. It is apart from the rules, in which older nodes refuse unknown fields.
 SETTING = "lifecycle_dates"
 #: Replaced clauses beyond these limits do not go on during a wait.
-REPLACED_BYTES_MAX, OVERLAPS_MAX = 32 << 10, 4 * RULES_MAX
+REPLACED_BYTES_MAX = 32 << 10
+OVERLAPS_MAX = 4 * RULES_MAX
 #: Returns whether a wait that began at this time still lasts.
 Lasts = Callable[[int], bool]
 

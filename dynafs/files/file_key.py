@@ -137,7 +137,8 @@ class RangeDecryptor:
     def _complete(self, data: memoryview) -> Iterator[tuple[Block, memoryview]]:
         while self._next is not None and len(data) >= (size_bytes := self._next.size_bytes + OVERHEAD_BYTES):
             yield self._next, data[:size_bytes]
-            self._next, data = next(self._blocks, None), data[size_bytes:]
+            self._next = next(self._blocks, None)
+            data = data[size_bytes:]
         self._rest = bytes(data)
 
     def finish(self) -> None:

@@ -25,7 +25,9 @@ NOT_FOR_S3 = (
     "prefer 3 to 63 lower-case letters and digits, with single '-' or '.' between them"
 )
 #: Buckets of the cluster's own records. Their names do not match BUCKET_PATTERN, so clients cannot access them.
-KEYS_BUCKET, UPLOADS_BUCKET, OUTCOMES_BUCKET = ".keys", ".uploads", ".outcomes"
+KEYS_BUCKET = ".keys"
+UPLOADS_BUCKET = ".uploads"
+OUTCOMES_BUCKET = ".outcomes"
 TARGETS_BUCKET = ".targets"
 EVENTS_BUCKET = ".events"
 SYSTEM_BUCKETS = frozenset({KEYS_BUCKET, TARGETS_BUCKET, EVENTS_BUCKET, UPLOADS_BUCKET, OUTCOMES_BUCKET})

@@ -12,8 +12,10 @@ from dynafs.errors import RequestInvalid
 from dynafs.files.name import PATH_SIZE_BYTES_MAX
 from dynafs.files.path_filter import begins_with, ends_with, from_stored, pieces, to_stored
 
-#: The bucket's setting that has them, and the one that marks a change in progress (`catalog.notifications`).
-SETTING, CHANGING = "notifications", "notifications_changing"
+#: The bucket's setting that has the notifications.
+SETTING = "notifications"
+#: The setting that marks a change in progress (`catalog.notifications`).
+CHANGING = "notifications_changing"
 RULES_MAX = 50
 ID_SIZE_MAX = 255
 

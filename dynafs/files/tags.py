@@ -12,8 +12,9 @@ from dynafs.files.version import TAGS_FIELD, Version
 SETTING = "tags"
 FILE_TAGS_MAX = 10
 BUCKET_TAGS_MAX = 50
-#: In characters.
-KEY_SIZE_MAX, VALUE_SIZE_MAX = 128, 256
+#: Both limits are in characters.
+KEY_SIZE_MAX = 128
+VALUE_SIZE_MAX = 256
 _TEXT = re.compile(r"[\w .:/=+@-]*")
 _ALLOWED = "letters, digits, spaces and _.:/=+-@"
 _decoder = msgspec.json.Decoder(dict[str, str])

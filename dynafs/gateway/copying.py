@@ -45,7 +45,8 @@ class Copier:
             self._keys.keyring.check_not_given_up(envelope)
             shared = version if customer_key is None else customer_key.concealed(version, services.clock.random_bytes)
             return await share_contents(services, source.name, shared, target)
-        old_key, new_key = self._keys.of(envelope, source.customer_key), await self._keys.new(wanted)
+        old_key = self._keys.of(envelope, source.customer_key)
+        new_key = await self._keys.new(wanted)
         if source.name == target.name and target.policy.is_available and not target.keeps_both:
             target = target._replace(recheck=partial(self._check_unchanged, version, target))
         plan = _plan(target, chunk_size_bytes, version if old_key is None else old_key.revealed(version), new_key)

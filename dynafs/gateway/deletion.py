@@ -23,8 +23,10 @@ from dynafs.gateway.requests import NO_OVERRIDE, QuorumOverride, Write
 from dynafs.jobs.tasks import gather_bounded
 from dynafs.quorum import QuorumPolicy
 
-#: What one request has in flight: entries that are being admitted or batches, and the files in its batches.
-DELETES_AT_ONCE, BATCHED_FILES_MAX = 16, 400
+#: What one request has in flight: entries that are being admitted, or batches.
+DELETES_AT_ONCE = 16
+#: The files in those batches.
+BATCHED_FILES_MAX = 400
 
 
 class Removal(NamedTuple):

@@ -28,8 +28,12 @@ __all__ = [
     "Restored", "VersionListing",
 ]  # fmt: skip
 
-#: A page of a restore: its files, those in flight, and the time after which it starts no further one.
-RESTORED_FILES_MAX, RESTORED_AT_ONCE, RESTORE_PAGE_S = 1000, 64, 5.0
+#: Files in one page of a restore.
+RESTORED_FILES_MAX = 1000
+#: Those of them that are in flight.
+RESTORED_AT_ONCE = 64
+#: Time after which a page starts no further file.
+RESTORE_PAGE_S = 5.0
 #: When the restore started, and the last path that it has handled.
 _RESTORE_CURSOR = re.compile(r"([0-9]{1,16}):(.+)", re.DOTALL)
 

@@ -20,7 +20,9 @@ class MultipartGateway:
         self._sessions = sessions
         self._clock = clock
         # Parts live in a system bucket, so these calls need nothing of the client's bucket.
-        self.find, self.parts, self.abort = sessions.find, sessions.parts, sessions.abort
+        self.find = sessions.find
+        self.parts = sessions.parts
+        self.abort = sessions.abort
         self.put_part = sessions.put_part
         self.copy_part = sessions.copy_part
         self.list = open_uploads.page

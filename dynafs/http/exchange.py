@@ -124,9 +124,11 @@ class Exchange:
             record.sent_bytes = delivery.sent_bytes
             record.cut = delivery.cut
         elif isinstance(response, ReadyResponse):
-            record.status, record.sent_bytes = response.status, response.size_bytes
+            record.status = response.status
+            record.sent_bytes = response.size_bytes
         elif response is not None:
-            record.status, record.sent_bytes = response.status, response.content_length or 0
+            record.status = response.status
+            record.sent_bytes = response.content_length or 0
             record.is_stream = response.content_type == EVENT_STREAM
         elif request.method == "GET" and request.writer.output_size:
             # It has begun and is no download. Leaving is how the reader of events ends them.

@@ -34,7 +34,8 @@ class Heartbeat:
     """Of the request of the current task. It starts only if the request is delayed."""
 
     def __init__(self, request: web.BaseRequest) -> None:
-        self._request, self._token = request, on_delay.set(self._start)
+        self._token = on_delay.set(self._start)
+        self._request = request
         #: returns what to send instead of interim responses, if anything
         self.choose: Callable[[], Awaitable[EarlyResponse | None]] | None = None
         #: further headers of an early response, as far as the handler knows them yet

@@ -16,7 +16,8 @@ from dynafs.http.outbound import DIRECT, proxy_failure, proxy_for
 
 TIMEOUT_S = 10.0
 #: Only the status matters. A body is read to keep the connection, which is closed beyond these limits.
-BODY_SIZE_BYTES_MAX, BODY_TIMEOUT_S = 64 << 10, 0.25
+BODY_SIZE_BYTES_MAX = 64 << 10
+BODY_TIMEOUT_S = 0.25
 
 _FAILURES = (aiohttp.ClientError, HttpProcessingError, OSError, ValueError)
 

@@ -18,8 +18,10 @@ from dynafs.ports import Clock
 
 #: Processor time that each run gets without pauses.
 FREE_S = 1.0
-#: Parts of its time after which the share of a run begins to grow, and after which it is whole.
-GROWS_FROM, WHOLE_FROM = 0.25, 0.5
+#: The part of its time after which the share of a run begins to grow.
+GROWS_FROM = 0.25
+#: The part after which the share is whole.
+WHOLE_FROM = 0.5
 #: The most that one step is charged. A longer one has waited for something, while the node did other work.
 STEP_S_MAX = 0.1
 #: Longest pause.

@@ -39,7 +39,8 @@ __all__ = [
 #: A job that waits for longer looks at the date this often.
 LOOK_S = 600.0
 #: Jittered pause after a run that ended in a bug. It doubles with each such run in a row, up to the maximum.
-FAILED_PAUSE_S_MIN, FAILED_PAUSE_S_MAX = 1.0, 300.0
+FAILED_PAUSE_S_MIN = 1.0
+FAILED_PAUSE_S_MAX = 300.0
 #: The own limit of a job that only clients and operators slow down.
 UNLIMITED = BYTES_PER_S_MAX
 #: The jobs that copy data between nodes, or bring a node back in.
@@ -81,8 +82,12 @@ class Job(Steps):
         self._task: asyncio.Task[None] | None = None
         #: whether another run was requested during the current one
         self._is_requested_again = False
-        #: consecutive runs that ended in a bug, and the last bug; state shown between runs
-        self._bugs, self._bug, self._rest_state = 0, "", "idle"
+        #: consecutive runs that ended in a bug
+        self._bugs = 0
+        #: the last bug
+        self._bug = ""
+        #: the state shown between runs
+        self._rest_state = "idle"
         #: whether the current run has recorded an error, and one for which this node is to blame
         self._has_error = self._is_to_blame = False
         self._allow = allow

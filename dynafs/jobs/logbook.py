@@ -79,5 +79,6 @@ class Logbook:
             put_fact_soon(self._store, LOGBOOK_FACT, self._encode())
 
     def _encode(self) -> bytes:
-        self._stored.written_ms, self._unfinished = self._clock.wall_ms(), self._with_positions()
+        self._stored.written_ms = self._clock.wall_ms()
+        self._unfinished = self._with_positions()
         return msgspec.msgpack.encode(self._stored)

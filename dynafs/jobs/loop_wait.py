@@ -5,8 +5,10 @@ import math
 from collections import deque
 from collections.abc import Callable
 
-#: Interval of the timer, and the number of its delays that are kept.
-PROBE_INTERVAL_S, PROBES = 0.02, 50
+#: Interval of the timer.
+PROBE_INTERVAL_S = 0.02
+#: The number of its delays that are kept.
+PROBES = 50
 #: Timers are late by up to this much on an idle loop.
 TIMER_RESOLUTION_S = 0.001
 #: The timer ends when nobody has asked for this long.

@@ -10,12 +10,16 @@ from dynafs.config.sections import DAY_S
 from dynafs.jobs.logbook import Entry, Logbook
 from dynafs.ports import Clock
 
-#: The usual limit: this many intervals, and at least a long weekend.
-INTERVALS, USUAL_S_MIN = 3, 3 * DAY_S
+#: The usual limit, in intervals.
+INTERVALS = 3
+#: The usual limit is at least a long weekend.
+USUAL_S_MIN = 3 * DAY_S
 #: No promise is taken to be shorter.
 LIMIT_S_MIN = 60.0
-#: A longer shutdown is an excuse, for this long. Both are less if the limit is short.
-SHUTDOWN_S, EXCUSED_S = 2 * DAY_S, 3 * DAY_S
+#: A longer shutdown is an excuse.
+SHUTDOWN_S = 2 * DAY_S
+#: How long the excuse lasts. Both times are less if the limit is short.
+EXCUSED_S = 3 * DAY_S
 
 
 def usual_limit_s(interval_s: float) -> float:

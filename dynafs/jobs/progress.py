@@ -8,7 +8,8 @@ from dynafs.api.operating.jobs import JobStatus
 from dynafs.jobs.headway import Headway
 
 #: The time left follows from the rate in the last SAMPLES intervals, so that it adapts to a new limit or load.
-SAMPLES, SAMPLE_INTERVAL_S = 60, 1.0
+SAMPLES = 60
+SAMPLE_INTERVAL_S = 1.0
 #: Longest estimate, ten years.
 LEFT_S_MAX = 3650 * 86_400
 

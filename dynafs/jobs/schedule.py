@@ -26,7 +26,8 @@ from dynafs.ports import Clock
 #: A job with a shorter interval runs soon after each start in any case.
 LONG_INTERVAL_S = 1800.0
 #: Delay of a run that is due at a start, in which peers connect: this share of the interval, up to the maximum.
-SOON_SHARE, SOON_S_MAX = 0.1, 30.0
+SOON_SHARE = 0.1
+SOON_S_MAX = 30.0
 #: A crash repeats at most this much of a pass. Storing the position takes a sync.
 POSITION_INTERVAL_S = 10.0
 
@@ -72,8 +73,10 @@ class Schedule:
         #: wall-clock time of the next run
         self._due_ms = math.inf
         self._is_in_pass = False
-        #: the monotonic time at which the position was last stored, and the uptime at which the pass began
-        self._stored_s, self._began_s = clock.monotonic_s(), clock.uptime_s()
+        #: the monotonic time at which the position was last stored
+        self._stored_s = clock.monotonic_s()
+        #: the uptime at which the pass began
+        self._began_s = clock.uptime_s()
         #: how long the current pass had been due when it began
         self.delay_s = 0.0
 
@@ -139,14 +142,16 @@ class Schedule:
         is_resumed = bool(entry.position) or self.is_catching_up
         if not (is_resumed and 0 < entry.began_ms <= now_ms):
             entry.began_ms = now_ms
-        self._is_in_pass, self._stored_s = True, self._clock.monotonic_s()
+        self._is_in_pass = True
+        self._stored_s = self._clock.monotonic_s()
         self._began_s = self._clock.uptime_s() - (now_ms - entry.began_ms) / 1000
         waited_s = (entry.began_ms - (entry.finished_ms or entry.since_ms)) / 1000
         self.delay_s = max(waited_s - max(1.5 * self._interval_s, entry.rest_s), 0.0)
 
     async def save_position(self, position: bytes) -> None:
         """Note how far the pass is, and store that from time to time."""
-        self.entry.position, self.entry.advanced_ms = position, self._clock.wall_ms()
+        self.entry.position = position
+        self.entry.advanced_ms = self._clock.wall_ms()
         if self._clock.monotonic_s() - self._stored_s >= POSITION_INTERVAL_S:
             await self._logbook.write()
             self._stored_s = self._clock.monotonic_s()

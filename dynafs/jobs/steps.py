@@ -40,8 +40,10 @@ class Steps:
         self._requested_s = -math.inf
         #: start of the current step
         self._stepped_s = clock.monotonic_s()
-        #: bytes moved in the current window, and the window's start
-        self._moved_bytes, self._moved_since_s = 0, clock.monotonic_s()
+        #: bytes moved in the current window
+        self._moved_bytes = 0
+        #: the window's start
+        self._moved_since_s = clock.monotonic_s()
         #: time at which the bytes admitted so far are within the limit
         self._admitted_s = -math.inf
         self.progress = Progress(status, clock.monotonic_s)
@@ -65,7 +67,8 @@ class Steps:
         self.is_requested = is_requested
 
     def _note_request(self) -> None:
-        self.is_requested, self._requested_s = True, self._clock.monotonic_s()
+        self.is_requested = True
+        self._requested_s = self._clock.monotonic_s()
 
     @property
     def requested_ago_s(self) -> float:

@@ -22,19 +22,26 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 #: Size of the window of recent requests, in requests and in seconds.
-SAMPLES, RECENT_S = 256, 2.0
-#: Requests that a percentile needs. For rare requests, the window reaches back up to RARE_S to find them.
-SAMPLES_MIN, RARE_S = 16, 20.0
+SAMPLES = 256
+RECENT_S = 2.0
+#: Requests that a percentile needs.
+SAMPLES_MIN = 16
+#: For rare requests, the window reaches back this far to find them.
+RARE_S = 20.0
 #: Interval at which the share is adjusted.
 ADJUST_INTERVAL_S = 0.25
 #: Jobs slow down when the percentile exceeds TOLERANCE times the normal one plus TOLERANCE_S.
-TOLERANCE, TOLERANCE_S = 1.3, 0.0003
+TOLERANCE = 1.3
+TOLERANCE_S = 0.0003
 #: The same for repair: about two seeks. Any transfer doubles the latency of a request that is served from memory.
 REPAIR_TOLERANCE_S = 0.02
 #: A load is light up to this mean number of concurrent record reads and writes, the most of one sequential client.
 LIGHT_IN_FLIGHT = 1.0
-#: Smallest share, and the factors by which the share falls and grows.
-SHARE_MIN, FALL, GROWTH = 1 / 16, 0.5, 1.1
+#: Smallest share.
+SHARE_MIN = 1 / 16
+#: The factors by which the share falls and grows.
+FALL = 0.5
+GROWTH = 1.1
 #: Up to this share, latencies count as unaffected by jobs.
 SHARE_HARMLESS = 1.5 * SHARE_MIN
 #: Weight of the newest percentile in the normal latency.

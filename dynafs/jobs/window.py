@@ -30,14 +30,17 @@ from dynafs.peers.link import DISTANT_S
 T = TypeVar("T")
 
 #: Limits of the window, in bytes and in moves.
-WINDOW_BYTES_MIN, WINDOW_BYTES_MAX = 1 << 20, 32 << 20
+WINDOW_BYTES_MIN = 1 << 20
+WINDOW_BYTES_MAX = 32 << 20
 MOVES_MAX = 256
 #: Rows of the smallest page. A shorter one would cost little less than the request for it.
 PAGE_ROWS_MIN = 128
 #: Batches that a job works on at the same time, so that the window stays full while the next ones are listed.
 BATCHES_MAX = 8
-#: A move counts as slow after this part of the request timeout, and these round trips that no smaller window saves.
-SLOW_SHARE, ROUND_TRIPS = 1 / 8, 3
+#: A move counts as slow after this part of the request timeout.
+SLOW_SHARE = 1 / 8
+#: Round trips that are added to that time, because no smaller window saves them.
+ROUND_TRIPS = 3
 #: After this time without moves, the window starts small again.
 IDLE_S = 10.0
 

@@ -43,7 +43,8 @@ class Cluster:
         self.timeout_s = calls.timeout_s
         self.limits = limits
         #: see `Calls`
-        self.call, self.serve = calls.call, calls.serve
+        self.call = calls.call
+        self.serve = calls.serve
         self._register = register
         self._consensus = consensus
         self.loop = asyncio.get_running_loop()

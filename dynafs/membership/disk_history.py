@@ -25,7 +25,8 @@ STATE_FACT = "refill"
 GENERATION_FACT = "met:"
 REAPED_FACT = "reaped_ms"
 #: These two are written like the positions of peers, and so cause no further report.
-USED_FACT, REFILLED_FACT = PEER_POSITION_FACT, PEER_POSITION_FACT + "refilled:"
+USED_FACT = PEER_POSITION_FACT
+REFILLED_FACT = PEER_POSITION_FACT + "refilled:"
 _COPIES = (Doubt.COLD_COPY, Doubt.LIVE_COPY)
 
 

@@ -42,7 +42,8 @@ RECLAIM_S = 1.0
 #: because its former self still held the name.
 SYNC_S = 10.0
 #: Longest numbers accepted from other nodes, in digits.
-VERSION_DIGITS_MAX, PORT_DIGITS_MAX = 18, 5
+VERSION_DIGITS_MAX = 18
+PORT_DIGITS_MAX = 5
 #: How long keys are understood after a change: members learn of it within less.
 FORMER_KEYS_S = 2.0
 #: Derives gossip's key from the cluster secret, so that it differs from the key of handshakes.

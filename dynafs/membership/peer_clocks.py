@@ -15,7 +15,8 @@ from dynafs.ports import Answer, Clock
 from dynafs.wire.messages.records import ClockReply, ReadClock
 
 #: How long `median_ms` waits for the other members if the clocks of a majority are further apart than AGREED_MS.
-MEDIAN_WAIT_S, AGREED_MS = 1.0, 10
+MEDIAN_WAIT_S = 1.0
+AGREED_MS = 10
 #: How long the answers of the members are reused.
 REUSED_S = 1.0
 

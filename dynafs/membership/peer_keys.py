@@ -45,7 +45,8 @@ class PeerKeys:
         old = before.keys.pinned
         new = state.keys.pinned
         self.provisional = {node: key for node, key in self.provisional.items() if old.get(node) == new.get(node)}
-        self._state, self._is_closed = state, state.keys.is_closed
+        self._state = state
+        self._is_closed = state.keys.is_closed
 
     def problem(self, node: str, key: bytes) -> str:
         """Return why the ring does not accept a node with this key, empty if it does."""

@@ -350,7 +350,8 @@ class RingRegister:
         await store_ring_state(self._store, state)
         if self.keep_copy is not None:
             await self.keep_copy(state)
-        self.stored, self._acceptor = state, self._acceptor.on_learned(state.version)
+        self._acceptor = self._acceptor.on_learned(state.version)
+        self.stored = state
 
     def _adopt(self, state: RingState) -> None:
         before = self.state

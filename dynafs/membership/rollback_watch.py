@@ -35,8 +35,10 @@ from dynafs.wire.messages.positions import ReportPosition
 
 log = get_logger()
 
-#: Time between reports while data changes, and while it does not.
-BUSY_S, IDLE_S = 0.5, 60.0
+#: Time between reports while data changes.
+BUSY_S = 0.5
+#: Time between reports while it does not.
+IDLE_S = 60.0
 #: Peers that get a report in one round. In a larger cluster they take turns, so that the cost per node stays constant.
 REPORTS_MAX = 4
 #: Longest delay of a shutdown by the last reports.

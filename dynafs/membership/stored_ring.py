@@ -40,8 +40,9 @@ class RingFile:
     """Keeps the file of a running node current. Its syncs take a hard disk too long for the event loop."""
 
     def __init__(self, directory: Path) -> None:
+        self._directory = directory
         # One thread, so that a write whose caller was cancelled cannot overtake the next one.
-        self._directory, self._thread = directory, ThreadPoolExecutor(1, "ring-file")
+        self._thread = ThreadPoolExecutor(1, "ring-file")
 
     async def write(self, state: RingState) -> None:
         """See `write_ring_file`."""

@@ -83,7 +83,8 @@ class Fingerprints:
     def _metadata_of(self, folder: Folder, entry: Entry) -> Metadata:
         if (at := (folder is self._source, entry)) not in self._metadata:
             headers = head(folder, entry)
-            self._metadata[at], self._md5s[at] = metadata_in(headers), md5_in(headers)
+            self._metadata[at] = metadata_in(headers)
+            self._md5s[at] = md5_in(headers)
         return self._metadata[at]
 
     def _md5_of(self, folder: Folder, entry: Entry) -> str:

@@ -295,7 +295,8 @@ def _body(download: Download, known_md5: str, *, must_spool: bool) -> Iterator[d
             download.digest = md5(usedforsecurity=False)
             copyfileobj(download, spool)
             spool.seek(0)
-            arguments["Body"], known_md5 = spool, download.digest.hexdigest()
+            arguments["Body"] = spool
+            known_md5 = download.digest.hexdigest()
         if known_md5:
             arguments["ContentMD5"] = b64encode(bytes.fromhex(known_md5)).decode()
         yield arguments

@@ -61,7 +61,8 @@ ATTEMPTS_MAX = 16
 #: Tries to change a record while other requests do.
 CHANGES_MAX = 8
 #: First and longest pause of an abort that waits for a completion.
-PAUSE_S_MIN, PAUSE_S_MAX = 0.02, 1.0
+PAUSE_S_MIN = 0.02
+PAUSE_S_MAX = 1.0
 
 
 def completion_key(upload_id: str) -> RequestKey:

@@ -87,8 +87,10 @@ class Joiner:
         self._chunk_size_bytes = chunk_size_bytes
         self._ids = _ChunkIds(assembly)
         self._layouts: list[Layout] = []
-        #: bytes that are not stored yet, and the size of the row of bytes that they belong to
-        self._rest, self._row_size_bytes = bytearray(), 0
+        #: bytes that are not stored yet
+        self._rest = bytearray()
+        #: the size of the row of bytes that they belong to
+        self._row_size_bytes = 0
         #: chunks that are not referred to yet
         self._waiting: list[bytes] = []
 

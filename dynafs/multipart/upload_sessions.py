@@ -51,7 +51,8 @@ LISTINGS_AT_ONCE = 8
 #: parts of equal size share one of the few runs that are left.
 UNALIGNED_PARTS_MAX = RUNS_MAX // 2 - 100
 #: An id is the time at which the upload began, in milliseconds, and random bytes.
-ID_TIME_SIZE_BYTES, ID_RANDOM_SIZE_BYTES = 6, 6
+ID_TIME_SIZE_BYTES = 6
+ID_RANDOM_SIZE_BYTES = 6
 #: Completed uploads whose parts are being deleted; further ones are deleted when they expire.
 CLEANUPS_MAX = 16
 

@@ -25,8 +25,10 @@ from dynafs.observe.pace import EventPace
 log = get_logger()
 
 FLUSH_INTERVAL_S = 1.0
-#: Pause after a failed write, and least time between two log events about it.
-RETRY_INTERVAL_S, FAILURE_EVENT_INTERVAL_S = 1.0, 60.0
+#: Pause after a failed write.
+RETRY_INTERVAL_S = 1.0
+#: Least time between two log events about it.
+FAILURE_EVENT_INTERVAL_S = 60.0
 PENDING_SIZE_BYTES_MAX = 16 << 20
 
 
@@ -64,8 +66,10 @@ class AuditFile:
         self._pending_size_bytes = 0
         self._writer: asyncio.Task[None] | None = None
         self._is_closing = False
-        #: set to end the writer's pause, and by the writer after each attempt
-        self._hurry, self._attempted = asyncio.Event(), asyncio.Event()
+        #: set to end the writer's pause
+        self._hurry = asyncio.Event()
+        #: set by the writer after each attempt
+        self._attempted = asyncio.Event()
         self._written_count = 0
         self._has_failed = False
         self._failures = EventPace(FAILURE_EVENT_INTERVAL_S)

@@ -60,7 +60,8 @@ class Rule(NamedTuple):
 
 
 #: Times for rules: 10 seconds and 15 minutes by default.
-BRIEF, UNPROVEN = 2.5, 225
+BRIEF = 2.5
+UNPROVEN = 225
 
 #: For work that is tried again and again. It is over after a minute without a failure.
 REPEATED = Rule("warning", count_min=3, quiet=15)
@@ -100,7 +101,8 @@ class _Streak:
     def add(self, now: float) -> None:
         self.in_a_row = 1 if self.has_succeeded else self.in_a_row + 1
         self.count += 1
-        self.latest, self.successes = now, self.rule.successes()
+        self.latest = now
+        self.successes = self.rule.successes()
 
     @property
     def has_succeeded(self) -> bool:

@@ -21,8 +21,10 @@ OPENING = "opening the data directory"
 SEEKING = "waiting for a seed"
 UNSTAGED = "waiting to be staged"
 FOUNDING = "setting up the copies of a new machine"
-#: Set by a supervisor to the number of its nodes. Its socket is then the node's standard input.
-SUPERVISED_VARIABLE, SUPERVISOR_FD = "DYNAFS_SUPERVISED", 0
+#: Set by a supervisor to the number of its nodes.
+SUPERVISED_VARIABLE = "DYNAFS_SUPERVISED"
+#: The supervisor's socket is then the node's standard input.
+SUPERVISOR_FD = 0
 
 
 def is_supervised() -> bool:

@@ -24,7 +24,8 @@ log = get_logger()
 
 #: First and longest pause before a restart; the pause doubles each time. After a run longer than the longest pause, it
 #: starts again with the first.
-RESTART_S_MIN, RESTART_S_MAX = 1.0, 60.0
+RESTART_S_MIN = 1.0
+RESTART_S_MAX = 60.0
 
 
 def described(error: BaseException) -> str:

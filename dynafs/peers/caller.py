@@ -368,7 +368,8 @@ class CallerConnection(FramedConnection):
     def _end(self, problem: str) -> None:
         if self._is_over:
             return
-        self._is_over, self._problem = True, self._problem or problem
+        self._is_over = True
+        self._problem = self._problem or problem
         if self._lane == "control" and self.is_proved:
             self._credentials.retry_best(self.node)
         self._sweeper.discard(self)

@@ -16,8 +16,10 @@ DISTANT_S = 0.01
 FAST_BYTES_PER_S = 150e6
 #: A smaller body arrives too quickly for the clock of the event loop.
 MEASURED_SIZE_BYTES_MIN = 512 << 10
-#: Weight of the newest body in the share of slow ones, and the share from which the link is slow.
-NEWEST_WEIGHT, SLOW_SHARE = 0.125, 0.7
+#: Weight of the newest body in the share of slow ones.
+NEWEST_WEIGHT = 0.125
+#: The share from which the link is slow.
+SLOW_SHARE = 0.7
 
 
 class Bundle:
@@ -52,8 +54,10 @@ class PeerLink:
         self._quickest_before_s = self._quickest_s = math.inf
         self._ping_count = 0
         self.width = 1
-        #: the bulk connections that this node has to the peer, and the peer to this node
-        self.outgoing, self.incoming = Bundle(self), Bundle(self)
+        #: the bulk connections that this node has to the peer
+        self.outgoing = Bundle(self)
+        #: those that the peer has to this node
+        self.incoming = Bundle(self)
         self.busy_until_s = self.sending_until_s = -math.inf
         #: loop time at which bytes last arrived on any connection
         self.heard_s = -math.inf

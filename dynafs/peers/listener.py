@@ -126,7 +126,8 @@ class ListenerConnection(FramedConnection):
             listener.credentials.admit(handshake.theirs, self)
         self.send_handshake(replies)
         if handshake.is_done and handshake.theirs is not None:
-            self.peer, self.wire_version = handshake.theirs.node, handshake.wire_version
+            self.peer = handshake.theirs.node
+            self.wire_version = handshake.wire_version
             self.share_link(listener.links.get(self.peer))
             self._requests = RequestServer(self, handshake.theirs.lane, listener)
             sharers = self._link.incoming.join(self, handshake.theirs.lane)

@@ -63,7 +63,9 @@ class PendingCalls(dict[int, PendingCall]):
 
     def renew(self) -> None:
         """Bring the deadlines up to date with the progress on this connection."""
-        moved, self._moved, moved_s = self._moved, {}, -math.inf
+        moved = self._moved
+        self._moved = {}
+        moved_s = -math.inf
         for request_id in sorted(moved.keys() | self.keys()) if moved else ():
             moved_s = max(moved_s, moved.get(request_id, moved_s))
             if (call := self.get(request_id)) is not None and call.is_transfer:

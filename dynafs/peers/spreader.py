@@ -22,12 +22,15 @@ from dynafs.wire import features
 
 #: Bulk connections to a near peer, and to any peer in a large cluster.
 NEAR_CONNECTIONS_MAX = 2
-#: The most to one peer, and to all together. Each costs its listener a descriptor and the memory of one body.
-WIDTH_MAX, WIDTHS_MAX = 8, 24
+#: The most connections to one peer. Each costs its listener a descriptor and the memory of one body.
+WIDTH_MAX = 8
+#: The most to all peers together.
+WIDTHS_MAX = 24
 TICK_S = 0.1
 #: A period is long enough for receipts to even out. The first one after a pause does not count: TCP and the send
 #: window both start slowly.
-PERIOD_ROUND_TRIPS, PERIOD_S_MIN = 8, 0.5
+PERIOD_ROUND_TRIPS = 8
+PERIOD_S_MIN = 0.5
 #: Pings of which the quickest counts: a lost packet delays the next ones, too.
 PROBES = 3
 #: After this time in which no transfer has waited for the link, the width is forgotten.

@@ -86,7 +86,8 @@ class Strangers(Generic[C]):
             self._unlogged[network if len(self._unlogged) < NETWORKS_MAX else ""] += 1
             return None
         found = Refusals(self._unlogged.total(), len(self._unlogged))
-        self._logged_at_s, self._unlogged = now_s, Counter()
+        self._logged_at_s = now_s
+        self._unlogged = Counter()
         return found
 
     def note_proof(self, host: str) -> None:

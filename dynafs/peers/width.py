@@ -16,18 +16,25 @@ from typing import NamedTuple
 
 from dynafs.peers.link import DISTANT_S
 
-#: Bytes of one connection in a round trip. Below the first, too few packets follow a lost one for TCP to notice it
-#: without a timeout. The second is what a loss of about 0.02 % allows.
-CROWDED_BYTES, HELD_BACK_BYTES, PLENTY_BYTES = 6 << 10, 128 << 10, 256 << 10
+#: Bytes of one connection in a round trip. Below this, too few packets follow a lost one for TCP to notice it without a
+#: timeout.
+CROWDED_BYTES = 6 << 10
+#: What a loss of about 0.02 % allows.
+HELD_BACK_BYTES = 128 << 10
+PLENTY_BYTES = 256 << 10
 #: Delays in a queue, as shares of the round trip without one.
-SHORT_QUEUE_SHARE, LONG_QUEUE_SHARE = 0.1, 0.25
+SHORT_QUEUE_SHARE = 0.1
+LONG_QUEUE_SHARE = 0.25
 #: A total rate within this factor of an earlier one counts as the same.
 SAME_FACTOR = 1.3
-#: The share of the connections that must be in use before there are more, and the share that is kept of too many.
-USED_SHARE, KEPT_SHARE = 0.75, 0.75
+#: The share of the connections that must be in use before there are more.
+USED_SHARE = 0.75
+#: The share that is kept when there are too many.
+KEPT_SHARE = 0.75
 #: Periods without a doubling for each one with a queue, and at most, on a link that has never carried `HELD_BACK_BYTES`
 #: in a round trip. Its queue drains whenever TCP backs off, and more connections would lose packets until one is stuck.
-HELD_PERIODS, HELD_PERIODS_MAX = 2, 8
+HELD_PERIODS = 2
+HELD_PERIODS_MAX = 8
 
 
 class Period(NamedTuple):

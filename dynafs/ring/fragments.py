@@ -10,7 +10,8 @@ index rows and segment entries need no other layout. The six fragments of a chun
 from typing import NamedTuple
 
 #: Slots below DATA_SLOTS are the quarters of the chunk, the others are parity. Any DATA_SLOTS of them decode.
-DATA_SLOTS, PARITY_SLOTS = 4, 2
+DATA_SLOTS = 4
+PARITY_SLOTS = 2
 SLOTS = DATA_SLOTS + PARITY_SLOTS
 CODE = f"{DATA_SLOTS}+{PARITY_SLOTS}"
 #: Bytes stored per byte.

@@ -18,8 +18,10 @@ class RingView:
         #: copies that all data has; while the number is being raised, `ring.n` is higher
         self.n = state.ring.n
         self.nodes = state.nodes
-        #: the members whose records are closed, and those of them that nothing waits for; see `ring.absence`
-        self.away, self.out = frozenset(state.away), frozenset(state.out)
+        #: the members whose records are closed; see `ring.absence`
+        self.away = frozenset(state.away)
+        #: those of them that nothing waits for
+        self.out = frozenset(state.out)
         #: the node of a ring that names no other one and is not changing; empty for any other ring
         self.only_node = self.nodes[0] if len(self.nodes) == self.n == 1 and self.is_stable and not self.away else ""
         self.returning = self.away - self.out

@@ -84,10 +84,16 @@ class GroundServices:
     """What calls peers, guards local data and runs background jobs."""
 
     def __init__(self, settings: Settings, ground: Ground) -> None:
-        self.settings, self._ground = settings, ground
-        self.register, self.status, self.disk = ground.register, ground.status, ground.disk
-        self._store, self.clock = ground.store, ground.clock
-        name, store, clock = settings.node.name, ground.store, ground.clock
+        self.settings = settings
+        self._ground = ground
+        self.register = ground.register
+        self.status = ground.status
+        self.disk = ground.disk
+        name = settings.node.name
+        store = ground.store
+        clock = ground.clock
+        self._store = store
+        self.clock = clock
         self.waking = ground.waking
         self.dispatcher = Dispatcher()
         self.audit_logs = AuditLogs(settings, store, clock, has_files=ground.directories is not None)
@@ -109,18 +115,7 @@ class GroundServices:
         self.throttle = Throttle(clock.monotonic_s, LoopWait(clock.monotonic_s).percentile_s)
         budget = Budget(clock, settings.healing.routine_share, lambda: bool(store.reached_mark()))
         self.jobs = JobRegistry(clock, self.throttle, budget, Logbook(clock, store, former_entries(store)))
-        self._cluster_throttle = ClusterThrottle(self.cluster, self.throttle)
-        timeout_s, calls_max = settings.timeouts.request_s, settings.limits.peer_calls_max
-        self.window = Window(
-            self._cluster_throttle.repair_share,
-            timeout_s,
-            calls_max,
-            self.cluster.longest_round_trip_s,
-            self.cluster.widest_link,
-        )
-        self._check_window = Window(
-            self._cluster_throttle.share, timeout_s, calls_max, self.cluster.longest_round_trip_s
-        )
+        self._compose_windows()
         self.fence = Fence(name, self.register, self.disk)
         self._compose_clocks()
         loss_file = PosixLossFile(ground.remains) if ground.remains else ground.loss_file
@@ -136,10 +131,26 @@ class GroundServices:
             self._rescue.keep_old_disk,
             self.lost_writes,
         )
-        hints_size_bytes_max, status = settings.healing.hints_size_bytes_max, self.jobs.status("handoff")
-        self._hints = HintBook(self.cluster, store, clock, hints_size_bytes_max, status)
+        status = self.jobs.status("handoff")
+        self._hints = HintBook(self.cluster, store, clock, settings.healing.hints_size_bytes_max, status)
         self.chunk_service = ChunkService(store, self.fence, self._hints)
         self._serve(self.register, self.chunk_service, self._hints, self.rollbacks.positions, self._cluster_throttle)
+
+    def _compose_windows(self) -> None:
+        """Create the limits on what repairs and checks have in flight."""
+        self._cluster_throttle = ClusterThrottle(self.cluster, self.throttle)
+        timeout_s = self.settings.timeouts.request_s
+        calls_max = self.settings.limits.peer_calls_max
+        self.window = Window(
+            self._cluster_throttle.repair_share,
+            timeout_s,
+            calls_max,
+            self.cluster.longest_round_trip_s,
+            self.cluster.widest_link,
+        )
+        self._check_window = Window(
+            self._cluster_throttle.share, timeout_s, calls_max, self.cluster.longest_round_trip_s
+        )
 
     def _compose_clocks(self) -> None:
         store = self._store

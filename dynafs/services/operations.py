@@ -108,7 +108,8 @@ class OperationServices(PlacementServices):
         jobs = self.jobs
         self.request_tap = RequestTap()
         self.activity = ActivitySurvey(self.cluster, ActivityLog(metrics.http, clock.wall_ms))
-        self.audit, self.key_usage = AuditSurvey(self.cluster, RecentEntries()), KeyUsage(self.cluster, clock)
+        self.audit = AuditSurvey(self.cluster, RecentEntries())
+        self.key_usage = KeyUsage(self.cluster, clock)
         self._serve(LogScanner(self.cluster.me, self.audit_logs, clock))
         self.restart_checks = RestartChecks(self.cluster, self.status, self.maintenance)
         self.health_metrics = HealthMetrics(self.cluster, self._store, self.disk, jobs, clock)

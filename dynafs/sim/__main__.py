@@ -18,8 +18,10 @@ from dynafs.sim.sweep import Sweep, Workload, sweep
 
 app = typer.Typer(add_completion=False, rich_markup_mode=None)
 out = Console(highlight=False, soft_wrap=True, markup=False)
-#: Exit codes: a promise was broken; the command line was invalid.
-EXIT_BROKEN, EXIT_USAGE = 1, 2
+#: Exit code if a promise was broken.
+EXIT_BROKEN = 1
+#: Exit code if the command line was invalid.
+EXIT_USAGE = 2
 PLANT_SEEDS = 200
 
 

@@ -15,8 +15,10 @@ from dynafs.sim.plan import RingChange
 
 #: An operator's timeout in virtual seconds.
 PATIENCE_S = 20.0
-#: Attempts to raise the number of copies, a second apart: among the faults, and after them.
-RAISES_MAX, LAST_RAISES_MAX = 10, 1500
+#: Attempts to raise the number of copies, a second apart, among the faults.
+RAISES_MAX = 10
+#: The same after the faults.
+LAST_RAISES_MAX = 1500
 #: Attempts to turn the code on or off, a second apart.
 SWITCHES_MAX = 30
 

@@ -82,8 +82,10 @@ SETTLE_RING_MAX_S = 200.0
 COLLECT_MAX_S = 300.0
 #: Virtual seconds in which a census must end.
 CENSUS_MAX_S = 120.0
-#: Virtual seconds in which tombstones must be reaped. Only one run in four checks this.
-REAP_MAX_S, TOMBSTONES_EVERY = 900.0, 4
+#: Virtual seconds in which tombstones must be reaped.
+REAP_MAX_S = 900.0
+#: Only one in this many runs checks that.
+TOMBSTONES_EVERY = 4
 #: Checks of the limits for each comparison of the disks, which costs more.
 CHUNKS_EVERY = 10
 
@@ -187,11 +189,13 @@ def run_world(options: WorldOptions, script: Script, show: Callable[[str], None]
             outcome.checker = str(error.evidence.get("checker", error.code))
             outcome.failure = error.message
             if bug := bug_in(world):
-                outcome.checker, outcome.failure = "errors", f"{bug}; {error.message}"
+                outcome.checker = "errors"
+                outcome.failure = f"{bug}; {error.message}"
         finally:
             for name in world.running:
                 world.nodes[name].stop(is_dark=True)
-            outcome.digest, outcome.events = trace.digest, trace.count
+            outcome.digest = trace.digest
+            outcome.events = trace.count
             outcome.virtual_s = world.loop.time()
             outcome.counts = history.counts
 

@@ -49,8 +49,10 @@ from dynafs.storage.segments import SegmentFiles
 from dynafs.storage.watermarks import Watermarks
 from dynafs.wire.segments import encode_entry_header
 
-#: If a sync takes longer than the first, the next chunk of an upload is awaited for as long, up to the second.
-SLOW_SYNC_S, LINGER_S_MAX = 0.01, 0.05
+#: If a sync takes longer than this, the next chunk of an upload is awaited for as long as the sync took.
+SLOW_SYNC_S = 0.01
+#: The limit of that wait.
+LINGER_S_MAX = 0.05
 
 
 class ChunkTable:
@@ -93,7 +95,8 @@ class ChunkTable:
         worker = self._worker = disk.worker("chunks")
         self._segments.new.on_changed = self._segments.moved.on_changed = self._on_file_changed
         #: the time that the last sync of a segment took
-        self._sync_s, self._monotonic_s = 0.0, worker.monotonic_s
+        self._sync_s = 0.0
+        self._monotonic_s = worker.monotonic_s
         self._chunks = CommitLane[ChunkWrite]("chunks", worker, self._commit, take_over=self._duplicates.take_over)
 
     def _submit(self, write: ChunkWrite) -> asyncio.Future[None]:

@@ -25,7 +25,8 @@ from dynafs.storage.watermarks import Watermarks
 
 FACT = "dead_records"
 #: Replaced bytes that a crash may leave uncounted: this many, or a multiple of the fact's size if that is more.
-UNSAVED_BYTES_MAX, UNSAVED_FACTS_MAX = 1 << 20, 64
+UNSAVED_BYTES_MAX = 1 << 20
+UNSAVED_FACTS_MAX = 64
 #: Replaced records that are collected before they are added to their slices.
 RECENT_MAX = 2048
 #: Dead share that is assumed for tables from before the count began.
@@ -76,7 +77,8 @@ class DeadRecords:
     def _stored(self) -> list[DeadRange]:
         with suppress(StoreError, msgspec.DecodeError):
             return msgspec.msgpack.decode(self._index.get("node", FACT.encode()) or b"", type=list[DeadRange])
-        self._is_stored, whole = False, self._slices.whole
+        self._is_stored = False
+        whole = self._slices.whole
         return [] if whole is None else [DeadRange(whole.first, whole.last, 0, is_uncounted=True)]
 
     def note(self, key: bytes, size_bytes: int) -> None:
@@ -99,7 +101,8 @@ class DeadRecords:
         if self._unsaved_bytes:
             self._update()
             data = msgspec.msgpack.encode([*self._ranges.values(), *self._taken])
-            self._unsaved_bytes, self._unsaved_bytes_max = 0, max(UNSAVED_BYTES_MAX, UNSAVED_FACTS_MAX * len(data))
+            self._unsaved_bytes = 0
+            self._unsaved_bytes_max = max(UNSAVED_BYTES_MAX, UNSAVED_FACTS_MAX * len(data))
             # The lane reports a failure, and the next write has all sums again.
             self._put_fact(FACT, data).add_done_callback(lambda done: done.cancelled() or done.exception())
 

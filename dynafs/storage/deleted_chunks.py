@@ -39,7 +39,9 @@ class DeletedChunks:
     def count(self, limit: int) -> None:
         """Count the chunks of up to `limit` more entries of the queue."""
         if self._opening != self._index.opening:
-            self._opening, self._counted_to, self.sizes = self._index.opening, b"", ChunkSizes()
+            self.sizes = ChunkSizes()
+            self._opening = self._index.opening
+            self._counted_to = b""
         page = scan_queue(self._index, self._counted_to and self._counted_to + _LAST_UPLOAD, limit)
         chunk_ids = {entry.row[:CHUNK_ID_SIZE_BYTES] for entry in page}
         self.sizes = _sum(self.sizes, *map(self._if_deleted, chunk_ids))

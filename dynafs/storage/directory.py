@@ -88,8 +88,10 @@ WIRE_7_SETTINGS_FORMAT = 6
 WIRE_8_SETTINGS_FORMAT = 7
 #: Likewise for wire version 10.
 WIRE_10_SETTINGS_FORMAT = 8
-#: The format of a new directory, and the highest one that this version reads.
-FIRST_FORMAT, DIRECTORY_FORMAT = 1, WIRE_10_SETTINGS_FORMAT
+#: The format of a new directory.
+FIRST_FORMAT = 1
+#: The highest format that this version reads.
+DIRECTORY_FORMAT = WIRE_10_SETTINGS_FORMAT
 GENERATION_SIZE_BYTES = 4
 PRIVATE_DIRECTORY = 0o700
 OTHERS = 0o077

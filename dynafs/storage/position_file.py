@@ -28,13 +28,17 @@ RUN_SIZE_BYTES = 8
 _LAYOUT = struct.Struct(f"<{RUN_SIZE_BYTES}sQ20s?")
 _CRC_SIZE_BYTES = 4
 #: Run, number and size of the manifest. A CRC-32 follows.
-_MANIFEST_LAYOUT, _MANIFEST_OFFSET = struct.Struct(f"<{RUN_SIZE_BYTES}sQQ"), 64
+_MANIFEST_LAYOUT = struct.Struct(f"<{RUN_SIZE_BYTES}sQQ")
+_MANIFEST_OFFSET = 64
 _SEGMENT_LAYOUT = struct.Struct("<Q")
 _SEGMENT_OFFSET = 128
 #: Noted in place of the real number, to keep the evidence of a loss.
 UNREACHABLE_COMMITS = 1 << 62
 #: From statx(2).
-_AT_EMPTY_PATH, _STATX_BTIME, _STATX_SIZE_BYTES, _STX_BTIME = 0x1000, 0x800, 256, slice(80, 92)
+_AT_EMPTY_PATH = 0x1000
+_STATX_BTIME = 0x800
+_STATX_SIZE_BYTES = 256
+_STX_BTIME = slice(80, 92)
 
 
 class PositionFile:

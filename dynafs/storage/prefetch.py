@@ -23,7 +23,8 @@ from dynafs.wire.messages.chunks import PieceRange
 #: Ranges that may wait; further requests are ignored.
 WAITING_MAX = 1024
 #: A disk is slow if most loads take longer than a short seek and their bytes at a rate that no hard disk reaches.
-SEEK_S, FAST_BYTES_PER_S = 0.002, 300e6
+SEEK_S = 0.002
+FAST_BYTES_PER_S = 300e6
 #: Weight of the newest load in the share of slow ones.
 NEWEST_WEIGHT = 0.25
 #: After this many loads, a disk that does not count as slow is fast.

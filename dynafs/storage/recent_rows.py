@@ -4,8 +4,10 @@ from collections.abc import Iterable
 
 from dynafs.storage.disk import Index
 
-#: Rows that are kept, and the size up to which one is: 4 MiB together. Of the larger ones, only the last is kept.
-ROWS_MAX, ROW_SIZE_BYTES_MAX = 256, 16 << 10
+#: Rows that are kept.
+ROWS_MAX = 256
+#: The size up to which a row is kept: 4 MiB together. Of the larger ones, only the last is kept.
+ROW_SIZE_BYTES_MAX = 16 << 10
 
 
 class RecentRows:

@@ -14,7 +14,9 @@ from dynafs.wire.compression import compress, sample_windows
 
 SAMPLED = b"sampled:"
 #: One window for so many bytes, within these limits: a full segment costs half a MiB of reads.
-BYTES_PER_WINDOW, WINDOWS_MIN, WINDOWS_MAX = 256 << 10, 4, 32
+BYTES_PER_WINDOW = 256 << 10
+WINDOWS_MIN = 4
+WINDOWS_MAX = 32
 
 
 class Sample(NamedTuple):

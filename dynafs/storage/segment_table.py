@@ -74,8 +74,10 @@ class SegmentTable:
         self._timer: asyncio.TimerHandle | None = None
         self._has_puts = False
         self._watcher: Callable[[], None] = lambda: None
-        #: where the open segment ended when the watcher was last called, and the growth that is worth another call
-        self._watched, self._watched_bytes_min = (0, 0), 0
+        #: where the open segment ended when the watcher was last called
+        self._watched = (0, 0)
+        #: the growth that is worth another call
+        self._watched_bytes_min = 0
 
     def watch_segments(self, callback: Callable[[], None], size_bytes_min: int) -> None:
         """Call a function soon after new chunks have begun a segment, or added this much before a pause."""

@@ -34,10 +34,14 @@ class SegmentWriter:
         self._preallocated_size_bytes = preallocated_size_bytes
         self._file: SegmentFile | None = None
         self.number = self.offset = self._entries = 0
-        #: end of the preallocated space in the current segment, and whether the disk has granted it
-        self._preallocated, self._is_granted = 0, False
-        #: start of the unsynced data in the current segment, and whether to evict that data after its sync
-        self._synced, self._is_large = 0, False
+        #: end of the preallocated space in the current segment
+        self._preallocated = 0
+        #: whether the disk has granted that space
+        self._is_granted = False
+        #: start of the unsynced data in the current segment
+        self._synced = 0
+        #: whether to evict that data after its sync
+        self._is_large = False
         #: start of the entries that were appended last
         self._appended = 0
         #: called when someone else has changed a file

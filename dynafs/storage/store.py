@@ -138,8 +138,10 @@ class LocalStore:
         self.deleted_sizes = chunks.deleted_sizes
         self.scan_quarantine = chunks.scan_quarantine
         self.watch_damage = chunks.watch_damage
-        self.lost_files, self.check_files = chunks.files.lost_files, chunks.files.check_files
-        self.damaged_chunks, self.accept_damage = chunks.files.damaged_chunks, chunks.files.accept_damage
+        self.lost_files = chunks.files.lost_files
+        self.check_files = chunks.files.check_files
+        self.damaged_chunks = chunks.files.damaged_chunks
+        self.accept_damage = chunks.files.accept_damage
 
     def _bind_segments(self, segments: SegmentTable) -> None:
         """Bind the table's methods for the port Segments."""

@@ -22,8 +22,10 @@ from dynafs.threads.pool import CORES, Pool
 
 T = TypeVar("T")
 
-#: A job waits this long for the other side to go on, and begins no wait once it has lasted `TURN_S`.
-PATIENCE_MS, TURN_S = 4, 0.05
+#: A job waits this long for the other side to go on.
+PATIENCE_MS = 4
+#: It begins no wait once it has lasted this long.
+TURN_S = 0.05
 #: Jobs that run or wait, each with a descriptor. The event loop moves the bytes of further connections.
 LENT_MAX = 32
 

@@ -45,7 +45,8 @@ class PeakLatency:
 
     def add(self, latency_s: float) -> None:
         """Add the latency of one finished read."""
-        self._peak_s, self._added_s = max(latency_s, self.recent_s()), self._monotonic_s()
+        self._peak_s = max(latency_s, self.recent_s())
+        self._added_s = self._monotonic_s()
 
     def recent_s(self) -> float:
         """Return the peak, as far as it has not faded."""
@@ -53,7 +54,8 @@ class PeakLatency:
 
 
 #: A peer is slow when its mean latency exceeds SLOW_MIN_S and SLOW_FACTOR times that of the fastest candidate.
-SLOW_FACTOR, SLOW_MIN_S = 4.0, 0.005
+SLOW_FACTOR = 4.0
+SLOW_MIN_S = 0.005
 #: Weight of the newest latency in a peer's moving mean.
 NEWEST_WEIGHT = 0.2
 #: After this time without a sample, a peer's latency is ignored, so that a slow peer is tried again.

@@ -30,8 +30,10 @@ FRAME_HEADER_SIZE_BYTES_MAX = 18
 #: Output per call of the decoder, which would otherwise hold a large chunk twice.
 _PIECE_SIZE_BYTES = 256 << 10
 FRAMES_PER_SLICE = 4
-#: Size of a window in a sample, and the number of windows for one chunk.
-WINDOW_SIZE_BYTES, CHUNK_WINDOWS = 16 << 10, 8
+#: Size of a window in a sample.
+WINDOW_SIZE_BYTES = 16 << 10
+#: The number of windows for one chunk.
+CHUNK_WINDOWS = 8
 #: Multiples of the golden ratio spread evenly, and unlike equal steps they do not hit the same part of each file.
 _SPREAD = 0.6180339887
 _TABLE_MAGIC = b"\x5d\x2a\x4d\x18"

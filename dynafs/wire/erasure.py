@@ -28,8 +28,10 @@ from dynafs.wire.fragments import (
 from dynafs.wire.parity import ParityCoder, find_coder
 from dynafs.wire.segments import chunk_id_of, transfer_checksum
 
-#: A chunk, and the CRC of its six payloads as every release stores them.
-_SAMPLE, _SAMPLE_CRC = bytes(range(251)) * 16, 1735603895
+#: A sample chunk.
+_SAMPLE = bytes(range(251)) * 16
+#: The CRC of its six payloads as every release stores them.
+_SAMPLE_CRC = 1735603895
 
 
 class EncodedFragment(NamedTuple):

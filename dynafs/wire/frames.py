@@ -35,7 +35,8 @@ UNPROVEN_BUFFER_SIZE_BYTES = 2 << 10
 #: Bodies above this are received into a buffer of their own instead of being copied out of the shared one.
 DIRECT_BODY_SIZE_BYTES = 32 << 10
 #: A connection with little to receive keeps the smaller buffer: a node beside hundreds of peers has many of those.
-RECEIVE_BUFFER_SIZE_BYTES_MIN, RECEIVE_BUFFER_SIZE_BYTES_MAX = 16 << 10, 128 << 10
+RECEIVE_BUFFER_SIZE_BYTES_MIN = 16 << 10
+RECEIVE_BUFFER_SIZE_BYTES_MAX = 128 << 10
 
 
 class FrameTooLarge(LocalProtocolError):
@@ -160,7 +161,8 @@ class FrameDecoder:
             self._buffer = bytearray(size_bytes)
             self._view = memoryview(self._buffer)
         self._view[: len(kept)] = kept
-        self._start, self._end = 0, len(kept)
+        self._start = 0
+        self._end = len(kept)
 
     def buffer_updated(self, size_bytes: int) -> list[Frame]:
         """Return the frames completed by `size_bytes` new bytes in the lent memory."""

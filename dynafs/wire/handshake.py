@@ -150,7 +150,8 @@ class CallerHandshake:
                 check_hello(self._hello, theirs)
                 if self._expected_node and theirs.node != self._expected_node:
                     raise RemoteProtocolError(f"expected node {self._expected_node}, reached {theirs.node}")
-                self.theirs, self.wire_version = theirs, min(self.wire_version, theirs.wire_version)
+                self.theirs = theirs
+                self.wire_version = min(self.wire_version, theirs.wire_version)
                 to_listener, to_caller = self._noise.split()
                 self.session = SessionCiphers(to_listener, to_caller, is_sealed(self._hello, theirs))
                 return [Proof(to_listener.encrypt(b""), _signature(self._identity, b"caller", self._noise.digest))]
@@ -161,7 +162,8 @@ class CallerHandshake:
             case Refusal() if message.reason.startswith(_PLAIN_LISTENER_REASON):
                 raise RemoteProtocolError(f"the node's wire version {_FULL_STOP}")
             case Refusal():
-                self.is_refused, reason = True, message.reason[:REASON_LENGTH_MAX]
+                self.is_refused = True
+                reason = message.reason[:REASON_LENGTH_MAX]
                 if self.theirs is not None and message.ring_version:
                     _check_key(self.theirs, b"listener", self._noise.digest, message.signature)
                     self.key_refusal = Refusal(reason, message.ring_version)
@@ -198,7 +200,8 @@ class ListenerHandshake:
                 check_hello(self._hello, theirs)
                 mine = msgspec.structs.replace(self._hello, lane=theirs.lane)
                 reply = _write_hello(noise, mine)
-                self.theirs, self.wire_version = theirs, min(self.wire_version, theirs.wire_version)
+                self.theirs = theirs
+                self.wire_version = min(self.wire_version, theirs.wire_version)
                 to_listener, to_caller = noise.split()
                 self._digest = noise.digest
                 self._session = SessionCiphers(to_caller, to_listener, is_sealed(mine, theirs))

@@ -9,8 +9,10 @@ Rule: small data is hashed in parts that keep the lock. Larger data takes so lon
 import hmac
 from typing import Protocol
 
-#: Largest part that keeps the lock, and largest data that is hashed in parts.
-PART_SIZE_BYTES, SMALL_SIZE_BYTES_MAX = 2047, 8192
+#: Largest part that keeps the lock.
+PART_SIZE_BYTES = 2047
+#: Largest data that is hashed in parts.
+SMALL_SIZE_BYTES_MAX = 8192
 
 
 class Hasher(Protocol):

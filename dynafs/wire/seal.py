@@ -19,15 +19,19 @@ from dynafs.wire.noise import TAG_SIZE_BYTES, Cipher, Data
 
 _LENGTH = Struct(">I")
 OVERHEAD_SIZE_BYTES = _LENGTH.size + TAG_SIZE_BYTES
-#: What every node accepts, and what those with `features.LARGE_RECORDS` do. After each one, a thread must get the GIL
-#: back; a large one still stays in a processor's cache while it is opened.
-RECORD_SIZE_BYTES_MAX, LARGE_RECORD_SIZE_BYTES_MAX = 64 << 10, 256 << 10
+#: The record size that every node accepts.
+RECORD_SIZE_BYTES_MAX = 64 << 10
+#: What nodes with `features.LARGE_RECORDS` accept. After each record, a thread must get the GIL back; a large one still
+#: stays in a processor's cache while it is opened.
+LARGE_RECORD_SIZE_BYTES_MAX = 256 << 10
 #: Pieces up to this size are copied together into one record; larger ones are encrypted from where they are.
 JOINED_SIZE_BYTES_MAX = 16 << 10
 #: Sealed at once: a few tenths of a millisecond.
 BATCH_SIZE_BYTES_MAX = 1 << 20
-#: A read between frames is short, since a thread may take over. Others take a large record and what follows it.
-FIRST_READ_SIZE_BYTES, READ_SIZE_BYTES = 64 << 10, LARGE_RECORD_SIZE_BYTES_MAX + (4 << 10)
+#: A read between frames is short, since a thread may take over.
+FIRST_READ_SIZE_BYTES = 64 << 10
+#: Other reads take a large record and what follows it.
+READ_SIZE_BYTES = LARGE_RECORD_SIZE_BYTES_MAX + (4 << 10)
 #: In the larger buffer, a record that begins in a first read need not be moved.
 RECEIVE_BUFFER_SIZE_BYTES_MIN = 16 << 10
 RECEIVE_BUFFER_SIZE_BYTES_MAX = FIRST_READ_SIZE_BYTES + READ_SIZE_BYTES
@@ -144,7 +148,8 @@ class SealedDecoder:
             self._buffer = bytearray(RECEIVE_BUFFER_SIZE_BYTES_MAX)
             self._view = memoryview(self._buffer)
         self._view[: len(kept)] = kept
-        self._start, self._end = 0, len(kept)
+        self._start = 0
+        self._end = len(kept)
 
     def buffer_updated(self, size_bytes: int) -> list[Frame]:
         """Return the frames completed by `size_bytes` new bytes in the lent memory."""

@@ -62,7 +62,8 @@ class ConditionFacts(dict[str, Sequence[str] | None]):
 
     def add_claims(self, claims: Mapping[str, Sequence[str]]) -> None:
         """Make the caller a web identity."""
-        self.claims, self.user = claims, web_user(self._username, claims)
+        self.claims = claims
+        self.user = web_user(self._username, claims)
 
     def __missing__(self, key: str) -> Sequence[str] | None:
         if key.startswith(JWT):

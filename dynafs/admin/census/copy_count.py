@@ -31,8 +31,10 @@ from dynafs.wire.records import decode_record
 #: its copies are checked once more, but without long pauses.
 PAUSES_S = (0.0, 0.1, 0.3, 0.6, 1.0, 2.0)
 PAUSES_MAX_S = 12.0
-#: Entries checked together, and files that nodes are asked about at the same time.
-UNSETTLED_MAX, READS_MAX = 1000, 16
+#: Entries that are checked together.
+UNSETTLED_MAX = 1000
+#: Files that nodes are asked about at the same time.
+READS_MAX = 16
 #: How the keys of buckets and of noncurrent versions begin.
 _SPECIAL = (b"\0", ROWS_PREFIX.encode())
 

@@ -48,8 +48,10 @@ ACCEPTING_FACT = "losses_accepting"
 PAGE_CHUNKS = 256
 #: Between two runs while a loss is open. A request for the status starts the next one sooner.
 RECHECK_S = 30.0
-#: Unless an operator starts it, the job rests at least for this long, and for this many times as long as it ran.
-REST_S_MIN, REST_FACTOR = 0.2, 4
+#: The job's shortest rest, unless an operator starts it.
+REST_S_MIN = 0.2
+#: It also rests at least this many times as long as it ran.
+REST_FACTOR = 4
 NAMED_FILES_MAX = 3
 
 
@@ -83,8 +85,10 @@ class LossWatch:
                 self._known = msgspec.msgpack.decode(stored, type=_Witnesses)
             except msgspec.DecodeError:
                 self._is_search_due = True
-        #: where the search continues, and the lost files that it accounts for
-        self._after, self._searched = b"", set[LostFile]()
+        #: where the search continues
+        self._after = b""
+        #: the lost files that the search accounts for
+        self._searched: set[LostFile] = set()
         #: counts the searches, so that a step of an earlier one cannot end the next
         self._searches = 0
         #: whether a suspect was left out for lack of room
@@ -242,7 +246,8 @@ class LossWatch:
                 known.suspected = []
             elif searches == self._searches:
                 self._require([node for node in step.silent if node not in cluster.view.out])
-                self._is_search_due, self._after = step.after is not None, step.after or b""
+                self._is_search_due = step.after is not None
+                self._after = step.after or b""
 
     async def _accept_damage(self) -> None:
         """Take the chunks that no node has out of the status, now that only accepted versions can need them."""

@@ -20,8 +20,10 @@ from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Facts
 from dynafs.wire.messages.operations import CountCopies, Report
 
-#: Records counted before the event loop serves other tasks; fewer if all their chunks are read.
-TURN_RECORDS, DEEP_TURN_RECORDS = 256, 64
+#: Records counted before the event loop serves other tasks.
+TURN_RECORDS = 256
+#: The same if all their chunks are read.
+DEEP_TURN_RECORDS = 64
 #: After this time a step ends with its current turn, so that the census shows progress and can be paused.
 STEP_S = 5.0
 #: Of a step at a peer. One turn of a deep census may read many large files.

@@ -218,6 +218,7 @@ class _Scan:
         try:
             decoded.update((data, decode_record(data)) for _, data in rows if data not in decoded)
         except DynafsError as error:
-            self.rows, self.problem = [], failure_code(error)
+            self.rows = []
+            self.problem = failure_code(error)
             return []
         return [(key, decoded[data]) for key, data in rows]

@@ -17,7 +17,8 @@ _IF_LOST = "if that key is lost, run `dynafs encryption give-up`"
 
 def master_key_status(keyring: Keyring, settings: EncryptionSettings) -> MasterKeyStatus:
     """Return what a node tells its peers about its master keys."""
-    present, previous, *_ = *map(key_fingerprint, keyring.master_keys), "", ""
+    fingerprints = [*map(key_fingerprint, keyring.master_keys), "", ""]
+    present, previous = fingerprints[:2]
     return MasterKeyStatus(present, previous, settings.is_keyless)
 
 

@@ -22,7 +22,9 @@ PAGE_BUCKETS = 256
 #: A scrape waits this long for a count, and otherwise shows the one before.
 WAIT_S = 0.5
 #: The pause after a count is a multiple of its duration, so that many buckets cost no more than few.
-PAUSE_FACTOR, PAUSE_S_MIN, PAUSE_S_MAX = 50, 10.0, 600.0
+PAUSE_FACTOR = 50
+PAUSE_S_MIN = 10.0
+PAUSE_S_MAX = 600.0
 #: From this share of its quota on, a bucket gets series before larger ones do.
 NEAR_QUOTA = 0.5
 

@@ -112,7 +112,8 @@ class Maintenance:
         """nodes: what the others must do without. ordered: those of them that get the order."""
         what = f"draining {name}"
         reasons = []
-        reports, quorums = await self._surveyor.ask(), await self._policies.in_use_or_default()
+        reports = await self._surveyor.ask()
+        quorums = await self._policies.in_use_or_default()
         if not for_restart and self._cluster.view.state.step is not Step.STABLE:
             reasons.append("the ring is changing (dynafs ring transfers)")
         reasons.append(self._why_needed(name, nodes, reports, quorums))
@@ -212,7 +213,8 @@ class Maintenance:
         going = [str(change) for change in changes if change.kind in ("leave", "replace")]
         if not going:
             return
-        reports, quorums = await self._surveyor.ask(), await self._policies.in_use_or_default()
+        reports = await self._surveyor.ask()
+        quorums = await self._policies.in_use_or_default()
         serving = {name for name, one in reports.items() if one.is_serving}
         newcomers = {member.node for member in plan.after.members} - set(reports)
         present = self._lack_of_sources(plan.before, reports, quorums)

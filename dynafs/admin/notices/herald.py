@@ -57,8 +57,10 @@ class Herald:
         self._dampers: dict[str, Damper] = {}
         self._task: asyncio.Task[None] | None = None
         self._is_started = False
-        #: checks that are still made for the last scrape; the verdict of the last check, empty if it took none
-        self._checks_for_metrics, self._latest = 0, ""
+        #: checks that are still made for the last scrape
+        self._checks_for_metrics = 0
+        #: the verdict of the last check, empty if it took none
+        self._latest = ""
 
     def start(self) -> None:
         """Peers can be called now."""

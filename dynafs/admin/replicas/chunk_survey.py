@@ -21,8 +21,10 @@ from dynafs.wire.fragments import checked_id
 from dynafs.wire.messages.chunks import ReadChunk, StatChunks
 from dynafs.wire.messages.replies import states_of
 
-#: A node that verifies chunks gets at least this much time, and enough for a disk of this speed.
-DEEP_TIMEOUT_S_MIN, DEEP_BYTES_PER_S_MIN = 60.0, 16 << 20
+#: A node that verifies chunks gets at least this much time.
+DEEP_TIMEOUT_S_MIN = 60.0
+#: It also gets enough time for a disk of this speed.
+DEEP_BYTES_PER_S_MIN = 16 << 20
 
 States = Mapping[Place, str]
 

@@ -75,7 +75,8 @@ class Explainer:
             self._cluster.me, file.bucket, file.path, partition, versions=[str(stamp) for stamp in merged.stamps]
         )
         if newest is not None and newest.is_version:
-            explanation.version_id, explanation.is_delete_marker = newest.version_id, newest.is_marker
+            explanation.version_id = newest.version_id
+            explanation.is_delete_marker = newest.is_marker
         explanation.deleted = explanation.is_delete_marker or (bool(merged.versions) and not merged.files)
         owners = self._cluster.owners(place)
         for node, record, keeps_for in zip(holders, records, kept, strict=True):

@@ -30,7 +30,8 @@ from dynafs.ring.transition import RingState, Step
 log = get_logger()
 
 #: How long a new node waits for the rest of its machine before it is ready anyway; less than systemd allows a start.
-WAIT_S_MAX, WAIT_PAUSE_S = 60.0, 0.05
+WAIT_S_MAX = 60.0
+WAIT_PAUSE_S = 0.05
 #: How long a write waits for the copies of a new machine; less than clients wait for a response.
 HOLD_S_MAX = 20.0
 

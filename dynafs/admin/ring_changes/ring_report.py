@@ -12,20 +12,21 @@ from dynafs.ring.view import RingView
 
 def member_statuses(survey: Survey, trips_s: Mapping[str, float]) -> list[MemberStatus]:
     """Return the status of every node that owns, or will own, anything. trips_s: {peer: its round trip}."""
-    view, reports, directories, shut_out = survey.view, survey.reports, survey.directories, survey.shut_out
+    view = survey.view
     before = {member.node: member for member in view.state.ring.members}
     after = {member.node: member for member in view.ring.members}
-    releases, timetables = survey.releases, survey.timetables
     rows = []
     for node in sorted(view.nodes):
-        member, report = after.get(node) or before[node], reports[node]
+        member = after.get(node) or before[node]
+        report = survey.reports[node]
         if view.state.step is Step.STABLE:
             phase = "N"
         else:
             phase = "J" if node not in before else "L" if node not in after else "M"
         owned = view.ring.loads.get(node, 0)
-        space, directory = report.status.disk.space, directories.get(node, Directory(""))
-        outage = timetables.outage(node) if report.problem else None
+        space = report.status.disk.space
+        directory = survey.directories.get(node, Directory(""))
+        outage = survey.timetables.outage(node) if report.problem else None
         rows.append(
             MemberStatus(
                 node,
@@ -56,11 +57,11 @@ def member_statuses(survey: Survey, trips_s: Mapping[str, float]) -> list[Member
                 path=directory.path,
                 path_problem=directory.problem if report.problem else "",
                 is_refilling=report.is_refilling,
-                is_shut_out=node in shut_out,
+                is_shut_out=node in survey.shut_out,
                 waits_for_room=report.status.waits_for_room,
                 absence="out" if node in view.out else "returning" if node in view.away else "",
                 is_vacated=node in view.vacated,
-                release=releases.get(node, ""),
+                release=survey.releases.get(node, ""),
                 down_since_unix_ms=outage.since_ms if outage else 0,
                 may_be_down_longer=outage is not None and not outage.is_seen,
             )

@@ -104,7 +104,8 @@ class RingChanges:
         reports = await self._surveyor.ask(among=[node for node in plan.after.zones if self._cluster.is_up(node)])
         if corrected := relocated(state, {node: one.location for node, one in reports.items() if not one.problem}):
             await self._consensus.propose(corrected)
-            state, plan = corrected, await _expected_plan(corrected, plan_hash)
+            state = corrected
+            plan = await _expected_plan(corrected, plan_hash)
         self._check_versions(state, plan)
         await self._check_code(plan)
         await self._surveyor.check_newcomers(newcomers)

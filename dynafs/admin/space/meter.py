@@ -125,10 +125,12 @@ class SpaceMeter:
             held.update({kind: sign * size_bytes for kind, sign in kinds_of(counter)[1].items()})
         for kind, size_bytes in held.items():
             metrics.object_bytes.labels(kind).set(size_bytes)
-        self._published, self._rest_until_s = state, began_s + SCRAPE_REST * min(self._now_s() - began_s, SCRAPE_WAIT_S)
+        self._published = state
+        self._rest_until_s = began_s + SCRAPE_REST * min(self._now_s() - began_s, SCRAPE_WAIT_S)
 
     async def _measure(self, _: str) -> NodeSpace:
-        store, counted = self._store, await self._segments()
+        store = self._store
+        counted = await self._segments()
         segments = counted or _Segments(ChunkSizes(sum(store.segment_sizes().values())))
         files = await self._files()
         waiting = self._waiting()

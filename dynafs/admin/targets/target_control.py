@@ -28,7 +28,9 @@ class TargetControl:
         targets = await self._targets.all()
         if not targets:
             return []
-        users, backlogs, found = await self._notifications.users(), await self._queues.backlogs(), []
+        users = await self._notifications.users()
+        backlogs = await self._queues.backlogs()
+        found = []
         for name, target in targets.items():
             events = backlogs.get(name, Backlog())
             changes = self._status_backlog(name)

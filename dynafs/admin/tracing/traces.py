@@ -22,8 +22,10 @@ from dynafs.wire.messages.listening import PolledTraces, PollTraces
 TRACES_MAX = 8
 #: Of all compressed replies together: a tenth of a link of 20 Mbit/s.
 BYTES_PER_S_MAX = 250_000
-#: Requests in one reply, and in all replies of a round, before compression.
-REPLY_SIZE_BYTES, ROUND_SIZE_BYTES = 128 << 10, 1 << 20
+#: Size of the requests in one reply, before compression.
+REPLY_SIZE_BYTES = 128 << 10
+#: The same for all replies of a round.
+ROUND_SIZE_BYTES = 1 << 20
 _ID_SIZE_BYTES = 12
 
 

@@ -8,7 +8,9 @@ import msgspec
 from dynafs.api.scalars import Count
 
 #: The logs of a node.
-CHANGES, READS, EXPIRY = "changes", "reads", "expiry"
+CHANGES = "changes"
+READS = "reads"
+EXPIRY = "expiry"
 
 
 class AuditEntry(msgspec.Struct, omit_defaults=True):

@@ -6,7 +6,12 @@ from dynafs.api.operating.audit import AuditEntry, AuditGap
 from dynafs.api.scalars import Count
 
 #: Classes of operations, the same for all APIs.
-READ, LIST, WRITE, DELETE, OTHER = KINDS = ("read", "list", "write", "delete", "other")
+READ = "read"
+LIST = "list"
+WRITE = "write"
+DELETE = "delete"
+OTHER = "other"
+KINDS = (READ, LIST, WRITE, DELETE, OTHER)
 PAGE_MATCHES_MAX = 1000
 
 

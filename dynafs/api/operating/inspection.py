@@ -7,8 +7,10 @@ from dynafs.api.scalars import Count, UnixMs
 
 LogLevel = Literal["debug", "info", "warning", "error"]
 LOG_LEVELS: tuple[LogLevel, ...] = get_args(LogLevel)
-#: Log events in a response: by default, and at most.
-EVENTS, EVENTS_MAX = 100, 1000
+#: Log events in a response by default.
+EVENTS = 100
+#: Most log events in a response.
+EVENTS_MAX = 1000
 
 
 class Setting(Result, frozen=True):

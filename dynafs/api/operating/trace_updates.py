@@ -8,8 +8,13 @@ from msgspec import Meta
 from dynafs.api.operating.trace import TracedRequest
 from dynafs.api.scalars import Count
 
-#: The states of a node in a trace. `RESUMED`: followed again after a restart or a gap of unknown size.
-FOLLOWED, RESUMED, DOWN, TOO_OLD, LEFT = "followed", "resumed", "down", "too_old", "left"
+#: The states of a node in a trace.
+FOLLOWED = "followed"
+#: Followed again after a restart or a gap of unknown size.
+RESUMED = "resumed"
+DOWN = "down"
+TOO_OLD = "too_old"
+LEFT = "left"
 #: A node that runs, but is not in the ring.
 OUTSIDE = "outside"
 TOP_ROWS_MAX = 100

@@ -72,8 +72,10 @@ class AntiEntropy:
         #: {kind: nodes that the last comparison left out}, and the time at which the next one is due in any case
         self._left_out: dict[str, set[str]] = {}
         self._due_s = -math.inf
-        #: Peers that went away and were not compared since, and those of them that the current run compares.
-        self.behind, self._catching_up = set[str](), set[str]()
+        #: peers that went away and were not compared since
+        self.behind: set[str] = set()
+        #: those of them that the current run compares
+        self._catching_up: set[str] = set()
         #: when the latest run began that had no error. It is not stored, so a node assumes one that was an interval
         #: before its start: else a restart would revive every write that a peer has ever missed.
         self._compared_s = clock.monotonic_s() - self._interval_s
@@ -108,7 +110,8 @@ class AntiEntropy:
         """Compare all shared partitions once. Failures are noted and retried in the next run."""
         if await self._may_wait(job):
             return
-        self._left_out, self._due_s = {}, self._clock.monotonic_s() + self._interval_s
+        self._left_out = {}
+        self._due_s = self._clock.monotonic_s() + self._interval_s
         self._exchange.begin()
         began_s = self._clock.monotonic_s()
         self._catching_up = set(filter(self._cluster.is_up, self.behind))

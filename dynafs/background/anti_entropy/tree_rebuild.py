@@ -14,8 +14,10 @@ from dynafs.wire.records import record_digest
 log = get_logger()
 
 PAGE_RECORDS = 256
-#: A position is one of these bytes, followed by the last key or by the number of finished branches.
-_RECORDS, _BRANCHES = b"r", b"b"
+#: Begins a position that holds the last key.
+_RECORDS = b"r"
+#: Begins a position that holds the number of finished branches.
+_BRANCHES = b"b"
 
 
 class TreeRebuild:

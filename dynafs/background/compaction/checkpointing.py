@@ -17,11 +17,14 @@ from dynafs.storage.checkpoints import CheckpointWriter
 
 log = get_logger()
 
-#: Fastest copying and verifying, and the same when the previous checkpoint holds space that is needed.
-RATE_BYTES_PER_S_MAX, HURRIED_BYTES_PER_S_MAX = 32 << 20, 1 << 30
-#: A new checkpoint reads the whole index. It is taken early for this share of dead bytes in the previous one: always,
-#: and on request or above the soft mark.
-DEAD_SHARE, URGENT_DEAD_SHARE = 0.25, 0.01
+#: Highest rate of copying and verifying.
+RATE_BYTES_PER_S_MAX = 32 << 20
+#: The same when the previous checkpoint holds space that is needed.
+HURRIED_BYTES_PER_S_MAX = 1 << 30
+#: A new checkpoint reads the whole index. It is taken early for this share of dead bytes in the previous one.
+DEAD_SHARE = 0.25
+#: The same on request or above the soft mark.
+URGENT_DEAD_SHARE = 0.01
 #: Fewer dead bytes wait for the next regular checkpoint, except on request.
 DEAD_BYTES_MIN = 1 << 20
 #: Delay of the first checkpoint.

@@ -13,7 +13,8 @@ STEP_SLICES_MAX = 8
 #: Slices that a thorough run compacts however little of them is dead, so that a small index keeps nothing deleted.
 SPARE_SLICES = 4
 #: An index that has run out of space, maybe long before, is reopened by the next attempt, with more of the ballast.
-RETRIES_MAX, RETRY_S = 2, 1.0
+RETRIES_MAX = 2
+RETRY_S = 1.0
 
 
 class IndexCopy(Protocol):

@@ -39,14 +39,22 @@ T = TypeVar("T")
 
 #: Smallest open segment that is closed early to be rewritten, except on demand.
 CLOSE_SIZE_BYTES_MIN = 1 << 20
-#: Fastest rewriting: a fraction of what disks and hashing can do. In a hurry, they are the limit.
-RATE_BYTES_PER_S_MAX, HURRIED_BYTES_PER_S_MAX = 64 << 20, 1 << 30
+#: Highest rate of rewriting: a fraction of what disks and hashing can do.
+RATE_BYTES_PER_S_MAX = 64 << 20
+#: In a hurry, disks and hashing are the limit.
+HURRIED_BYTES_PER_S_MAX = 1 << 30
 #: Dead bytes to free from which a run is in a hurry.
 HURRY_FROM_BYTES = 256 << 20
-#: Dead share from which a segment is rewritten: always, for owed bytes, and above the soft mark or on demand.
-DEAD_SHARE, OWED_DEAD_SHARE, URGENT_DEAD_SHARE = 0.5, 0.05, 0.02
-#: The same for a slice of the index: once per interval or for owed bytes, and on request or above the hard mark.
-THOROUGH_INDEX_SHARE, URGENT_INDEX_SHARE = 0.1, 0.005
+#: Dead share from which a segment is always rewritten.
+DEAD_SHARE = 0.5
+#: The same for owed bytes.
+OWED_DEAD_SHARE = 0.05
+#: The same above the soft mark or on demand.
+URGENT_DEAD_SHARE = 0.02
+#: Dead share from which a slice of the index is rewritten, once per interval or for owed bytes.
+THOROUGH_INDEX_SHARE = 0.1
+#: The same on request or above the hard mark.
+URGENT_INDEX_SHARE = 0.005
 #: Bytes that conversion and handoff have dropped and that are not freed yet.
 OWED_FACT = "compaction_owed"
 #: Pause between runs while owed bytes wait for handoff.
@@ -55,8 +63,10 @@ OWED_PAUSE_S = 2.0
 TURN_S = 20.0
 #: Time after which compression continues in a new run, so that dead space does not wait for days behind old data.
 COMPRESSION_TURN_S = 60.0
-#: Longest time from a start, or from a delete, to a run; and the same on a full disk.
-SOON_S, FULL_SOON_S = 60.0, 2.0
+#: Longest time from a start, or from a delete, to a run.
+SOON_S = 60.0
+#: The same on a full disk.
+FULL_SOON_S = 2.0
 
 
 class Compactor:
@@ -152,7 +162,8 @@ class Compactor:
         now_s = asyncio.get_running_loop().time()
         # Half, because the interval is jittered.
         self._is_thorough = job.is_requested or now_s - self._thorough_s >= self._interval_s / 2
-        self._is_freeing, self._began_full = True, self._store.is_full()
+        self._began_full = self._store.is_full()
+        self._is_freeing = True
         try:
             usages = await self._free()
             if self._is_thorough:

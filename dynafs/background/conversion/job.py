@@ -29,7 +29,8 @@ from dynafs.wire.messages.fragments import ListFragments
 
 #: After a run that has converted nothing, the pause grows to this multiple of its duration, up to a limit. It starts
 #: short, because a peer that had no space may only have been waiting for its compaction.
-IDLE_FACTOR, IDLE_S_MAX = 50, 3600.0
+IDLE_FACTOR = 50
+IDLE_S_MAX = 3600.0
 #: Bytes in flight, as a part of the space below the hard mark. A holder says that it has room before the pieces of
 #: all its peers arrive, and on a small disk a full window from each would take what is left to clients.
 FLIGHT_SHARE = 1 / 16

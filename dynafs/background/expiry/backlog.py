@@ -11,8 +11,10 @@ from dynafs.api.operating.status import Problem
 from dynafs.errors.counts import counted
 from dynafs.jobs.expiring import run_command
 
-#: Time spent on deletes after which a run is long, and after which it is a problem by itself.
-LONG_S, TOO_LONG_S = 1800.0, 12 * 3600.0
+#: Time spent on deletes after which a run is long.
+LONG_S = 1800.0
+#: Time spent on deletes after which a run is a problem by itself.
+TOO_LONG_S = 12 * 3600.0
 
 
 @dataclass
@@ -41,7 +43,9 @@ class Backlog:
 
     def end_run(self) -> None:
         """Begin a new tally. A long run is followed by the next at once."""
-        self.run, self._last, self._before_last = Tally(), self.run, self._last
+        self._before_last = self._last
+        self._last = self.run
+        self.run = Tally()
         if self._last.deleting_s > LONG_S and self._last.failed < self._last.due:
             self._run_soon()
 

@@ -48,8 +48,10 @@ from dynafs.quorum import QuorumPolicy
 log = get_logger()
 
 GRACE_MS = 3_600_000
-#: Deletes that wait for a wave to fill, and the pages of the search for which they do.
-WAITING_MAX, WAITING_PAGES_MAX = 4096, 64
+#: Deletes that wait for a wave to fill.
+WAITING_MAX = 4096
+#: Pages of the search for which they wait.
+WAITING_PAGES_MAX = 64
 #: An abort lists the parts at all nodes, and deletes them.
 UPLOAD_WEIGHT = 6
 #: The owners of this record check the clock.

@@ -72,7 +72,8 @@ class LifecycleKeeper:
         self._settings = services.settings
         self._clocks = clocks
         self.job = jobs.add("lifecycle", self._apply, INTERVAL_S, within_s=WITHIN_S, frees_space=True)
-        self._own, self._pace = OwnFiles(cluster, store, self.job), Pace(self.job, throttle, cluster.me, pauses)
+        self._own = OwnFiles(cluster, store, self.job)
+        self._pace = Pace(self.job, throttle, cluster.me, pauses)
         pauses.guard(self.job)
         self.changes = RuleChanges(cluster, services.settings, self._on_change)
         self.waits = RuleWaits(services, lister, clocks, self.changes, self.job)

@@ -23,8 +23,10 @@ from dynafs.jobs.job import Job
 from dynafs.membership.peer_clocks import PeerClocks
 
 PAGE_BUCKETS = 256
-#: For the status: the time in which it looks for waits, and the buckets that get a line each.
-STATUS_WAIT_S, LINES_MAX = 2.0, 10
+#: Time in which the status looks for waits.
+STATUS_WAIT_S = 2.0
+#: Buckets that get a line each in the status.
+LINES_MAX = 10
 
 
 class RuleWaits:
@@ -69,7 +71,8 @@ class RuleWaits:
 
     async def preview(self, bucket: str, change: RuleProposal, *, may_list: bool = True) -> RulePreview:
         """Return what a change would do. Raises NotFound, ReadQuorumLost, and what `Lifecycle.check_for` raises."""
-        settings, before = await self._settings.read(bucket), await self._settings.dated_rules(bucket)
+        settings = await self._settings.read(bucket)
+        before = await self._settings.dated_rules(bucket)
         rules = Lifecycle.of(settings) if change.rules is UNSET else Lifecycle(change.rules)
         if change.keep_days is not UNSET:
             rules = with_keep_days(rules, change.keep_days)

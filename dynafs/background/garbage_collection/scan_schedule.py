@@ -21,9 +21,10 @@ from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
 from dynafs.wire.messages.scans import PlannedScan, PlanScan
 
-#: The pause after a scan is this many times as long as it took, but at most the grace. The shorter one applies above
-#: the soft mark.
-SCAN_PAUSE_FACTOR, SCAN_PAUSE_FACTOR_URGENT = 100, 10
+#: The pause after a scan is this many times as long as it took, but at most the grace.
+SCAN_PAUSE_FACTOR = 100
+#: The same above the soft mark.
+SCAN_PAUSE_FACTOR_URGENT = 10
 
 
 class ScanSchedule:
@@ -39,10 +40,14 @@ class ScanSchedule:
         self._notice_s = cluster.limits.scan_notice_s
         #: how far apart requests may arrive that were sent at the same time
         self.slack_s = min(cluster.limits.scan_page_s, self._notice_s / 10)
-        #: the start of the last or next planned scan, and of the turn that the collector has not taken yet
-        self._start_s, self._turn_s = -math.inf, math.inf
-        #: the end of this node's last work for a scan, and {role: how long it worked for that scan}
-        self._worked_s, self._took_s = -math.inf, dict[str, float]()
+        #: the start of the last or next planned scan
+        self._start_s = -math.inf
+        #: the start of the turn that the collector has not taken yet
+        self._turn_s = math.inf
+        #: the end of this node's last work for a scan
+        self._worked_s = -math.inf
+        #: {role: how long it worked for that scan}
+        self._took_s: dict[str, float] = {}
         self._is_hurried = asyncio.Event()
 
     def register(self, dispatcher: Dispatcher) -> None:
@@ -54,7 +59,8 @@ class ScanSchedule:
         now_s = self._now_s()
         start_s = now_s + min(wait_ms / 1000, self._notice_s)
         if not now_s < self._start_s <= start_s:
-            self._start_s, self._turn_s = start_s, min(self._turn_s, start_s - self._notice_s / 2)
+            self._start_s = start_s
+            self._turn_s = min(self._turn_s, start_s - self._notice_s / 2)
             self._run_collector(self._turn_s - now_s)
         return math.ceil(1000 * (self._start_s - now_s))
 
@@ -107,7 +113,8 @@ class ScanSchedule:
             self._took_s.clear()
         if 0 < self._start_s - began_s <= 2 * self.slack_s:
             began_s = min(self._start_s, now_s)
-        self._worked_s, self._took_s[role] = now_s, self._took_s.get(role, 0.0) + now_s - began_s
+        self._worked_s = now_s
+        self._took_s[role] = self._took_s.get(role, 0.0) + now_s - began_s
 
     def _is_rested(self) -> bool:
         return self._now_s() - self._worked_s >= self._pause_s()

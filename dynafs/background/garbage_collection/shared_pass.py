@@ -110,11 +110,14 @@ class SharedPass:
         self._schedule = schedule
         self._throttle = throttle
         self._now_s = budget.clock.monotonic_s
+        self._budget = budget
         #: the collectors watch the time, so the allowance of a pass has no end
-        self._budget, self._allowance = budget, Allowance(budget, math.inf)
+        self._allowance = Allowance(budget, math.inf)
         self._waiting: list[_Pending] = []
-        #: collectors that will ask again; the event is set when the last of them has
-        self._absent, self._all_here = set[str](), asyncio.Event()
+        #: collectors that will ask again
+        self._absent: set[str] = set()
+        #: set when the last of them has asked
+        self._all_here = asyncio.Event()
         #: slacks for which the next batch has waited
         self._waits = 0
         self._task: asyncio.Task[None] | None = None

@@ -311,7 +311,8 @@ class Handoff:
         if len(keys) < COMPARED_STRAYS_MIN or self.job.status.is_paused:
             return keys
         try:
-            view, peers = self._cluster.view, await self._rescue.checked_peers()
+            view = self._cluster.view
+            peers = await self._rescue.checked_peers()
             await load_rows(self._store.load_records, keys)
             # A returning member may still withdraw what it has.
             held = await self._held_by_owners(keys, {node for node in peers if node not in view.away})

@@ -27,8 +27,10 @@ from dynafs.ring.view import RingView
 from dynafs.wire.messages.ring import LearnRing, Pulled, ReadPulled, ReadRing
 from dynafs.wire.ring import encode_ring_state
 
-#: Pause between checks of the ring state, and between runs while the ring moves.
-INTERVAL_S, MOVING_INTERVAL_S = 60.0, 1.0
+#: Pause between checks of the ring state.
+INTERVAL_S = 60.0
+#: Pause between runs while the ring moves.
+MOVING_INTERVAL_S = 1.0
 #: Pause between runs while the disk rejects the ring state. Catching up tries to store it again.
 STORE_RETRY_S = 5.0
 #: Peers that one run asks for their ring state. A reply holds the whole ring, so in a larger cluster they take turns.

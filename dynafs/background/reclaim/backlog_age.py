@@ -9,8 +9,10 @@ import struct
 from dynafs.membership.facts import put_fact_soon
 from dynafs.ports import Store
 
-#: A backlog is late when it is this many times as old as the waits of its job explain, and at least this old.
-LATE_FACTOR, LATE_S_MIN = 4, 3600.0
+#: A backlog is late when it is this many times as old as the waits of its job explain.
+LATE_FACTOR = 4
+#: A younger backlog is never late.
+LATE_S_MIN = 3600.0
 #: How often the age is stored until then, so that it adds up on a node that is switched off at night.
 STORED_STEPS = 24
 #: The bytes that are owed, and the age.
@@ -36,7 +38,8 @@ class BacklogAge:
         """Take a sample, some time after the last one."""
         step = self._step()
         self._owed_bytes = min(self._owed_bytes - max(self.size_bytes - size_bytes, 0), size_bytes)
-        self.size_bytes, self.age_s = size_bytes, self.age_s + passed_s
+        self.size_bytes = size_bytes
+        self.age_s = self.age_s + passed_s
         if self._owed_bytes <= 0:
             self._owed_bytes = size_bytes
             self.age_s = 0.0

@@ -25,8 +25,10 @@ from dynafs.ports import Answer
 from dynafs.wire.messages.operations import decode_report
 from dynafs.wire.messages.reclaim import ConfirmTransfers, PinnedUploads
 
-#: Requests to a member that is busy or silent, and the pause between them.
-ATTEMPTS_MAX, RETRY_S = 4, 0.5
+#: Requests to a member that is busy or silent.
+ATTEMPTS_MAX = 4
+#: Pause between these requests.
+RETRY_S = 0.5
 #: Rounds for which releases are awaited. While clients keep deleting, there are always some.
 RELEASE_ROUNDS_MAX = 20
 _REASONS = {

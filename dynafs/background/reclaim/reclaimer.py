@@ -41,7 +41,9 @@ class Reclaimer:
         self.checkpoints = CheckpointRenewal(cluster)
         self.job = jobs.add("reclaim", self._reclaim, None)
         #: see `NodeReclaim`
-        self._state, self._progress, self._freed_bytes = "none", 0.0, 0
+        self._state = "none"
+        self._progress = 0.0
+        self._freed_bytes = 0
         self._unconfirmed: dict[str, str] = {}
         self._error = ""
         self._step_began_s = 0.0
@@ -50,8 +52,10 @@ class Reclaimer:
         self._is_repeated = False
         #: for the next run; see `Backstop.given_up_s`
         self._given_up_s = -math.inf
-        #: of the latest reclaim: the time of its checks, checkpoints and scan, and the loop time of its end
-        self.worked_s, self.ended_s = 0.0, -math.inf
+        #: the time that the latest reclaim took for its checks, checkpoints and scan
+        self.worked_s = 0.0
+        #: the loop time at which it ended
+        self.ended_s = -math.inf
 
     @property
     def is_running(self) -> bool:
@@ -99,7 +103,8 @@ class Reclaimer:
                     self._freed_bytes += await self._compactor.free_now()
         finally:
             self._collector.backstop.given_up_s = -math.inf
-            self._state, self.ended_s = "done", self._cluster.loop.time()
+            self._state = "done"
+            self.ended_s = self._cluster.loop.time()
 
     async def _collect(self) -> None:
         self._begin("checking")
@@ -135,7 +140,8 @@ class Reclaimer:
             self.job.note(NotSafe(_WORK, [error.message]))
 
     def _begin(self, step: str) -> None:
-        self._state, self._step_began_s = step, self._cluster.loop.time()
+        self._state = step
+        self._step_began_s = self._cluster.loop.time()
 
     def report(self) -> NodeReclaim:
         """Return how far the current reclaim is, else how the last one has ended."""

@@ -36,8 +36,11 @@ class Return:
         #: loop time at which this node started, or was last away
         self._away_s = self._cluster.loop.time()
         self.job = jobs.add("return", self._work, None)
-        #: the review, the absence that it is for, and the loop time at which this node began it
-        self._review, self._absence, self._began_s = ReturnReview(services, self.job.progress), Absence(0), -math.inf
+        self._review = ReturnReview(services, self.job.progress)
+        #: the absence that the review is for
+        self._absence = Absence(0)
+        #: the loop time at which this node began the review
+        self._began_s = -math.inf
 
     def wake(self) -> None:
         """Follow the current ring state."""
@@ -74,7 +77,8 @@ class Return:
             raise ReplicaIncomplete(cluster.witnesses)
         if absence != self._absence:
             self._review = ReturnReview(self._services, job.progress)
-            self._absence, self._began_s = absence, cluster.loop.time()
+            self._absence = absence
+            self._began_s = cluster.loop.time()
         await self._review.run(job)
         await self._wait_for_copies(job)
         self._away_s = cluster.loop.time()

@@ -72,7 +72,8 @@ class UnconfirmedRecords:
         whole = {node for node, answer in statuses.items() if answer.message.is_whole}
         owners_of = partial(self._owners, peers, whole, asks_all=asks_all)
         if not self._next_leaf and await self._has_lost_tree():
-            self._next_leaf, self._to_scan = LEAF_COUNT, set(range(self._cluster.view.partition_count))
+            self._next_leaf = LEAF_COUNT
+            self._to_scan = set(range(self._cluster.view.partition_count))
         try:
             while self._next_leaf < LEAF_COUNT:
                 await self._descend(self._cluster.view, owners_of, work, job)

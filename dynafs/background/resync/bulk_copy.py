@@ -76,7 +76,8 @@ class BulkCopy:
 
         async def on_reply(node: str, reply: PulledRecords) -> None:
             nonlocal merged, received
-            merged, received = received, reply.after or received
+            merged = received
+            received = reply.after or received
             if self._on_reply is not None:
                 await self._on_reply(node, reply)
 

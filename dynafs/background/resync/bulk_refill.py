@@ -24,8 +24,10 @@ from dynafs.wire.messages.trees import TREE_KINDS
 
 #: Not empty from a loss until a run has ended.
 DUE_FACT = "refill_due"
-#: How long the job waits for further peers to connect, and the pause between two looks.
-CONNECT_S, LOOK_S = 1.0, 0.02
+#: How long the job waits for further peers to connect.
+CONNECT_S = 1.0
+#: Pause between two checks of the connections.
+LOOK_S = 0.02
 
 
 class BulkRefill:
@@ -73,7 +75,8 @@ class BulkRefill:
     async def _run(self, job: Job) -> None:
         if not self._is_due:
             return
-        self._is_due, self._kinds = False, list(TREE_KINDS)
+        self._is_due = False
+        self._kinds = list(TREE_KINDS)
         job.progress.begin("records", 1)
         try:
             await self._store.put_fact(DUE_FACT, b"1")

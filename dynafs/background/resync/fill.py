@@ -88,8 +88,10 @@ class Fill:
         self._window = transfers.window
         self._ring_version = ring_version
         self._incomplete: set[int] = set()
-        #: the partitions with gaps in the queue, and {node: its number there}
-        self._queued, self._numbers = set[int](), dict[str, int]()
+        #: the partitions with gaps in the queue
+        self._queued: set[int] = set()
+        #: {node: its number in the queue}
+        self._numbers: dict[str, int] = {}
         #: {source: why its fragments could not be listed}
         self.errors: dict[str, DynafsError] = {}
 

@@ -142,18 +142,21 @@ class HistoryRepair:
                 continue
             heads = self._listed(bucket)
             rows = self._listed(rows_bucket(bucket))
-            next_head, next_row = await anext(heads, None), await anext(rows, None)
+            next_head = await anext(heads, None)
+            next_row = await anext(rows, None)
             while next_head or next_row:
                 path = min(one[0].partition("\0")[0] for one in (next_head, next_row) if one)
                 head = None
                 if next_head and next_head[0] == path:
-                    head, next_head = next_head[1], await anext(heads, None)
+                    head = next_head[1]
+                    next_head = await anext(heads, None)
                 tally = Tally(head)
                 history = (head and head.history) or History()
                 has_rows = False
                 while next_row and next_row[0].startswith(f"{path}\0"):
                     tally.add(next_row[1])
-                    has_rows, next_row = True, await anext(rows, None)
+                    has_rows = True
+                    next_row = await anext(rows, None)
                 if has_rows or history.older or history.has_row:
                     yield FileName(bucket, path), history.note is not None or tally.correction() is not None
 

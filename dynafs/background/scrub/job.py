@@ -32,7 +32,8 @@ from dynafs.ports import Store, StoredChunk
 log = get_logger()
 
 #: Limits of what is read in one go. Clients of the same disk wait for it.
-PAGE_CHUNKS, BATCH_BYTES_MAX = 256, 4 << 20
+PAGE_CHUNKS = 256
+BATCH_BYTES_MAX = 4 << 20
 #: Slowest pace. A small store is read quickly instead of a little all the time.
 RATE_BYTES_PER_S_MIN = 4 << 20
 #: The part of the time in which a node scrubs.
@@ -41,8 +42,10 @@ BUSY_SHARE = 0.25
 RATE_ASKED_FOR_BYTES_PER_S_MIN = 64 << 20
 #: Passes begin at most this part of the period apart, so that one that is a little slower still ends in time.
 CYCLE_SHARE = 0.9
-#: The lag that doubles the pace, as a part of the period, and how often it does so.
-DOUBLING_SHARE, DOUBLINGS_MAX = 0.1, 6
+#: The lag that doubles the pace, as a part of the period.
+DOUBLING_SHARE = 0.1
+#: How often the pace can double.
+DOUBLINGS_MAX = 6
 
 
 class Cursor(NamedTuple):

@@ -56,8 +56,10 @@ from dynafs.wire.messages.references import ConfirmReferences
 from dynafs.wire.messages.replies import states_of
 from dynafs.wire.records import check_record, may_need_upkeep
 
-#: Records that are visited together, and how many times as many are read at once to find them.
-PAGE_RECORDS, SIFTED_PAGES = 128, 4
+#: Records that are visited together.
+PAGE_RECORDS = 128
+#: This many times as many are read at once to find them.
+SIFTED_PAGES = 4
 #: Files repaired at the same time. Each may hold a page of its manifest.
 FILES_AT_ONCE = 64
 
@@ -137,7 +139,8 @@ class RecordWalk:
         self._interval_s = interval_s
         self._check_window = check_window
         self.job = jobs.add("walk", self._walk, interval_s, UNLIMITED, within_s=interval_s)
-        self._shortlist, self._bulk = shortlist, BulkConfirmation(cluster, check_window, self.job)
+        self._shortlist = shortlist
+        self._bulk = BulkConfirmation(cluster, check_window, self.job)
         #: whether the first walk since the start has left tombstones because a member was down
         self._awaits_members = False
 

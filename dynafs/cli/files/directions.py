@@ -189,7 +189,8 @@ async def upload_tree(
     client: DynafsClient, local: LocalTree, folder: Folder, under: Sequence[str], roots: Sequence[Path], wish: Wish
 ) -> tuple[Report, int]:
     """Upload what differs. under: beginnings of the names that `local` has. roots: where its files are from."""
-    checksums, policy = checksums_of(roots), await policy_of(client, folder.bucket)
+    checksums = checksums_of(roots)
+    policy = await policy_of(client, folder.bucket)
     remote: dict[str, ListedFile] = {}
     equal = set[str]()
     try:

@@ -104,7 +104,8 @@ def _delete_folders(
         finally:  # after an interruption, too
             say_undo(context, times)
 
-    found, is_asked = Selection(targets, _listing, Cutoff.older_file), not (yes or dry_run) and sys.stdin.isatty()
+    found = Selection(targets, _listing, Cutoff.older_file)
+    is_asked = not (yes or dry_run) and sys.stdin.isatty()
     connection.talk(partial(found.begin, is_asked=is_asked))
     if dry_run:
         connection.talk(partial(_print_deletions, found, as_json=connection.as_json))

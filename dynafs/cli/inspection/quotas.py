@@ -37,7 +37,8 @@ async def bucket_fills(client: DynafsClient, bucket: str | None, growth_s: float
         found = await _read(client, bucket)
         for one in found:
             files, size_bytes = before.get(one.bucket, (0, 0))
-            one.growth_files, one.growth_bytes = _minus(one.files, files), _minus(one.size_bytes, size_bytes)
+            one.growth_files = _minus(one.files, files)
+            one.growth_bytes = _minus(one.size_bytes, size_bytes)
     return sorted(
         found, key=lambda one: (one.growth_bytes or 0, one.quota_used or 0, one.size_bytes or 0), reverse=True
     )

@@ -18,8 +18,10 @@ from dynafs.mirror.options import Options
 from dynafs.mirror.passes import Mirror
 from dynafs.mirror.report import NEVER_CARRIED, Count, Report
 
-#: Between updates of the progress on a terminal, and between its lines in a log.
-TERMINAL_S, LOG_S = 0.25, 30
+#: Time between updates of the progress on a terminal.
+TERMINAL_S = 0.25
+#: Time between its lines in a log.
+LOG_S = 30
 
 
 def run_mirror(

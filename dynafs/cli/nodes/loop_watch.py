@@ -33,13 +33,18 @@ from dynafs.storage.directory import SETTINGS_FILE
 
 INTERVAL_S = 10.0
 #: So many of the latest intervals must count.
-INTERVALS_MIN, INTERVALS_KEPT = 6, 30
+INTERVALS_MIN = 6
+INTERVALS_KEPT = 30
 #: Share of the time in which the loop was on a processor. It never reaches 1: the loop also waits for the GIL.
 BUSY_SHARE_MIN = 0.8
-#: Per read: the bytes of all bodies, and the loop's time. More time than this was spent on something else.
-READ_SIZE_BYTES_MAX, READ_S_MAX = 32 << 10, 0.002
-#: Per read: writes of objects, and all other requests. A listing costs as much as dozens of reads.
-WRITES_MAX, OTHERS_MAX = 0.05, 0.005
+#: The bytes of all bodies, per read.
+READ_SIZE_BYTES_MAX = 32 << 10
+#: The loop's time per read. More time than this was spent on something else.
+READ_S_MAX = 0.002
+#: Writes of objects per read.
+WRITES_MAX = 0.05
+#: All other requests per read. A listing costs as much as dozens of reads.
+OTHERS_MAX = 0.005
 #: A connection stays with its node, so a few would not spread over more nodes.
 CONNECTIONS_MIN = 4
 #: For each further node.

@@ -49,7 +49,8 @@ def audit(
         fail("name the bucket as an argument or with --bucket, not both", EXIT_USAGE)
     bucket, _, path = (target or bucket).partition("/")
     if path.endswith("/"):
-        path, prefix = "", path + prefix
+        prefix = path + prefix
+        path = ""
 
     async def search(client: DynafsClient) -> AuditPage:
         with waiting_bar("searching") as update:

@@ -23,7 +23,8 @@ from dynafs.errors.counts import counted
 from dynafs.ring.fragments import SLOTS
 
 #: Pause between two looks at the job. It starts short and doubles, because a small store is counted at once.
-FIRST_POLL_S, POLL_S = 0.02, 0.3
+FIRST_POLL_S = 0.02
+POLL_S = 0.3
 #: Things with missing copies that one sentence names.
 NAMED_MAX = 3
 #: Lines for such things in a report.

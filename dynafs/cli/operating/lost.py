@@ -55,7 +55,9 @@ async def _search(client: DynafsClient, *, limit: int, after: str | None, accept
         while after is not None and len(objects) < limit:
             step = await take_step(after=after, limit=min(limit - len(objects), STEP_OBJECTS_MAX))
             objects += step.objects
-            checked, after, silent = checked + step.checked, step.after, silent | step.silent
+            checked = checked + step.checked
+            after = step.after
+            silent = silent | step.silent
             update(f"searching: {len(objects):,} lost among {checked:,} records", None)
     return LostObjects(objects, checked, after, silent)
 

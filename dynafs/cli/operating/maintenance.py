@@ -130,7 +130,8 @@ def restart(
         return
 
     async def work(client: DynafsClient) -> dict[str, float]:
-        seconds, status = {}, await client.ring_status()
+        seconds = {}
+        status = await client.ring_status()
         members = needed_members(status)
         for one in status.nodes:
             if one not in members:

@@ -148,7 +148,8 @@ def role(
         fail(message_of(error), EXIT_USAGE)
 
     async def work(client: DynafsClient) -> Key:
-        outcome, key = await client.apply_spec(Spec(roles={name: wanted})), await client.key(name)
+        outcome = await client.apply_spec(Spec(roles={name: wanted}))
+        key = await client.key(name)
         for warning in outcome.warnings:
             if warning.message not in (key.warnings or ()):
                 err.warn(warning.message)

@@ -29,8 +29,10 @@ from dynafs.mirror.s3.documents import at, each
 
 T = TypeVar("T")
 
-#: Addresses that are visited at once, and the time for a request: enough for that many parts at 2 Mbit/s.
-VISITS_MAX, REQUEST_TIMEOUT_S = 4, 180.0
+#: Addresses that are visited at once.
+VISITS_MAX = 4
+#: Time for a request: enough for that many parts at 2 Mbit/s.
+REQUEST_TIMEOUT_S = 180.0
 #: After an interruption, for the requests that nodes are still carrying out.
 SETTLE_S = 1.0
 

@@ -47,13 +47,17 @@ STANDSTILL_S_MAX = 600.0
 #: Enough for a TLS handshake and a lost packet on a link that the client's other requests fill.
 CONNECT_TIMEOUT_S = 15.0
 KEEPALIVE_S = 10
-#: Connections of one client to all nodes, and to one node. Further requests wait for a free one.
-CONNECTIONS_MAX, CONNECTIONS_PER_NODE_MAX = 300, 100
+#: Connections of one client to all nodes. Further requests wait for a free one.
+CONNECTIONS_MAX = 300
+#: The same for one node.
+CONNECTIONS_PER_NODE_MAX = 100
 #: The largest JSON body is a full page of a listing: 1000 names of 1 KiB with 4 KiB of metadata each, escaped.
 JSON_SIZE_BYTES_MAX = 64 << 20
 ERROR_SIZE_BYTES_MAX = 1 << 20
-#: Of a response. A file can have 2,000 names of metadata, and a content header of 20 KB.
-HEADERS_MAX, HEADER_SIZE_BYTES_MAX = 4096, 64 << 10
+#: Headers of a response. A file can have 2,000 names of metadata.
+HEADERS_MAX = 4096
+#: Size of one of them. A file can have a content header of 20 KB.
+HEADER_SIZE_BYTES_MAX = 64 << 10
 _OPENAPI = "/openapi.json"
 
 T = TypeVar("T")

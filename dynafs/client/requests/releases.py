@@ -3,7 +3,8 @@
 import msgspec
 
 #: Two releases call themselves 0.1.0, so their commits tell them apart.
-FIRST_RELEASE, SECOND_RELEASE = "0.1.0 (fdb88d9)", "0.1.0 (0b0fedb)"
+FIRST_RELEASE = "0.1.0 (fdb88d9)"
+SECOND_RELEASE = "0.1.0 (0b0fedb)"
 
 
 class _Info(msgspec.Struct):

@@ -25,16 +25,20 @@ from dynafs.config import is_loopback, joined
 from dynafs.errors import AnswerUnexpected, DynafsError, Forbidden, ServerRefused, ServerUnreachable
 from dynafs.files import FileName
 
-#: To open a connection to an owner, and to the address that the caller gave, while another address is left to try.
-OWNER_CONNECT_TIMEOUT_S, GIVEN_CONNECT_TIMEOUT_S = 2.0, 5.0
+#: Time to open a connection to an owner, while another address is left to try.
+OWNER_CONNECT_TIMEOUT_S = 2.0
+#: The same for the address that the caller gave.
+GIVEN_CONNECT_TIMEOUT_S = 5.0
 #: A read stops waiting for an owner that has shown no sign of life for this long, even if its hedges have failed.
 OWNER_READ_TIMEOUT_S = 15.0
 #: For this long after a response from the given address, a write goes there without asking whether it still answers.
 ANSWER_VALID_S = 1.0
 #: For this long after the given node has said that it lacks the master key, owners get the writes.
 KEYLESS_S = 60.0
-#: To fetch the owners, for which the node calls all others; to probe an address.
-LEARN_TIMEOUT_S, PROBE_TIMEOUT_S = 10.0, 3.0
+#: Time to fetch the owners, for which the node calls all others.
+LEARN_TIMEOUT_S = 10.0
+#: Time to probe an address.
+PROBE_TIMEOUT_S = 3.0
 SMALL_SIZE_BYTES_MAX = 64 << 10
 #: Statuses of a node that does not accept this client's token, or the host name in the request.
 REFUSED_ACCESS = (401, 403)

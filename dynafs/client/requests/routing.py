@@ -22,12 +22,15 @@ from dynafs.files import FileName
 
 #: Owners that a request tries, one after the other, before the address that the caller gave.
 OWNERS_TRIED_MAX = 2
-#: Least time between two fetches of the owners, and the age at which they are fetched again.
-LEARN_PAUSE_S, PLACEMENT_AGE_S = 3.0, 30.0
+#: Least time between two fetches of the owners.
+LEARN_PAUSE_S = 3.0
+#: The age at which they are fetched again.
+PLACEMENT_AGE_S = 30.0
 #: Pause after a failed fetch: the node may run an earlier version, or be a proxy.
 LEARN_FAILED_PAUSE_S = 15.0
 #: How long an address gets no requests after a failure. The time doubles with each failure, up to the maximum.
-BACKOFF_MIN_S, BACKOFF_MAX_S = 5.0, 300.0
+BACKOFF_MIN_S = 5.0
+BACKOFF_MAX_S = 300.0
 #: Probes at the same time.
 PROBES_MAX = 4
 
@@ -172,13 +175,16 @@ class Routing:
                     placement = await self._network.placement(base)
                 except DynafsError:
                     continue
-                self._placement, self._learned_s, pause_s = placement, self._loop.time(), LEARN_PAUSE_S
+                self._placement = placement
+                self._learned_s = self._loop.time()
+                pause_s = LEARN_PAUSE_S
                 if base == self._given:
                     self.is_given_serving = placement.is_source_serving
                 self._reachability = {node: self._reachability.get(node, _Reachability()) for node in placement.nodes}
                 return
         finally:
-            self._learning, self._learn_from_s = None, self._loop.time() + pause_s
+            self._learning = None
+            self._learn_from_s = self._loop.time() + pause_s
 
     async def close(self) -> None:
         """Cancel all probes and fetches."""

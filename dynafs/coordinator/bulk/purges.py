@@ -13,8 +13,10 @@ from dynafs.coordinator.forwarding import LeftOut, Receipt, may_be_written
 from dynafs.errors import DynafsError
 from dynafs.files.history.changes import Purge, PurgeMany
 
-#: Fewer save nothing if one is the current version. The head lists them all, and other changes of the file wait.
-PURGES_MIN, PURGES_MAX = 3, 100
+#: Fewer purges save nothing if one is of the current version.
+PURGES_MIN = 3
+#: The head lists them all, and other changes of the file wait.
+PURGES_MAX = 100
 
 #: The batch that the current task belongs to.
 PURGES: ContextVar["PurgeBatch | None"] = ContextVar("purges", default=None)

@@ -28,8 +28,10 @@ from dynafs.quorum import QuorumPolicy
 from dynafs.timing.latency import PeerLatency
 from dynafs.wire.features import PURGE_BATCHES
 
-#: The weight that a wave may have beside any others, and that of all waves of a node.
-NARROW, WIDTH_MAX = 16, 400
+#: The weight that a wave may have beside any others.
+NARROW = 16
+#: The weight of all waves of a node.
+WIDTH_MAX = 400
 #: A record weighs one more for so many bytes: a versioned one travels with its inline contents.
 WEIGHT_SIZE_BYTES = 8 << 10
 #: Of the longest delete.
@@ -37,8 +39,10 @@ ROUND_TRIPS = 8
 #: Part of the request timeout that a wave should take beyond these.
 QUEUED_SHARE = 0.25
 GROWTH_MAX = 4
-#: Beside other clients: the part of its time that a wave may spend on the event loop, and its least weight.
-SHARED_LOOP_SHARE, SHARED_WIDTH_MIN = 0.2, 3
+#: The part of its time that a wave may spend on the event loop beside other clients.
+SHARED_LOOP_SHARE = 0.2
+#: A wave's least weight beside other clients.
+SHARED_WIDTH_MIN = 3
 
 T = TypeVar("T")
 

@@ -24,7 +24,8 @@ class OwnerClocks:
     async def agree(self, key: bytes, known: Mapping[str, int]) -> AgreedTime:
         """Return the time of a majority. Locks do not end by a jump that this node doubts, or has not made itself.
         known: {owner: its clock}. Raises ClocksDisagree."""
-        now, steady_ms = await self._of_majority(key, known), await self._peers.steady_ms()
+        now = await self._of_majority(key, known)
+        steady_ms = await self._peers.steady_ms()
         return now._replace(earliest_ms=steady_ms) if now.earliest_ms - steady_ms > JUMP_MS_MAX else now
 
     async def _of_majority(self, key: bytes, known: Mapping[str, int]) -> AgreedTime:

@@ -25,9 +25,10 @@ from dynafs.wire.erasure import EncodedFragment, make_stripe
 from dynafs.wire.messages.chunks import StoreChunk
 
 #: The last holders are late after this multiple of the others' time. Whole copies double the work, so a cluster that is
-#: slow as a whole must not fall back on them, nor one whose connections get uneven shares of a link. A far holder is
-#: slow for a reason that lasts.
-LATE_FACTOR, FAR_FACTOR = 20, 3
+#: slow as a whole must not fall back on them, nor one whose connections get uneven shares of a link.
+LATE_FACTOR = 20
+#: The multiple for a far holder, which is slow for a reason that lasts.
+FAR_FACTOR = 3
 
 
 def stays_whole(body: Body, store: Store, n: int) -> bool:

@@ -40,13 +40,17 @@ NOTE_READ = web.RequestKey[Callable[[web.BaseRequest, FileName, Version, int], N
 READ_METHODS = ("GET", "HEAD", "OPTIONS")
 #: They succeed for anybody, and only concern the client's browser.
 _COOKIE_OPERATIONS = ("DELETE /v1/session", "POST /v1/login/{provider}")
-#: Of each name in a line, and in that of a request which has neither a key nor an effect.
-PATH_SIZE_MAX, KEYLESS_PATH_SIZE_MAX = 4096, 256
+#: Size of each name in a line.
+PATH_SIZE_MAX = 4096
+#: The same for a request that has neither a key nor an effect.
+KEYLESS_PATH_SIZE_MAX = 256
 KEYLESS_DETAILS_SIZE_MAX = 1024
 #: Refusals of an address within a minute that have a line each; after that, one line a second stands for all.
 REFUSAL_LINES_MAX = 100
-#: Wrong keys of an address within a minute that are refused at once, and the delay of each further one.
-WRONG_KEYS_MAX, WRONG_KEY_DELAY_S = 10, 1.0
+#: Wrong keys of an address within a minute that are refused at once.
+WRONG_KEYS_MAX = 10
+#: The delay of each further one.
+WRONG_KEY_DELAY_S = 1.0
 
 
 def subject_of(request: web.BaseRequest) -> Subject:
@@ -169,10 +173,13 @@ def _entry_of(record: RequestRecord, address: str, size_max: int) -> AuditEntry:
     )
     entry.bucket, entry.file, entry.source = record.names(size_max)
     if record.error is not None or record.part_error is not None:
-        entry.denied_by, entry.claimed_key = record.denied_by, record.claimed_key
+        entry.denied_by = record.denied_by
+        entry.claimed_key = record.claimed_key
     if isinstance(key, SessionKey):
         session = key.session
-        entry.key_name, entry.session, entry.session_name = key.owner_name, session.id, session.terms.name
+        entry.key_name = key.owner_name
+        entry.session = session.id
+        entry.session_name = session.terms.name
         entry.roles = list(session.granting) if session.terms.subject else []
     return entry
 

@@ -213,7 +213,8 @@ class Callers:
                 rule = mismatch
             elif known := self._keys.recent(key_id) if is_wrong else await self._valid_if_readable(key_id):
                 has_expired = known.key.is_expired(self._clock.wall_ms())
-                error.claimed_key, rule = key_id, "the key has expired" if has_expired else mismatch
+                error.claimed_key = key_id
+                rule = "the key has expired" if has_expired else mismatch
             else:
                 continue
             return error.by_rule(rule) if is_wrong else error

@@ -24,10 +24,13 @@ Facts = Mapping[str, Values]
 VERSION_ID = "s3:versionid"
 COPY_SOURCE = "s3:x-amz-copy-source"
 DIRECTIVE = "s3:x-amz-metadata-directive"
-IF_MATCH, IF_NONE_MATCH = PRECONDITIONS = ("s3:if-match", "s3:if-none-match")
+IF_MATCH = "s3:if-match"
+IF_NONE_MATCH = "s3:if-none-match"
+PRECONDITIONS = (IF_MATCH, IF_NONE_MATCH)
 AUTH_TYPE = "s3:authtype"
 #: Prefixes of several keys.
-REQUEST_TAG, METADATA = "s3:requestobjecttag", "s3:x-amz-meta-"
+REQUEST_TAG = "s3:requestobjecttag"
+METADATA = "s3:x-amz-meta-"
 LOCK = "s3:object-lock-"
 #: What the beginning of a multipart upload settles for all its steps.
 SETTLED = (

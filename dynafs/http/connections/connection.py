@@ -427,7 +427,8 @@ class ClientConnection(HandlerInternals, web.RequestHandler):
 
         aiohttp ignores all further data once its own shutdown has begun, so it could never finish an upload.
         """
-        self.is_ending, deadline_s = True, self.loop.time() + (timeout or 0.0)
+        self.is_ending = True
+        deadline_s = self.loop.time() + (timeout or 0.0)
         if isinstance(self._socket, TlsTransport):
             self._socket.stop_lingering()
         while self._has_work and self.loop.time() < deadline_s:  # noqa: ASYNC110  no event for an empty buffer

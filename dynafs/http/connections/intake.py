@@ -26,8 +26,10 @@ TAKEN_SIZE_BYTES_MIN = 64 << 10
 RECENT_S = 0.004
 #: No budget covers a piece until its upload has taken it. So the uploads of a node share this much, in powers of two.
 PIECES_SIZE_BYTES = 32 << 20
-#: Limits of a share: the least that is hashed in a thread, and a chunk of the default size.
-PIECE_SIZE_BYTES_MIN, PIECE_SIZE_BYTES_MAX = 256 << 10, 4 << 20
+#: The smallest share: the least that is hashed in a thread.
+PIECE_SIZE_BYTES_MIN = 256 << 10
+#: The largest share: a chunk of the default size.
+PIECE_SIZE_BYTES_MAX = 4 << 20
 #: The parser gets this much at a time, as from a transport, so that its copies stay in the processor's cache.
 PARSED_SIZE_BYTES = 256 << 10
 #: A thread cannot see the end of a body of unknown size, and waits there for a moment. Shorter ones would notice that.
@@ -73,8 +75,10 @@ class Intake(Parser, ABC):
         self._connection = connection
         self._content = content
         self._is_holding = self._has_job = False
-        #: when the count of recent bytes began, and the size of the body then
-        self._since_s, self._since_bytes = 0.0, 0
+        #: when the count of recent bytes began
+        self._since_s = 0.0
+        #: the size of the body then
+        self._since_bytes = 0
 
     @abstractmethod
     async def receive(self) -> bytearray | None:

@@ -22,8 +22,10 @@ from dynafs.http.fields import PRECONDITION_FIELDS
 HEAD_SIZE_BYTES_MAX = 4096
 #: Half of what aiohttp's parser takes.
 FIELDS_MAX = 64
-#: Header sections that each parser keeps, and the size of one.
-SECTIONS_MAX, KEPT_SIZE_BYTES_MAX = 512, 1024
+#: Header sections that each parser keeps.
+SECTIONS_MAX = 512
+#: Size of the largest one that is kept.
+KEPT_SIZE_BYTES_MAX = 1024
 #: Lists of names that each parser keeps.
 NAME_LISTS_MAX = 64
 #: Header lines whose values are printable and have no space at either end, and the empty line.

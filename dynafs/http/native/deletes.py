@@ -114,7 +114,8 @@ class _Entry:
         subject_of(request).deleted.append(f"{self._call.target}/{self.path}")
         if wanted.version_id is not UNSET:
             note_purged(request, self.path, wanted.version_id, bypasses=wanted.bypass_governance)
-        self._version, self.result = outcome, DeleteResult(self.path, 204, outcome.version_id)
+        self._version = outcome
+        self.result = DeleteResult(self.path, 204, outcome.version_id)
 
     def writes(self) -> list[OwnWrite]:
         """Return what the client's session token gets for this entry."""

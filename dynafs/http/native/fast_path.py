@@ -124,7 +124,8 @@ class NativeWrites:
         self._exchange = exchange
         self._gatekeeper = gatekeeper
         self._callers = callers
-        self._routes, self._head_size_bytes_max = FileRoutes(services), head_size_bytes_max(self._settings)
+        self._routes = FileRoutes(services)
+        self._head_size_bytes_max = head_size_bytes_max(self._settings)
 
     def take(self, data: bytes) -> Respond | None:
         """Return what responds to the fast-path write that these bytes are, None when they are anything else."""
@@ -154,7 +155,8 @@ class NativeWrites:
                 return None
             if (turn := self._exchange.begin(caller, connection, write.headers)) is not None:
                 await turn
-            status, (fields, body) = 201, await self._store(write, name, caller, connection)
+            fields, body = await self._store(write, name, caller, connection)
+            status = 201
         except DynafsError as error:
             is_refused = record.caller is None or isinstance(error, Unauthorized | Forbidden | NameInvalid)
             if is_refused and connection.transport is not None:
@@ -167,7 +169,8 @@ class NativeWrites:
         except Exception as unexpected:  # noqa: BLE001  it is logged
             record.error = requests.add_failure(unexpected, record)
             status, fields, body = error_parts(record.error)
-        record.status, record.sent_bytes = status, len(body)
+        record.status = status
+        record.sent_bytes = len(body)
         requests.add(record)
         data = rendered(status, completed(fields, request_id), body, is_head=False)
         assert data is not None, "a field of a response of ours is not printable"

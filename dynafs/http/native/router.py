@@ -77,10 +77,8 @@ class Router:
             subject = request[SUBJECT] = Subject(operation.name)
             if "{bucket}" in operation.route.path:
                 bucket, _, file = path[place.fixed_size :].partition("/")
-                subject.bucket, subject.file = (
-                    unquote(bucket),
-                    unquote(file) if "{path}" in operation.route.path else "",
-                )
+                subject.bucket = unquote(bucket)
+                subject.file = unquote(file) if "{path}" in operation.route.path else ""
         return place
 
     async def route(
@@ -91,7 +89,8 @@ class Router:
         access = access_of(
             self._services, caller, request.client, request.headers, query, is_put=request.method == "PUT"
         )
-        request[PERMIT], query = access.permit, without_signature(query)
+        query = without_signature(query)
+        request[PERMIT] = access.permit
         if place is None or operation is None:
             return await _without_route(access, place, request.method, path)
         route = operation.route

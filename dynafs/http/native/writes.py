@@ -22,7 +22,8 @@ async def write_of(
     """Return the write that a request or a part of a form asks for. Raises RequestInvalid."""
     quorum = NO_OVERRIDE if query is None else QuorumOverride(query.r, query.w, query.consistency)
     seen = context_of(headers, access.services.context_tokens, name)
-    condition, creates_bucket = write_condition_of(headers), await access.may_create_bucket(name)
+    condition = write_condition_of(headers)
+    creates_bucket = await access.may_create_bucket(name)
     return Write(
         name,
         condition,

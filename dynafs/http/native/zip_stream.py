@@ -11,7 +11,8 @@ from zipfile import ZipFile, ZipInfo
 Data = bytes | bytearray | memoryview
 
 #: Years that a zip archive can name.
-_FIRST, _LAST = (1980, 1, 1, 0, 0, 0), (2107, 12, 31, 23, 59, 58)
+_FIRST = (1980, 1, 1, 0, 0, 0)
+_LAST = (2107, 12, 31, 23, 59, 58)
 #: A readable file of its owner, as Unix has it.
 _MODE = 0o100644 << 16
 

@@ -25,8 +25,10 @@ T = TypeVar("T")
 
 TIMEOUT_S = 5.0
 RESPONSE_SIZE_BYTES_MAX = 1 << 20
-#: Keys are fetched again after `FRESH_S`, and used until `STALE_S` while the provider is down.
-FRESH_S, STALE_S = 300.0, 3600.0
+#: Keys are fetched again at this age.
+FRESH_S = 300.0
+#: While the provider is down, they are used up to this age.
+STALE_S = 3600.0
 #: Between two fetches, since anyone can send a token with an unknown key.
 PAUSE_S = 5.0
 #: A login that finds old keys waits this long for new ones, so that a healthy provider's withdrawn key is refused.
@@ -145,7 +147,9 @@ class ProviderClient:
             try:
                 found = await self._fetch_discovery()
                 self._keys = (await self._request(found.jwks_uri, _KeySet)).keys
-                self._discovery, self._fetched_s, self._failure = found, self._clock.monotonic_s(), ""
+                self._discovery = found
+                self._fetched_s = self._clock.monotonic_s()
+                self._failure = ""
             except ProviderUnavailable as error:
                 self._failure = error.message
             self._tried_s = self._clock.monotonic_s()

@@ -41,7 +41,8 @@ class Subject(msgspec.Struct):
 
     def set_file(self, name: FileName) -> None:
         """Note the file that is written."""
-        self.bucket, self.file = name.bucket, name.path
+        self.bucket = name.bucket
+        self.file = name.path
 
 
 class Delivery(msgspec.Struct, frozen=True):

@@ -8,8 +8,10 @@ import re
 from urllib.parse import unquote
 
 HIDDEN = "..."
-#: Of a request target in the log of a failure, and of the value of a header anywhere.
-LOGGED_SIZE_MAX, FIELD_SIZE_MAX = 500, 200
+#: Size of a request target in the log of a failure.
+LOGGED_SIZE_MAX = 500
+#: Size of the value of a header, anywhere.
+FIELD_SIZE_MAX = 200
 _HARMLESS = frozenset({
     "action", "after", "at", "bucket", "bypass_governance", "consistency", "deep", "delimiter", "dry_run",
     "durationseconds", "encoding-type", "events", "expires", "fetch-owner", "force", "key-marker", "ldapusername",

@@ -112,7 +112,8 @@ class ChunkedDecoder:
         match = _HEAD.fullmatch(line)
         if match is None or (self._signer is not None and match[2] is None):
             raise BodyIncomplete("aws-chunked: a chunk begins with its size in hexadecimal, and its signature")
-        self._left_bytes, self._signature = int(match[1], 16), (match[2] or b"").decode()
+        self._left_bytes = int(match[1], 16)
+        self._signature = (match[2] or b"").decode()
         if self._left_bytes:
             self._state = "data"
             return

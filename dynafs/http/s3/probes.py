@@ -23,7 +23,8 @@ PROBE_PATHS = LIVENESS | READINESS
 #: Kubernetes gives a probe one second, and must not restart a node because its peers hang.
 LOOKUP_TIMEOUT_S = 0.5
 #: Scripts take liveness for readiness, and not all of their clients retry. So a request waits this long for the start.
-START_WAIT_S, START_PAUSE_S = 2.0, 0.01
+START_WAIT_S = 2.0
+START_PAUSE_S = 0.01
 
 
 async def is_probe(services: Services, callers: Callers, request: S3Request, peer: Peer) -> bool:

@@ -86,7 +86,8 @@ class S3Server:
         self._callers = own.callers
         self._authenticator = Authenticator(own.callers)
         self._router = S3Router(services)
-        self._pages, self._hosts = Pages(services), BucketHosts.of(self._settings)
+        self._pages = Pages(services)
+        self._hosts = BucketHosts.of(self._settings)
         self._forms = FormUploads(services, own.exchange, own.callers)
         self._sts = sts.StsEndpoint(services, own.exchange, self._authenticator)
         http = services.settings.http
@@ -145,7 +146,8 @@ class S3Server:
             await wait_for_start(self._services)
         route = route_of(parsed)
         subject = subject_of(request)
-        subject.bucket, subject.file = parsed.bucket, parsed.key
+        subject.bucket = parsed.bucket
+        subject.file = parsed.key
         subject.operation = "" if route.operation is None else route.operation.name
         request.kind = OBJECTS if subject.operation in _ON_OBJECTS else subject.operation
         if request.method == "OPTIONS":

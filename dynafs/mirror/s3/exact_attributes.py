@@ -13,7 +13,9 @@ from dynafs.mirror.s3.folder import Folder
 from dynafs.mirror.s3.uploads import abort_upload
 
 #: What a PUT to dynafs can have beside the headers of every request.
-METADATA_BYTES_MAX, HEADERS_BYTES_MAX, HEADERS_MAX = 2048, 16_000, 110
+METADATA_BYTES_MAX = 2048
+HEADERS_BYTES_MAX = 16_000
+HEADERS_MAX = 110
 #: MinIO obeys such metadata in a PUT, and dynafs refuses it.
 _COMMAND = f"{META}snowball-auto-extract"
 _NEVER_IN_BODY = ("x-amz-object-lock", "x-amz-checksum", "x-amz-acl", REDIRECT)

@@ -26,8 +26,10 @@ class NothingRevived:
         self._world = world
         #: {node: its records at the last check}
         self._records: dict[str, dict[bytes, bytes]] = {name: {} for name in world.names}
-        #: {key: versions that any disk has had}, and those of them that all owners have replaced
-        self._stored, self._ended = defaultdict[bytes, set[Stamp]](set), defaultdict[bytes, set[Stamp]](set)
+        #: {key: versions that any disk has had}
+        self._stored = defaultdict[bytes, set[Stamp]](set)
+        #: those of them that all owners have replaced
+        self._ended = defaultdict[bytes, set[Stamp]](set)
 
     def check(self) -> None:
         """Look at the records that have changed since the last call. Raises PromiseBroken."""

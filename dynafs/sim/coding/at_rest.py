@@ -9,7 +9,8 @@ from dynafs.wire.erasure import decode, encode
 
 #: A chunk must stay whole if it compresses to less than the first share, and be coded above the second. Nodes decide by
 #: a sample and with another compressor, so either form is right in between.
-WHOLE_BELOW, CODED_ABOVE = 0.4, 0.8
+WHOLE_BELOW = 0.4
+CODED_ABOVE = 0.8
 
 
 def due_pieces(world: World, chunk_id: bytes) -> dict[Place, bytes | None]:

@@ -28,7 +28,9 @@ async def store_stock(world: World, history: History, plan: Plan) -> Plan:
     client = SimClient(world, history, "stock")
     for number in range(STOCK_FILES):
         await client.put("n1", Target("stock", f"f{number}"), f"stock{number}", STOCK_SIZE_BYTES)
-    world.network.conditions, now_s, replace = conditions, world.loop.time(), msgspec.structs.replace
+    world.network.conditions = conditions
+    now_s = world.loop.time()
+    replace = msgspec.structs.replace
     return replace(
         plan,
         clients=tuple(tuple(replace(one, at_s=one.at_s + now_s) for one in steps) for steps in plan.clients),

@@ -10,8 +10,9 @@ from dataclasses import dataclass
 
 from dynafs.sim.environment.network import Network
 
-#: Of IP and TCP, for each packet of this size.
-HEADER_SIZE_BYTES, PACKET_SIZE_BYTES = 52, 1448
+#: The headers of IP and TCP, which each packet has.
+HEADER_SIZE_BYTES = 52
+PACKET_SIZE_BYTES = 1448
 
 
 @dataclass(frozen=True)

@@ -193,7 +193,9 @@ class SimPeers:
         link.retry = self._loop.call_later(self._timeouts.reconnect_max_s, self._connect, link)
 
     def _go_up(self, link: _Link, life: int) -> None:
-        link.life, link.received_at_s, link.is_pinged = life, self._loop.time(), False
+        link.life = life
+        link.received_at_s = self._loop.time()
+        link.is_pinged = False
         if link.retry is not None:
             link.retry.cancel()
             link.retry = None

@@ -129,7 +129,8 @@ class Stream(asyncio.Transport):
             while segment and not self._is_closing:
                 room = memoryview(self._protocol.get_buffer(-1))
                 taken = min(len(room), len(segment))
-                room[:taken], segment = segment[:taken], segment[taken:]
+                room[:taken] = segment[:taken]
+                segment = segment[taken:]
                 self._protocol.buffer_updated(taken)
 
     def note_read(self, size_bytes: int) -> None:

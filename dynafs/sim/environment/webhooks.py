@@ -33,7 +33,8 @@ class SimWebhooks:
 
     def heal(self) -> None:
         """Accept everything again."""
-        self.silent, self.refuses = set(), lambda _: False
+        self.silent = set()
+        self.refuses = lambda _: False
 
     async def post(self, url: str, headers: Mapping[str, str], body: bytes) -> str:  # noqa: ARG002  of the port
         """Receive an event."""

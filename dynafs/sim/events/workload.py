@@ -52,7 +52,8 @@ async def subscribe_plan(world: World, history: History, plan: Plan) -> None:
     steps = [step for steps in plan.clients for step in steps]
     dropped = {step.bucket for step in steps if step.kind == "drop"}
     await subscribe(world, history, sorted({step.bucket for step in steps} - dropped))
-    rng, webhooks = random.Random(f"{plan.options.seed} webhook"), world.webhooks  # noqa: S311
+    rng = random.Random(f"{plan.options.seed} webhook")  # noqa: S311
+    webhooks = world.webhooks
     share = rng.choice([0.0, 0.3, 1.0, 1.0])
     webhooks.refuses = lambda _: rng.random() < share
     webhooks.delay_s = rng.choice([0.002, 0.002, 0.2])

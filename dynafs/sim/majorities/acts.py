@@ -33,8 +33,10 @@ from dynafs.sim.run import CONVERGE_MAX_S, wait_for
 
 T = TypeVar("T")
 
-#: The files of each bucket, and the writes of one act.
-PATHS, WRITES = tuple(f"f{number}" for number in range(8)), 6
+#: The files of each bucket.
+PATHS = tuple(f"f{number}" for number in range(8))
+#: The writes of one act.
+WRITES = 6
 #: Within a record, in one chunk, and in several.
 SIZES_BYTES = (100, 100, 600, 3000)
 #: Virtual seconds for which an operator watches a ring change.
@@ -168,7 +170,8 @@ class Actors:
 
     def _new_master_key(self) -> None:
         self._kept.master_keys.insert(0, self._rng.randbytes(KEY_SIZE_BYTES))
-        present, previous, *_ = *(key.hex() for key in self._kept.master_keys), ""
+        hex_keys = [*(key.hex() for key in self._kept.master_keys), ""]
+        present, previous = hex_keys[:2]
         keyed = EncryptionSettings(master_key=present, master_key_previous=previous)
         for name in self._world.names:
             self._world.encryption[name] = EncryptionSettings(is_keyless=True) if name in self._plan.keyless else keyed

@@ -15,7 +15,8 @@ from dynafs.sim.majorities.plan import RETAINED, VAULT
 
 DEFAULT_DAYS = 90
 #: Few, so that both sides write the same ones.
-LOCKED_PATHS, LATER_PATHS = PATHS[:3], PATHS[3:5]
+LOCKED_PATHS = PATHS[:3]
+LATER_PATHS = PATHS[3:5]
 LOCKED_WRITES = 4
 #: One ends during the run.
 RETENTIONS_S = (100, 10 * DAY_S, 10_000 * DAY_S, 10_000 * DAY_S)

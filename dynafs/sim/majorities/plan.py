@@ -11,10 +11,16 @@ T = TypeVar("T")
 
 OUT_AFTER_S = 5.0
 REBUILD_AFTER_S = 10.0
-#: The real cluster's bucket with a Deny, the one that may get versions, and one that only the majority's side has.
-GUARDED, VERSIONED, LATE = "guarded", "versioned", "late"
-#: Created with Object Lock. The settings of the first never change; the second gets a default retention.
-VAULT, RETAINED = "vault", "retained"
+#: The real cluster's bucket with a Deny.
+GUARDED = "guarded"
+#: The bucket that may get versions.
+VERSIONED = "versioned"
+#: A bucket that only the majority's side has.
+LATE = "late"
+#: A bucket with Object Lock whose settings never change.
+VAULT = "vault"
+#: A bucket with Object Lock that gets a default retention.
+RETAINED = "retained"
 BUCKETS = (GUARDED, VERSIONED, LATE, VAULT, RETAINED)
 
 #: What clients and operators do; see the methods of `acts.Actors`.
@@ -93,7 +99,8 @@ def healing_world(nodes: int) -> WorldOptions:
 
 def draw_fork(seed: int) -> tuple[WorldOptions, ForkPlan]:
     """Return the world and the plan of a seed."""
-    rng, (options, plan) = random.Random(f"{seed} variants"), draw_plain_fork(seed)  # noqa: S311
+    rng = random.Random(f"{seed} variants")  # noqa: S311
+    options, plan = draw_plain_fork(seed)
     names = [f"n{number}" for number in range(1, options.nodes + 1)]
     founders = tuple(names[: options.founders])
     if rng.random() < 0.3:
@@ -151,7 +158,8 @@ def _with_idle_nodes(rng: random.Random, plan: ForkPlan, founders: Sequence[str]
 
 def draw_plain_fork(seed: int) -> tuple[WorldOptions, ForkPlan]:
     """Return a fork without locks and idle nodes, in which some members keep their disks."""
-    rng, usual = random.Random(f"{seed} majorities"), draw_options(seed)  # noqa: S311
+    rng = random.Random(f"{seed} majorities")  # noqa: S311
+    usual = draw_options(seed)
     founders = rng.choice([3, 3, 3, 4, 4, 4, 4, 5, 5, 7])
     has_newcomer = founders < 5 and rng.random() < 0.2
     names = [f"n{number}" for number in range(1, founders + has_newcomer + 1)]

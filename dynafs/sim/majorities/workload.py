@@ -15,8 +15,10 @@ from dynafs.sim.majorities.restorable import StaysRestorable
 from dynafs.sim.majorities.reunion import Reunion
 from dynafs.sim.run import CONVERGE_MAX_S, Outcome, run_world, wait_for, wait_quiet
 
-#: Virtual seconds in which empty nodes found a cluster, and in which writes reach their last copy.
-FOUND_S, SPREAD_S = 10.0, 2.0
+#: Virtual seconds in which empty nodes found a cluster.
+FOUND_S = 10.0
+#: Virtual seconds in which writes reach their last copy.
+SPREAD_S = 2.0
 #: Virtual seconds in which collection removes the chunks that it takes for unused.
 COLLECT_S = 120.0
 

@@ -24,8 +24,10 @@ T = TypeVar("T")
 
 #: Machines start this far apart, always in the same order.
 STAGGER_S = 40.0
-#: Clients begin this long after the first node, and the status is read this long before the stop.
-WORK_AFTER_S, CLOSING_S = 120.0, 10.0
+#: Clients begin this long after the first node.
+WORK_AFTER_S = 120.0
+#: The status is read this long before the stop.
+CLOSING_S = 10.0
 ROT_EVERY_DAYS = 3
 
 

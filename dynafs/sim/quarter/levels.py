@@ -14,7 +14,8 @@ START_ROWS = "rows of starts"
 #: By this day, the tombstones of the first expired objects are gone.
 SETTLED_DAY = 20
 #: What a level may gain from one half of the later days to the other: a share, and some rows for each node.
-GROWTH_SHARE_MAX, GROWTH_ROWS_MAX = 0.1, 3
+GROWTH_SHARE_MAX = 0.1
+GROWTH_ROWS_MAX = 3
 
 
 def measure(world: World) -> Counter[str]:

@@ -13,7 +13,8 @@ class Rot:
     """Flips at most one bit of each chunk, on any node."""
 
     def __init__(self, world: World) -> None:
-        self._world, self._rng = world, random.Random(f"{world.options.seed} rot")  # noqa: S311
+        self._world = world
+        self._rng = random.Random(f"{world.options.seed} rot")  # noqa: S311
         #: {chunk id: the node, and the virtual time of the flip}
         self.flipped: dict[bytes, tuple[str, float]] = {}
         #: {chunk id: days from the flip to the first check that saw it found}

@@ -80,7 +80,9 @@ class Operator:
                 raise PromiseBroken("advice", "the simulated operator does not know this command")
 
     async def _commit(self, services: Services) -> None:
-        changes, self._staged, state = self._staged, [], services.consensus.state
+        changes = self._staged
+        self._staged = []
+        state = services.consensus.state
         plan = make_plan(state.ring, changes, state.epoch_max + 1)
         await services.maintenance.check_changes(changes, plan)
         await services.consensus.propose(state.moving_to(plan.after))

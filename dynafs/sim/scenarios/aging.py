@@ -12,8 +12,10 @@ from dynafs.sim.scenarios.conditions import SMALL_WORLD, restart_some, trouble
 from dynafs.sim.scenarios.stage import LARGE, MIDDLE, Stage, expect, scenario
 
 DAY_MS = 86_400_000
-#: Seconds in which a run of the job ends, and times that one is started.
-RUN_S, RUNS = 5.0, 30
+#: Seconds in which a run of the job ends.
+RUN_S = 5.0
+#: Times that a run is started.
+RUNS = 30
 
 
 async def _replace(stage: Stage, rng: random.Random, path: str) -> None:

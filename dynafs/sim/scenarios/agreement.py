@@ -78,7 +78,8 @@ async def operators_commit_at_once(stage: Stage) -> None:
 
     No version and no epoch is decided twice, and in the end all nodes have the same ring state.
     """
-    decisions, rng = Decisions(), random.Random(f"{stage.world.options.seed} operators")  # noqa: S311
+    decisions = Decisions()
+    rng = random.Random(f"{stage.world.options.seed} operators")  # noqa: S311
     operators = _Operators(stage, decisions, rng)
     tasks = [asyncio.create_task(operators.work()) for _ in range(3)]
     for _ in range(12):

@@ -8,8 +8,10 @@ from dynafs.sim.client import SimClient, Target
 from dynafs.sim.scenarios.conditions import SMALL_WORLD
 from dynafs.sim.scenarios.stage import LARGE, Stage, expect, resume_jobs, scenario, stop_jobs
 
-#: Seconds between two looks at the disks, and their number.
-LOOK_EVERY_S, LOOKS_MAX = 0.0002, 10_000
+#: Seconds between two looks at the disks.
+LOOK_EVERY_S = 0.0002
+#: The number of these looks.
+LOOKS_MAX = 10_000
 
 
 @scenario(SMALL_WORLD)

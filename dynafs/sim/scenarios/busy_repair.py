@@ -22,7 +22,8 @@ BUSY = WorldOptions(partitions=64, network=DISTANT)
 #: Each has about four chunks.
 FILES = 40
 #: Client latencies, one every LOOK_S. They spike, because a throttle takes steady ones for normal in the end.
-LATENCIES_S, LOOK_S = [0.002] * 30 + [0.1] * 30, 0.04
+LATENCIES_S = [0.002] * 30 + [0.1] * 30
+LOOK_S = 0.04
 
 
 async def _fill(stage: Stage) -> None:

@@ -239,7 +239,8 @@ async def work_of_collection_follows_deletes(stage: Stage) -> None:
 async def more_deletes_than_every_cap(stage: Stage) -> None:
     """Far more references die at once than a page or a scan holds. During their grace the nodes are killed or lose
     their power, which never shortens it. One grace later all are freed."""
-    world, kept = stage.world, await _store_and_delete(stage, 12)
+    world = stage.world
+    kept = await _store_and_delete(stage, 12)
     stored = chunk_count(stage)
     deleted_s = world.loop.time()
     # Releases are not synced, and one that is lost waits for the age of references. This write makes them durable.

@@ -17,8 +17,10 @@ def trouble(stage: Stage, rng: random.Random) -> None:
     """Set clocks apart, and let the network delay, repeat and lose messages."""
     conditions = stage.world.network.conditions
     conditions.jitter_s = rng.choice([0.001, 0.01, 0.05])
-    conditions.late, conditions.late_s = rng.choice([0.0, 0.05, 0.2]), rng.choice([0.3, 3.0])
-    conditions.repeated, conditions.lost = rng.choice([0.0, 0.1]), rng.choice([0.0, 0.0, 0.02])
+    conditions.late = rng.choice([0.0, 0.05, 0.2])
+    conditions.late_s = rng.choice([0.3, 3.0])
+    conditions.repeated = rng.choice([0.0, 0.1])
+    conditions.lost = rng.choice([0.0, 0.0, 0.02])
     for node in stage.world.nodes.values():
         node.clock.offset_ms = rng.choice([0, 0, 30, -300, 5000, -20_000])
 

@@ -49,7 +49,8 @@ async def load(stage: Stage, *, may_fail: bool = False) -> AsyncIterator[None]:
     """Read, list and write through all nodes meanwhile, with and without conditions."""
     world = stage.world
     is_over = asyncio.Event()
-    rng, client = random.Random(f"{world.options.seed} load"), SimClient(world, stage.history, "load")  # noqa: S311
+    rng = random.Random(f"{world.options.seed} load")  # noqa: S311
+    client = SimClient(world, stage.history, "load")
 
     async def work() -> None:
         for number in count():
@@ -78,7 +79,8 @@ async def founder_is_lost_after_copies_are_raised(stage: Stage) -> None:
 
     By its settings it is a whole cluster. It must not count as an owner before it is refilled.
     """
-    world, expected = stage.world, await fill(stage)
+    world = stage.world
+    expected = await fill(stage)
     async with load(stage):
         await raise_copies(stage, 3)
         await settled(stage)
@@ -104,7 +106,8 @@ async def founder_is_lost_after_copies_are_raised(stage: Stage) -> None:
 @scenario(HOME)
 async def power_cut_in_every_step_of_raising_copies(stage: Stage) -> None:
     """The founder, a newcomer or all nodes lose power in each step of the change, while clients write."""
-    world, expected = stage.world, await fill(stage)
+    world = stage.world
+    expected = await fill(stage)
     victims = (["n1"], ["n2"], world.names)[world.options.seed % 3]
     async with load(stage, may_fail=True):
         await raise_copies(stage, 3)
@@ -127,8 +130,11 @@ async def power_cut_in_every_step_of_raising_copies(stage: Stage) -> None:
 async def only_owner_grows_under_load(stage: Stage) -> None:
     """A node that is alone gives up on a disk that hangs, and confirms only what a power cut cannot undo. Then it gets
     two peers, with one copy or with three, while it is written to and loses power again. No write is lost."""
-    world, expected, is_over = stage.world, await fill(stage), False
-    rng, has_copies = random.Random(f"{world.options.seed} growth"), world.options.seed % 2 == 0  # noqa: S311
+    world = stage.world
+    expected = await fill(stage)
+    is_over = False
+    rng = random.Random(f"{world.options.seed} growth")  # noqa: S311
+    has_copies = world.options.seed % 2 == 0
 
     async def write() -> None:
         for number in count():
@@ -168,7 +174,8 @@ async def only_owner_grows_under_load(stage: Stage) -> None:
 @scenario(HOME)
 async def raising_copies_is_cancelled(stage: Stage) -> None:
     """Both newcomers die during the change, and the founder restarts. It can cancel, and serves alone again."""
-    world, expected = stage.world, await fill(stage)
+    world = stage.world
+    expected = await fill(stage)
     stop_jobs(stage, "ring")
     await raise_copies(stage, 3)
     expect(await stage.client.put("n2", Target("new", "f"), "n", MIDDLE), "no bucket can be created during the change")
@@ -182,7 +189,9 @@ async def raising_copies_is_cancelled(stage: Stage) -> None:
 @scenario(WorldOptions(nodes=4, founders=1, n=1, r=1, w=1, partitions=8))
 async def copies_are_raised_twice(stage: Stage) -> None:
     """One copy becomes two, then four, under load. A bucket's own quorum lasts until the next change."""
-    world, expected, target = stage.world, await fill(stage), Target("between", "f")
+    world = stage.world
+    expected = await fill(stage)
+    target = Target("between", "f")
     async with load(stage):
         await raise_copies(stage, 2)
         while world.nodes["n1"].services.cluster.view.n < 2:  # noqa: ASYNC110  virtual time

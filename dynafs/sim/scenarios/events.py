@@ -152,10 +152,8 @@ async def intents_of_removed_versions(stage: Stage) -> None:
     await _subscribe(stage)
     await client.set_mode("n1", VersioningMode.ENABLED)
     await client.set_lock("n1")
-    held, free = (
-        await client.put("n1", "f", "held", lock=Lock(None, legal_hold=True)),
-        await client.put("n1", "f", "free"),
-    )
+    held = await client.put("n1", "f", "held", lock=Lock(None, legal_hold=True))
+    free = await client.put("n1", "f", "free")
     expect(not await client.change("n2", "f", Purge(held)), "the hold refuses it")
     world.kill("n2")
     await _restart(stage)

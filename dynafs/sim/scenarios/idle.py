@@ -96,7 +96,8 @@ async def idle_nodes_walk_together(stage: Stage) -> None:
 async def rollback_is_found_around_a_rest(stage: Stage) -> None:
     """A snapshot is taken while the disks rest, and restored after one write and another rest. The only witness was
     full when it heard of that write, and has lost power since."""
-    world, quick = stage.world, await _fill(stage)
+    world = stage.world
+    quick = await _fill(stage)
     await _expect_rest(stage, 2 * MINUTE_S)
     snapshot = world.nodes["n3"].platter.snapshot()
     world.nodes["n2"].services.jobs["anti-entropy"].pause()
@@ -118,7 +119,8 @@ async def rollback_is_found_around_a_rest(stage: Stage) -> None:
 @scenario(faults=("lost_disk",))
 async def new_disk_learns_idle_positions(stage: Stage) -> None:
     """A node whose disk is replaced in an idle cluster becomes a witness again, and the disks go back to rest."""
-    world, quick = stage.world, await _fill(stage)
+    world = stage.world
+    quick = await _fill(stage)
     snapshot = world.nodes["n3"].platter.snapshot()
     await stage.put("n1", "small", "new")
     await asyncio.sleep(2 * MINUTE_S)

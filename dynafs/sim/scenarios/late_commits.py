@@ -13,7 +13,8 @@ from dynafs.sim.environment.world import HEALING
 from dynafs.sim.scenarios.stage import MIDDLE, Stage, chunk_count, expect, scenario
 
 #: Collection waits for a member that does not answer, so the entry node is no member.
-WITH_ENTRY_NODE, ENTRY_NODE = WorldOptions(nodes=4, founders=3), "n4"
+WITH_ENTRY_NODE = WorldOptions(nodes=4, founders=3)
+ENTRY_NODE = "n4"
 #: Virtual seconds in which references grow old, the sweep finds them, and the grace passes.
 STILL_S = 2 * (HEALING.reference_age_s + HEALING.collection_grace_s)
 FILE = Target("demo", "f")

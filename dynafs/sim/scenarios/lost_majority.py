@@ -127,7 +127,8 @@ async def survivor_is_slow_to_connect(stage: Stage) -> None:
 async def sole_survivor_is_interrupted(stage: Stage) -> None:
     """Two of three nodes are gone, and a conditional write is stuck. The power fails at some point of the recovery, and
     the operator repeats the command."""
-    world, rng = stage.world, random.Random(stage.world.options.seed)  # noqa: S311
+    world = stage.world
+    rng = random.Random(stage.world.options.seed)  # noqa: S311
     await _fill(stage)
     world.cut_power("n2", "n3")
     await stage.client.put("n1", Target("demo", "f3"), "stuck", SMALL, is_swap=True)

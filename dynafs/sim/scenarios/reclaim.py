@@ -224,7 +224,8 @@ async def reclaim_spares_copies(stage: Stage) -> None:
     """The sources of a copy and of a copied part are deleted before the new references arrive."""
 
     async def copy_part(services: Services) -> None:
-        source, (upload_id, session) = Target("demo", "gone").file, await begin_upload(services, FILE, "part")
+        source = Target("demo", "gone").file
+        upload_id, session = await begin_upload(services, FILE, "part")
         version = await services.gateway.newest(source)
         with keeps_its_chunks("copy of a part"):
             await services.multipart.copy_part(upload_id, 1, session, source, version, 0, LARGE)

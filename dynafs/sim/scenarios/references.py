@@ -53,7 +53,8 @@ async def _outlive_the_others(stage: Stage, paths: list[str]) -> None:
 async def shared_chunk_comes_back_by_read_repair(stage: Stage) -> None:
     """Each disk is replaced in turn, and gets a shared chunk back through a read of one of its files. Then no owner has
     the references of the other files. They outlive the one that was read."""
-    world, paths = stage.world, await _share(stage, 3)
+    world = stage.world
+    paths = await _share(stage, 3)
     stop_jobs(stage, "walk", "anti-entropy")
     for name in world.names:
         world.kill(name)

@@ -131,7 +131,8 @@ async def conversion_is_slow(stage: Stage) -> None:
         await asyncio.sleep(2.5 * stage.world.settings("n1").timeouts.request_s)
         return await read(piece_id)
 
-    store.read_chunk, link = read_slowly, Obstacle(stage, "holds", stores_fragment)
+    store.read_chunk = read_slowly
+    link = Obstacle(stage, "holds", stores_fragment)
     job.resume()
     await link.met()
     ended = job.status.runs + job.status.failures

@@ -82,7 +82,8 @@ async def repeated_writes(stage: Stage) -> None:
 async def first_attempt_arrives_last(stage: Stage) -> None:
     """An entry node forwards a write, which takes seven seconds to arrive. Meanwhile the client repeats it through
     another node, and a second client replaces the file. The first attempt must not bring back what was replaced."""
-    rng, world = random.Random(f"{stage.world.options.seed} repeats"), stage.world  # noqa: S311
+    rng = random.Random(f"{stage.world.options.seed} repeats")  # noqa: S311
+    world = stage.world
     first, second, _ = stage.owners("f")
     entry_node = "n6"
     expect(await stage.put(second, "f", "old"), "a write is refused though nothing is wrong")

@@ -46,7 +46,9 @@ async def planned_restarts_under_one_busy_file(stage: Stage) -> None:
 async def stop_during_a_slow_commit(stage: Stage) -> None:
     """An owner stops while a forwarded commit takes seconds there. It finishes that one, and leaves the next write to
     another owner."""
-    world, (first, *others), entry_node = stage.world, stage.owners("f"), stage.non_owner("f")
+    world = stage.world
+    first, *others = stage.owners("f")
+    entry_node = stage.non_owner("f")
     expect(await stage.put(entry_node, "f", "old"), "a write is refused though nothing is wrong")
     world.network.clogged = {(first, node): world.loop.time() + 2.4 for node in others}
     slow = asyncio.create_task(stage.put(entry_node, "f", "slow"))

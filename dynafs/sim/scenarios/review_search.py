@@ -83,7 +83,8 @@ async def review_resumes_after_an_error(stage: Stage) -> None:
 @scenario(replace(THREE_OWNERS, nodes=5))
 async def review_finds_no_owner_to_compare_with(stage: Stage) -> None:
     """Both other owners of a failed write are down when the member returns. It waits for them."""
-    world, target = stage.world, await _out_with_a_void_write(stage)
+    world = stage.world
+    target = await _out_with_a_void_write(stage)
     world.kill(*_other_owners(stage, target))
     world.network.heal()
     await asyncio.sleep(20.0)
@@ -93,7 +94,8 @@ async def review_finds_no_owner_to_compare_with(stage: Stage) -> None:
 @scenario(THREE_OWNERS, faults=("sync_failure",))
 async def owner_shows_an_unsynced_copy_to_a_review(stage: Stage) -> None:
     """The failed write is also in the tree of another owner, which cannot sync it. That confirms nothing."""
-    world, target = stage.world, await _out_with_a_void_write(stage)
+    world = stage.world
+    target = await _out_with_a_void_write(stage)
     key = target.file.key
     owner = world.nodes[_other_owners(stage, target)[0]]
     stop_jobs(stage, "anti-entropy")

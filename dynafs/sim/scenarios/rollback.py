@@ -389,7 +389,8 @@ async def idle_nodes_snapshot_has_its_true_age(stage: Stage) -> None:
     make it older, and running alone does not make it younger."""
     world = stage.world
     await stage.put("n1", "f", "v")
-    young, old = await _snapshots(stage, "n3"), await _snapshots(stage, "n3")
+    young = await _snapshots(stage, "n3")
+    old = await _snapshots(stage, "n3")
     await stage.put("n1", "other", "other")
     await asyncio.sleep(2.0)
     _restore(stage, young)

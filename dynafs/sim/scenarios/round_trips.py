@@ -117,7 +117,8 @@ def _referring(stage: Stage, path: str) -> list[str]:
 async def distant_owners_change_one_file(stage: Stage) -> None:
     """Nodes are 300 ms apart, and each starts to write the same versioned file at about the same time. All succeed,
     and each write stays a version."""
-    world, rng = stage.world, random.Random(f"{stage.world.options.seed} distant")  # noqa: S311
+    world = stage.world
+    rng = random.Random(f"{stage.world.options.seed} distant")  # noqa: S311
     name = FileName("versioned", "f")
 
     async def prepare(services: Services) -> None:

@@ -46,8 +46,10 @@ class RecordReads:
     def __init__(self, stage: Stage, delay_s: float = 0.0) -> None:
         #: {node: records read}
         self.counts = Counter[str]()
-        #: nodes whose reads must wait, and those at which one has had to
-        self.held, self.waiting = set[str](), set[str]()
+        #: nodes whose reads must wait
+        self.held: set[str] = set()
+        #: nodes at which a read has had to wait
+        self.waiting: set[str] = set()
         self._delay_s = delay_s
         for name in stage.world.running:
             self._watch(name, stage.world.nodes[name].store)
@@ -235,7 +237,9 @@ async def member_fails_during_a_scan(stage: Stage) -> None:
     """A member with the only copies of some records loses its power half way through its pass. After its restart,
     messages are lost, repeated and late."""
     await _begin(stage, 16)
-    world, copies, reads = stage.world, await _endanger_all(stage), RecordReads(stage, delay_s=0.2)
+    world = stage.world
+    copies = await _endanger_all(stage)
+    reads = RecordReads(stage, delay_s=0.2)
     await until(lambda: reads.counts["n3"], POLL_S)
     world.cut_power("n3")
     await asyncio.sleep((60.0, 0.0, 5.0)[world.options.seed % 3])

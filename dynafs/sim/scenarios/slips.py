@@ -58,7 +58,8 @@ async def mistyped_rule_is_undone(stage: Stage) -> None:
     world = stage.world
     first, second, away = _shuffled(stage)[:3]
     await set_rules(world, stage.history, "demo", _after(4))
-    old, young = await _store(stage, "old"), await _store(stage, "young")
+    old = await _store(stage, "old")
+    young = await _store(stage, "young")
     await stage.client.ask(first, lambda one: one.lifecycle.set("demo", _after(1)))
     left = await _left_after_a_run(stage, old + young)
     expect(left == young, f"during the wait, left are {left}")

@@ -68,9 +68,11 @@ async def _start(stage: Stage, nodes: Sequence[str]) -> None:
 async def clocks_go_back(stage: Stage) -> None:
     """All clocks go back by months, at a restart or without one. One node has coordinated no write before; one may be
     off all the time, or get a new disk. After the correction, locks and lifetimes last as long as they should."""
-    world, rng = stage.world, random.Random(f"{stage.world.options.seed} slow clocks")  # noqa: S311
+    world = stage.world
+    rng = random.Random(f"{stage.world.options.seed} slow clocks")  # noqa: S311
     locks = await _locked_buckets(stage)
-    busy, other, idle = ("n1", *rng.sample(["n2", "n3"], 2))
+    busy = "n1"
+    other, idle = rng.sample(["n2", "n3"], 2)
     await set_rules(world, stage.history, "demo", RULES)
     await set_rules(world, stage.history, "history", Lifecycle(()))
     await stage.client.ask(busy, lambda one: one.versioning.set_mode("history", VersioningMode.ENABLED))
@@ -137,7 +139,8 @@ async def clock_of_an_idle_node_goes_back(stage: Stage) -> None:
 async def locks_outlast_clocks_that_are_ahead(stage: Stage) -> None:
     """One clock or all of them run ahead, for minutes or for days, and are corrected; one node coordinates no writes.
     Locks end early only as the manual says. Once the date is confirmed, they are no longer than asked for."""
-    world, rng = stage.world, random.Random(f"{stage.world.options.seed} fast clocks")  # noqa: S311
+    world = stage.world
+    rng = random.Random(f"{stage.world.options.seed} fast clocks")  # noqa: S311
     locks = await _locked_buckets(stage)
     writers = ["n1", rng.choice(["n2", "n3"])]
     expect(await _put_locked(stage, locks, "n1", "before"), "a write fails")

@@ -29,7 +29,8 @@ from dynafs.sim.scenarios.stage import (
 from dynafs.wire.messages.records import CommitVersion
 
 #: n4 is outside the ring, so it forwards every commit.
-WITH_ENTRY_NODE, ENTRY_NODE = WorldOptions(nodes=4, founders=3, partitions=4), "n4"
+WITH_ENTRY_NODE = WorldOptions(nodes=4, founders=3, partitions=4)
+ENTRY_NODE = "n4"
 FILE = Target("demo", "f")
 #: Collection takes a reference for old after a second, and frees it a second later.
 HASTY = replace(HEALING, reference_age_s=1.0, collection_grace_s=1.0, collection_interval_s=0.5)

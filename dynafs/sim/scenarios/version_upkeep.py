@@ -84,7 +84,8 @@ async def removed_marker_is_on_a_snapshot(stage: Stage) -> None:
 @scenario(WorldOptions(nodes=5, founders=3), faults=("lost_disk",))
 async def recovery_loses_a_head(stage: Stage) -> None:
     """The only survivor has the rows of a file but not its head. The newest of them becomes current."""
-    world, client = stage.world, await versioned_client(stage, is_checked=False)
+    world = stage.world
+    client = await versioned_client(stage, is_checked=False)
     for value in "abc":
         await client.put("n1", "f", value)
     await asyncio.sleep(1.0)
@@ -104,7 +105,8 @@ async def recovery_loses_a_head(stage: Stage) -> None:
 @scenario(WorldOptions(r=1, w=3))
 async def versions_expire_on_time(stage: Stage) -> None:
     """Days count from the successor, and locks outlast them. A clock that is years ahead changes nothing."""
-    world, client = stage.world, await versioned_client(stage, is_checked=False)
+    world = stage.world
+    client = await versioned_client(stage, is_checked=False)
     await client.set_lock("n1")
     retention = Retention(RetentionMode.GOVERNANCE, world.nodes["n1"].clock.wall_ms() + 20 * DAY_MS)
     held = await client.put("n1", "f", "held", lock=Lock(legal_hold=True))
@@ -132,7 +134,8 @@ async def versions_expire_on_time(stage: Stage) -> None:
 @scenario()
 async def versions_change_after_they_are_judged(stage: Stage) -> None:
     """The job has listed old versions. Before it removes them, they are locked, promoted, or promoted and replaced."""
-    world, client = stage.world, await versioned_client(stage, is_checked=False)
+    world = stage.world
+    client = await versioned_client(stage, is_checked=False)
     await client.set_lock("n1")
     paths = ("a", "b", "locked", "promoted", "replaced")
     old, new = [{path: await client.put("n1", path, value) for path in paths} for value in ("old", "new")]
@@ -171,7 +174,8 @@ async def _tag(client: VersionClient, path: str, version_id: str, **tags: str) -
 @scenario()
 async def tags_change_after_they_are_judged(stage: Stage) -> None:
     """The job has read tagged versions, first noncurrent and then current ones. Some lose the tag before their turn."""
-    world, client = stage.world, await versioned_client(stage, is_checked=False)
+    world = stage.world
+    client = await versioned_client(stage, is_checked=False)
     # Each node begins with files that stay due, and is stopped there.
     due = [f"a{number}" for number in range(18)]
     saved = [f"z{number}" for number in range(3)]

@@ -148,7 +148,8 @@ async def owners_compete_for_a_history(stage: Stage) -> None:
     client = await _versioned(stage, has_lock=True)
     world = stage.world
     rng = random.Random(f"{world.options.seed} histories")  # noqa: S311
-    ids, rivals = [await client.put("n1", "f", "first")], (await _split_owners(stage))[:2]
+    ids = [await client.put("n1", "f", "first")]
+    rivals = (await _split_owners(stage))[:2]
     world.network.conditions.late = 0.1
     world.network.conditions.late_s = 0.3
 
@@ -355,10 +356,13 @@ async def restore_is_interrupted_and_undone(stage: Stage) -> None:
     world = stage.world
     for number in range(8):
         await client.put("n1", f"f{number}", f"good {number}", ONE_CHUNK if number < 2 else 30)
-    good_s, good = world.true_s(), await _current(client)
+    good_s = world.true_s()
+    good = await _current(client)
     for number in range(1, 10):
         await (client.put("n2", f"f{number}", f"bad {number}") if number % 2 else client.delete("n2", f"f{number}"))
-    bad_s, bad, chunks = world.true_s(), await _current(client), chunk_count(stage)
+    bad_s = world.true_s()
+    bad = await _current(client)
+    chunks = chunk_count(stage)
     world.loop.call_later(0.05 + world.options.seed % 20 / 200, world.kill, "n3")
     expect(await client.restore("n3", good_s) is None, "the restore ended before its node did")
     await asyncio.sleep(1.0)
@@ -375,7 +379,8 @@ async def restore_is_interrupted_and_undone(stage: Stage) -> None:
 async def versioned_bucket_deleted_while_written(stage: Stage) -> None:
     """Clients add and purge versions and markers while an operator deletes the bucket. It goes only when it is empty,
     and a new bucket of its name inherits nothing."""
-    client, rng = await _versioned(stage), random.Random(f"{stage.world.options.seed} deletion")  # noqa: S311
+    client = await _versioned(stage)
+    rng = random.Random(f"{stage.world.options.seed} deletion")  # noqa: S311
 
     async def work(node: str) -> None:
         for step in range(6):

@@ -56,7 +56,8 @@ async def _compete(stage: Stage, rng: random.Random, first: int) -> None:
 async def clocks_are_corrected(stage: Stage) -> None:
     """The clocks of one, two or all nodes run hours or years ahead while clients write. They are corrected one after
     the other, with a restart or without one, and clients go on. From then on nothing is refused."""
-    world, rng = stage.world, random.Random(f"{stage.world.options.seed} clocks")  # noqa: S311
+    world = stage.world
+    rng = random.Random(f"{stage.world.options.seed} clocks")  # noqa: S311
     strong = [Target("demo", "f"), Target("demo", "missed")]
     available = [Target("loose", "f"), Target("both", "f")]
     await _make_available(stage, "loose", "last-writer-wins")

@@ -7,8 +7,10 @@ from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
 NULL = "null"
-#: The value of a delete marker, and of a write that may have copied any version.
-MARKER, ANY = "(marker)", "(any)"
+#: The value of a delete marker.
+MARKER = "(marker)"
+#: The value of a write that may have copied any version.
+ANY = "(any)"
 
 
 class Span(NamedTuple):

@@ -52,7 +52,8 @@ _SEAL_AT = 2 * ROW_SLICES + SIZE_CLASSES
 _SMALL_BYTES_MAX = 1 << (SIZE_CLASSES - 1)
 _UPLOADS = UPLOADS_BUCKET.encode()
 #: The state of the counts, stored in `node`. With any other value, they must be built.
-_STATE_KEY, _STATE = b"counts", b"1"
+_STATE_KEY = b"counts"
+_STATE = b"1"
 _BUILD_ROWS = 1000
 _decoder = msgspec.msgpack.Decoder(list[int])
 _encoder = msgspec.msgpack.Encoder()

@@ -20,7 +20,8 @@ from dynafs.storage.index.row_uploads import index_upload
 from dynafs.wire.records import check_record, listing_row
 
 #: The state of `live`, stored in `node`. With any other value, `live` must be built.
-_STATE_KEY, _STATE = b"live", b"2"
+_STATE_KEY = b"live"
+_STATE = b"2"
 _BUILD_ROWS = 1000
 
 

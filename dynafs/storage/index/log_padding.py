@@ -28,7 +28,8 @@ from dynafs.storage.listing import files_in
 
 PADDING_BYTES = 512 << 10
 #: The log is padded after this many syncs in a row that took this long. On a faster disk, it is not worth the wear.
-SLOW_SYNCS, SLOW_SYNC_S = 4, 0.005
+SLOW_SYNCS = 4
+SLOW_SYNC_S = 0.005
 #: RocksDB's log is made of blocks of this size. A record that does not fit is split, and each part has a header.
 BLOCK_BYTES = 32 << 10
 #: The smallest unit that a power cut keeps or loses.
@@ -37,7 +38,9 @@ _CRC_OFFSET = 0xA282EAD8
 #: checksum, length, type
 _HEADER = struct.Struct("<IHB")
 #: Types of records: a whole batch, its first part, its last part.
-_FULL, _FIRST, _LAST = 1, 2, 4
+_FULL = 1
+_FIRST = 2
+_LAST = 4
 _WRONG_CHECKSUM = _HEADER.pack(0, 0, _FULL)
 #: How a batch begins: the sequence number of its first change, and the number of changes.
 _BATCH = struct.Struct("<QI")

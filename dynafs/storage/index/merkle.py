@@ -30,7 +30,8 @@ _NUMBER_SIZE_BYTES = 2
 #: Bytes of the key's hash that precede the key in `by_partition`.
 _PLACE_SIZE_BYTES = 8
 #: The state of the trees, stored in `node`. With any other value, the trees must be built.
-_STATE_KEY, _STATE = b"trees", b"1"
+_STATE_KEY = b"trees"
+_STATE = b"1"
 _BUILD_ROWS = 1000
 
 

@@ -17,8 +17,10 @@ STREAK_ROWS = 512
 IDLE_S_MAX = 1.0
 #: It also ends with a read this slow: not every file system reports its use of the device.
 SLOW_S = 0.05
-#: If most reads from the device take as long as a seek, no streak counts for a while: its end would stop the node.
-SEEK_S, DISTRUST_S = 0.004, 60.0
+#: A read from the device that takes this long counts as a seek.
+SEEK_S = 0.004
+#: If most reads are seeks, no streak counts for this long: its end would stop the node.
+DISTRUST_S = 60.0
 #: Of the newest read in that share. On a busy node, single reads of an SSD take as long.
 NEWEST_WEIGHT = 0.125
 #: Linux only.
@@ -58,4 +60,5 @@ class PageCacheWatch:
             return result
         finally:
             is_unbroken = is_hit and self._trusted_from_s <= began_s < self._read_s + IDLE_S_MAX
-            self._streak_rows, self._read_s = self._streak_rows + rows if is_unbroken else 0, time.monotonic()
+            self._streak_rows = self._streak_rows + rows if is_unbroken else 0
+            self._read_s = time.monotonic()

@@ -29,8 +29,10 @@ from dynafs.storage.index.page_cache_watch import IDLE_S_MAX
 from dynafs.storage.index.table_format import FORMAT_ERRORS
 from dynafs.storage.index.table_spans import Table, by_last_key
 
-#: Spans that a scan reads at once in one level: at its start, and at most.
-SPANS_MIN, SPANS_MAX = 2, 32
+#: Spans that a scan reads at once in one level, at its start.
+SPANS_MIN = 2
+#: The most spans that it reads at once.
+SPANS_MAX = 32
 #: Tables of one family that keep their decoded block index.
 RECENT_TABLES_MAX = 32
 #: Up to this size, the kernel is asked whether it has a whole family cached. That takes time for each page.
@@ -106,7 +108,8 @@ class TableReadAhead:
     def _is_all_cached(self, runs: list[Run], now_s: float) -> bool:
         """The usual case, in which scans need not follow their spans."""
         if now_s >= self._check_at_s:
-            self._check_at_s, tables = now_s + IDLE_S_MAX, [table for run in runs for table in run]
+            self._check_at_s = now_s + IDLE_S_MAX
+            tables = [table for run in runs for table in run]
             with suppress(OSError, ValueError):
                 return sum(one.size_bytes for one in tables) <= CHECKED_BYTES_MAX and all(map(Table.is_cached, tables))
         return False
@@ -120,7 +123,8 @@ class TableReadAhead:
             if key > high or not spans:
                 count = SPANS_MIN if is_jump else min(2 * spans, SPANS_MAX)
                 new_high, read_s = self._cover(window.runs[number], key, count, may_wait=may_wait)
-                reach[number], oldest_s = (new_high, count), min(oldest_s, read_s)
+                reach[number] = (new_high, count)
+                oldest_s = min(oldest_s, read_s)
         return KeyWindow(key, min(reach)[0] if reach else END, oldest_s, window.runs, reach)
 
     def _cover(self, run: Run, key: bytes, count: int, *, may_wait: bool) -> tuple[bytes, float]:

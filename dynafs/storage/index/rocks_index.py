@@ -57,7 +57,8 @@ REMOVALS_MAX = 2000
 #: Rows of one multi-get, whose values are all in memory at once.
 LOADED_ROWS_MAX = 32
 #: First and longest pause of a write while flushes or compactions are behind.
-STALL_PAUSE_S_MIN, STALL_PAUSE_S_MAX = 0.001, 0.064
+STALL_PAUSE_S_MIN = 0.001
+STALL_PAUSE_S_MAX = 0.064
 #: Failed compactions that a stall outlasts. RocksDB tries one a second, and looks for free space every five.
 STALL_FAILURES_MAX = 6
 #: With this many tables in level 0, a flush waits in Python. From 19 on it would wait in RocksDB, which never gives up.
@@ -374,7 +375,8 @@ class RocksIndex(Index):
         if isinstance(error, StoreFailed):
             raise error
         failure = self._failure(error, doing)
-        self._is_broken, self._was_full = True, isinstance(failure, StoreFull)
+        self._was_full = isinstance(failure, StoreFull)
+        self._is_broken = True
         self._note_obstacle(error)
         raise failure from error
 

@@ -11,7 +11,9 @@ from dynafs.storage.open_files import open_tables_max
 #: Has the options that can only be read from a file.
 OPTIONS_DIRECTORY = Path(__file__).with_name("rocksdb")
 #: A table is compacted if its deletion marks are this dense.
-MARKS_WINDOW_ROWS, MARKS_PER_WINDOW, MARKS_SHARE = 1024, 256, 0.25
+MARKS_WINDOW_ROWS = 1024
+MARKS_PER_WINDOW = 256
+MARKS_SHARE = 0.25
 
 
 def index_options(cache_size_bytes: int, write_buffer_size_bytes: int, disk_bytes: int) -> tuple[Any, dict[str, Any]]:

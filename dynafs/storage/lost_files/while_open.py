@@ -20,8 +20,10 @@ from dynafs.storage.segments import SegmentFiles
 
 log = get_logger()
 
-#: Rows of the index, and entries of a file, that are read in one go.
-PAGE_ROWS, PAGE_ENTRIES = 1024, 16
+#: Rows of the index that are read in one go.
+PAGE_ROWS = 1024
+#: Entries of a file that are read in one go.
+PAGE_ENTRIES = 16
 #: Quarantined chunks, and references of each, that are read to tell damaged data from damaged garbage.
 EXAMINED_ROWS_MAX = 64
 

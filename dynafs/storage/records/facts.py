@@ -19,7 +19,8 @@ class FactTable:
         self._lane = lane
         self._loop = asyncio.get_running_loop()
         #: facts are read too seldom to stay in the index's cache
-        self._facts, self._unwritten_facts = RecentRows(disk.index), dict[bytes, RowWrite]()
+        self._facts = RecentRows(disk.index)
+        self._unwritten_facts: dict[bytes, RowWrite] = {}
 
     def clock_ceiling(self) -> int:
         """Return the durable ceiling of the hybrid clock."""

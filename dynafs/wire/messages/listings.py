@@ -76,8 +76,10 @@ class ReadRows(Question[RowsReply], frozen=True):
     ring_version: int = 0
 
 
-#: Buckets of one request, and slices of the hash space that are counted apart.
-COUNTED_BUCKETS_MAX, COUNTED_SLICES = 256, 1024
+#: Buckets of one request.
+COUNTED_BUCKETS_MAX = 256
+#: Slices of the hash space that are counted apart.
+COUNTED_SLICES = 1024
 
 
 class FileCounts(Message, frozen=True):

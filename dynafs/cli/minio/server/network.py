@@ -22,7 +22,8 @@ KEY = "private.key"
 USUAL_CERTIFICATES = "~/.minio/certs"
 #: Ports that nobody has chosen are looked for in these blocks, below those that the kernel hands out. A block has a
 #: machine's ports for peers, for gossip, and for the console.
-BLOCKS, CONSOLE_IN_BLOCK = range(20_000, 32_000, 300), 200
+BLOCKS = range(20_000, 32_000, 300)
+CONSOLE_IN_BLOCK = 200
 _S3 = "DYNAFS_S3_LISTEN"
 _HTTP = "DYNAFS_HTTP_LISTEN"
 _PEERS = "DYNAFS_NODE_LISTEN"

@@ -11,8 +11,10 @@ from dynafs.cli.nodes.habits import UNUSED_VOLUME_VARIABLE
 from dynafs.config.file_systems import all_mounts, mount_of
 from dynafs.storage.directory import IDENTITY_FILE
 
-#: Where our image keeps its data by default, and where Bitnami's does.
-IMAGE_DATA, BITNAMI_DATA = Path("/data"), Path("/bitnami/minio/data")
+#: Where our image keeps its data by default.
+IMAGE_DATA = Path("/data")
+#: Where Bitnami's image does.
+BITNAMI_DATA = Path("/bitnami/minio/data")
 _STORE_MARKERS = (IDENTITY_FILE, ".minio.sys")
 _NOT_FOR_DATA = re.compile(r"^(/var)?/(dev|etc|proc|run|sys|tmp)\b|/\.|cert|conf|secret|\blog")
 

@@ -19,10 +19,14 @@ from dynafs.observe.service_manager import FOUNDING, OPENING, SEEKING, UNSTAGED,
 log = get_logger()
 
 TICK_S = 0.25
-#: Pause between looks at the disks while one has a problem, and between messages to the nodes.
-LOOK_S, TELL_S = 3.0, 1.0
+#: Pause between checks of the disks while one has a problem.
+LOOK_S = 3.0
+#: Pause between messages to the nodes.
+TELL_S = 1.0
 #: The pause before a restart doubles with every exit, until a node has run for STABLE_S.
-PAUSE_S_MIN, PAUSE_S_MAX, STABLE_S = 1.0, 60.0, 60.0
+PAUSE_S_MIN = 1.0
+PAUSE_S_MAX = 60.0
+STABLE_S = 60.0
 #: What a stopping node gets beyond its own timeouts.
 STOP_MARGIN_S = 30.0
 
@@ -113,7 +117,9 @@ class Supervisor:
                 launch = self._directories.launch_in(data)
                 self._running[data] = NodeProcess(launch, self._stock.nodes[data], self._directories.node_count)
             except OSError as error:
-                node, reason, pause_s = self._stock.nodes[data].node, message_of(error), self._pause(data)
+                node = self._stock.nodes[data].node
+                reason = message_of(error)
+                pause_s = self._pause(data)
                 log.error("machine.node_exited", node=node, reason=reason, retry_s=pause_s)  # noqa: TRY400
 
     def _first_starts(self) -> list[NodeProcess]:
@@ -123,7 +129,8 @@ class Supervisor:
     def _tell_nodes(self) -> None:
         if time.monotonic() < self._told_s + TELL_S:
             return
-        self._told_s, running = time.monotonic(), sorted(self._running.values(), key=lambda one: one.node.node)
+        self._told_s = time.monotonic()
+        running = sorted(self._running.values(), key=lambda one: one.node.node)
         # New nodes join together, so that data moves once.
         awaited = self._first_starts()
         is_settled = all(one.is_listening for one in awaited)

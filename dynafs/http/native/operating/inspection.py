@@ -100,7 +100,8 @@ class InspectionRoutes:
         """List the nodes of a file's preference list, whether or not the file exists."""
         services = self._services
         name = call.target
-        ring, reports = services.ring, await services.surveyor.ask()
+        ring = services.ring
+        reports = await services.surveyor.ask()
         partition = partition_of(file_hash(name.key), ring.partition_count)
         nodes = [
             Place(

@@ -97,7 +97,9 @@ class CheckRoutes:
 
     async def of_key(self, call: Call[str, NoQuery, AccessQuestion]) -> web.StreamResponse:
         """Answer whether a key may do something."""
-        services, key, rejection = self._services, await self._key(call.target), ""
+        services = self._services
+        key = await self._key(call.target)
+        rejection = ""
         if key.is_expired(services.clock.wall_ms()):
             rejection = "the key has expired"
         elif services.access_keys.is_unreadable(key):

@@ -37,7 +37,8 @@ class StatusRoutes:
 
     async def members(self, _: PlainCall) -> web.StreamResponse:
         """Return the status of every member as it reports it, and the ring's problems."""
-        services, survey = self._services, await self._services.survey()
+        services = self._services
+        survey = await self._services.survey()
         view = survey.view
         reports = survey.reports
         can_serve = services.has_quorum(without=[node for node, one in reports.items() if not one.status.is_whole])

@@ -122,7 +122,8 @@ class MultipartOperations:
 
     async def copy_part(self, call: S3Call) -> web.StreamResponse:
         """Make a part of a range of another file; between plain files, whole chunks do not move."""
-        services, source = self._services, await source_of(call, self._services)
+        services = self._services
+        source = await source_of(call, self._services)
         upload_id, session, number = await self._find_for_part(call)
         report_early(call, encrypted := self._encrypted(session.envelope, call.customer_key))
         async with reading_copy_source(call.access, source):

@@ -57,7 +57,8 @@ class StsEndpoint:
 
     async def answer(self, request: ClientRequest, parsed: S3Request) -> web.StreamResponse:
         """Return the response. Raises DynafsError."""
-        request.dialect, subject = STS, subject_of(request)
+        request.dialect = STS
+        subject = subject_of(request)
         body = await self._body(request)
         fields = _fields(parsed, body)
         name = fields.get("Action", "")

@@ -25,8 +25,11 @@ from dynafs.http.s3.documents import Content, Element
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.lifecycle_filters import AndForm, and_form_in, filter_in, shown_filter
 
-#: Header fields that show when a file is deleted, and when an upload is.
-EXPIRATION, ABORT_DATE, ABORT_RULE = "X-Amz-Expiration", "X-Amz-Abort-Date", "X-Amz-Abort-Rule-Id"
+#: The header field that shows when a file is deleted.
+EXPIRATION = "X-Amz-Expiration"
+#: Those that show when an upload is aborted, and by which rule.
+ABORT_DATE = "X-Amz-Abort-Date"
+ABORT_RULE = "X-Amz-Abort-Rule-Id"
 #: Elements of a rule and of its expiration.
 _RULE = frozenset(
     {"ID", "Prefix", "Filter", "Status", "Expiration", "AbortIncompleteMultipartUpload", "NoncurrentVersionExpiration"}
