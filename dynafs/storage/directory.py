@@ -26,7 +26,6 @@ operator, are tightened at start.
 
 import fcntl
 import os
-import shlex
 import stat
 import tempfile
 import threading
@@ -42,6 +41,7 @@ import msgspec
 from dynafs.config.endpoint import CA_FILE, MANAGED_FOLDER
 from dynafs.config.obstacles import obstacle_of, reason_of
 from dynafs.config.path_checks import exists, is_dir, lexists
+from dynafs.config.writing_commands import writing_json
 from dynafs.errors import StoreRefused
 from dynafs.observe.events import get_logger
 from dynafs.storage.index.index_files import data_files
@@ -157,12 +157,7 @@ def _identity_cure(path: Path, cluster: str, node: str) -> str:
     generation = os.urandom(GENERATION_SIZE_BYTES).hex()
     # The former format is unknown, so no earlier release may open the directory.
     identity = Identity(DIRECTORY_FORMAT, cluster, node, generation, compresses_by_default=True)
-    return f"restore the file, or if this is the data of node {node}, write it again: {writing_command(path, identity)}"
-
-
-def writing_command(path: Path, contents: msgspec.Struct) -> str:
-    """Return a shell command, in backticks, that writes a JSON file."""
-    return f"`echo {shlex.quote(msgspec.json.encode(contents).decode())} > {shlex.quote(str(path.absolute()))}`"
+    return f"restore the file, or if this is the data of node {node}, write it again: {writing_json(identity, path)}"
 
 
 def read_node_key(path: Path) -> bytes:

@@ -19,6 +19,7 @@ import msgspec
 from dynafs.config import Settings
 from dynafs.config.obstacles import obstacle_of
 from dynafs.config.path_checks import exists
+from dynafs.config.writing_commands import writing_json
 from dynafs.errors import StoreRefused
 from dynafs.storage.access import check_access
 from dynafs.storage.directory import (
@@ -35,7 +36,6 @@ from dynafs.storage.directory import (
     read_identity,
     sync_directory,
     write_durably,
-    writing_command,
 )
 from dynafs.storage.first_start import check_first_start
 from dynafs.storage.foreign_parts import check_index_name
@@ -114,7 +114,7 @@ def _check_owner(home: Path, cluster: str, node: str) -> None:
 
 
 def _owner_cure(home: Path, cluster: str, node: str) -> str:
-    command = writing_command(home / OWNER_FILE, _Owner(cluster, node, []))
+    command = writing_json(_Owner(cluster, node, []), home / OWNER_FILE)
     return f"If this is the index of node {node}, put that file back, or write it again: {command}"
 
 

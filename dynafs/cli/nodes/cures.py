@@ -14,6 +14,7 @@ from dynafs.config import split_address
 from dynafs.config.defaults import LOOPBACK
 from dynafs.config.overrides import Tables
 from dynafs.config.path_checks import exists
+from dynafs.config.writing_commands import writing_json, writing_output
 from dynafs.membership.stored_ring import read_ring_file
 from dynafs.ring import Ring
 from dynafs.storage.directory import IDENTITY_FILE, NODE_FOLDER_PREFIX, Identity
@@ -50,7 +51,7 @@ def secret_cure(path: Path) -> str:
 
 
 def _secret_steps(path: Path) -> str:
-    command = _writing("od -An -N32 -tx1 /dev/urandom | tr -d ' \\n'", path)
+    command = writing_output("od -An -N32 -tx1 /dev/urandom | tr -d ' \\n'", path)
     return f"copy the file from another node. If none has it, make one for all nodes with {command}"
 
 
@@ -62,7 +63,7 @@ def settings_cure(path: Path) -> str:
     if (found := _identity_and_ring(data)) is None:
         options = "--set cluster.n=1 for a single node, else --set cluster.seeds=HOST:PORT of another one"
         return f"delete {path} if it exists, and always start with --set node.zone=ZONE (its host name) and {options}"
-    return f"run {_writing_json(_settings_of(*found), path)}, and start the node again, with --advertise if it had that"
+    return f"run {writing_json(_settings_of(*found), path)}, and start the node again, with --advertise if it had that"
 
 
 def _settings_of(identity: Identity, ring: Ring) -> Tables:
@@ -97,7 +98,7 @@ def seat_cure(path: Path) -> str:
     roster = {"id": machine, "machine": machine, "volumes": {number: volume}}
     if firsts and firsts[0] != f"{machine}-1":
         roster["grown_from"] = firsts[0]
-    command = _writing_json({"number": number, "roster": roster}, path)
+    command = writing_json({"number": number, "roster": roster}, path)
     return f"{copying} {number}. If it was lost on all disks, run {command} instead"
 
 
@@ -116,13 +117,3 @@ def _identity_and_ring(data: Path) -> tuple[Identity, Ring] | None:
             if identity.node in ring.zones:
                 return identity, ring
     return None
-
-
-def _writing_json(value: object, path: Path) -> str:
-    return _writing(shlex.join(["printf", "%s", msgspec.json.encode(value).decode()]), path)
-
-
-def _writing(source: str, path: Path) -> str:
-    """Return a quoted command that writes the output of another one to a private file."""
-    folder = "" if exists(path.parent) else f"mkdir -p {shlex.quote(str(path.parent))}; "
-    return f"`(umask 077; {folder}{source} > {shlex.quote(str(path))})` as the node's user"
