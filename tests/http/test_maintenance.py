@@ -29,12 +29,18 @@ async def readiness(session: ClientSession, cluster: LocalCluster, name: str) ->
         return (await response.json())["status"]
 
 
+async def wait_ready(cluster: LocalCluster, name: str) -> None:
+    """A node that has just connected is not ready until a peer has sent its ring and checked its disk."""
+    await until_equal("ready", cluster.nodes[name].services.readiness)
+
+
 async def wait_seen_down(cluster: LocalCluster, seer: str, name: str) -> None:
     await until(lambda: not cluster.nodes[seer].services.cluster.is_up(name))
 
 
 async def test_drained_node_is_not_ready_but_serves(cluster: LocalCluster, session: ClientSession) -> None:
     """Load balancers stop sending requests to it; others are still served; resume ends it."""
+    await wait_ready(cluster, "n2")
     status, reply = await act(session, cluster, "nodes/n2/drain")
     assert (status, reply) == (202, {"node": "n2", "action": "drain"})
     assert await readiness(session, cluster, "n2") == "draining"
@@ -67,6 +73,7 @@ async def test_two_nodes_are_not_drained_at_the_same_moment(cluster: LocalCluste
 
 async def test_node_that_is_needed_is_not_drained(cluster: LocalCluster, session: ClientSession) -> None:
     """With one of three nodes away, no other one can be drained; the error names the one that is away."""
+    await wait_ready(cluster, "n3")
     assert (await act(session, cluster, "nodes/n2/drain?for_restart=true"))[0] == 202
     for query in ("", "?for_restart=true"):
         status, reply = await act(session, cluster, f"nodes/n3/drain{query}")
