@@ -166,6 +166,10 @@ async def test_majority_from_snapshots_rebuilds_the_member_that_has_a_rotation_a
     await wait_for(cluster, "status", "its data has been rebuilt")
     meanwhile = await store(cluster, {"meanwhile": os.urandom(100_000)}, w=2)
     await cluster.launch("n4")
+    # Some partitions had all their replicas on the restored nodes, so the operator has a loss to accept.
+    for name in restored:
+        await wait_for(cluster, "status", f"{name}: the disk has lost confirmed writes")
+        (cluster.path / name / "lost-writes").unlink()
     await assert_healthy(cluster, FILES | later | meanwhile)
     for name in cluster.names:
         assert (await request(cluster, name, "/v1/files/demo/f0", "DELETE"))[0] == 403
