@@ -153,7 +153,7 @@ class Store(ABC):
         # s5cmd alone opens 256 connections, and nginx one more for each.
         (self.folder / "nginx.conf").write_text(NGINX_MAIN.replace("events {}", "events { worker_connections 1000; }"))
         # The namespace has no other user for workers.
-        options = ["-c", "nginx.conf", "-e", "stderr", "-g", "master_process off; user root;"]
+        options = ["-c", "nginx.conf", "-e", "stderr", "-g", "master_process off;"]
         self.spawn("nginx", ["nginx", "-p", str(self.folder), *options])
         return f"https://{address}"
 
