@@ -5,9 +5,10 @@ Their timeouts pass in real time, so one test waits for all proxies and all kind
 
 import asyncio
 import os
+import re
 import time
 from collections import Counter
-from contextlib import AsyncExitStack, suppress
+from contextlib import AsyncExitStack, closing, suppress
 from urllib.parse import urlsplit
 
 import pytest
@@ -47,6 +48,8 @@ class ScriptedNode:
         body = await request.read()
         if "silent" in request.query:
             await asyncio.sleep(PAUSE_S)
+        if "silent_once" in request.query and self.arrivals[request.path_qs] == 1:
+            await asyncio.sleep(PAUSE_S)
         if "dies" in request.query:
             request.transport.abort()
         return web.Response(body=bytes(LARGE_BYTES) if "large" in request.query else body)
@@ -76,9 +79,9 @@ async def scripted():
 
 @pytest.fixture
 def start_proxy(stack, tmp_path):
-    async def start(name, s3_ports, http_ports):
+    async def start(name, s3_ports, http_ports, edit=str):
         own = [free_port(), free_port()]
-        text = printed(name, [own[0], *s3_ports], [own[1], *http_ports])
+        text = edit(printed(name, [own[0], *s3_ports], [own[1], *http_ports]))
         await stack.enter_async_context(running(name, text, tmp_path / f"{name}{own[0]}", own))
         return [f"http://127.0.0.1:{port}" for port in own]
 
@@ -231,3 +234,39 @@ async def test_drained_node_gets_no_requests_until_it_is_ready(name, start_proxy
     await until(follows_readiness)
     scripted.is_drained = False
     await until(follows_readiness)
+
+
+async def test_nginx_does_not_repeat_an_upload_that_has_arrived_in_one_piece(start_proxy, scripted):
+    url, _ = await start_proxy("nginx", [scripted.port] * 3, [scripted.port] * 3)
+    reader, writer = await asyncio.open_connection("127.0.0.1", urlsplit(url).port)
+    with closing(writer):
+        # Earlier uploads open the connection's window, so that nginx finds the last body complete.
+        for target in [b"/b/k"] * 3 + [b"/b/k?dies"]:
+            writer.write(b"PUT %s HTTP/1.1\r\nHost: a\r\nContent-Length: 100000\r\n\r\n" % target + bytes(100_000))
+            head = await reader.readuntil(b"\r\n\r\n")
+            await reader.readexactly(int(re.search(rb"Content-Length: (\d+)", head)[1]))
+    assert (head.split()[1], scripted.arrivals["/b/k?dies"]) == (b"502", 1)
+
+
+@pytest.mark.parametrize("name", ["caddy", "nginx"])
+async def test_head_moves_away_from_a_silent_node(name, start_proxy, scripted, session):
+    ports = [scripted.port] * 3
+    url, _ = await start_proxy(name, ports, ports, lambda text: text.replace("timeout 20s", "timeout 1s"))
+    await succeeds(session, "HEAD", f"{url}/b/k?silent_once", b"")
+
+
+def with_a_hundredth_of_the_connections(text):
+    """Scale HAProxy's limits down. The first line stands for the limit that it has without the recipe."""
+    return "global\n    maxconn 80\n" + re.sub(r"(maxconn \d+)00\b", r"\1", text)
+
+
+async def test_haproxy_serves_more_clients_than_its_limit_of_connections(start_proxy, scripted, stack):
+    ports = [scripted.port] * 3
+    urls = await start_proxy("haproxy", ports, ports, with_a_hundredth_of_the_connections)
+    clients = [await asyncio.open_connection("127.0.0.1", urlsplit(url).port) for url in urls * 60]
+    for _, writer in clients:
+        stack.callback(writer.close)
+        writer.write(b"GET /b/k HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
+    async with asyncio.timeout(GET_S_MAX):
+        responses = await asyncio.gather(*(reader.read() for reader, _ in clients))
+    assert {response[:12] for response in responses} == {b"HTTP/1.1 200"}

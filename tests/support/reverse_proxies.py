@@ -14,7 +14,7 @@ from tests.support.waiting import until
 
 PAGES = Path(__file__).parents[2] / "dynafs/docs/clients"
 PROXIES = ("nginx", "caddy", "haproxy")
-#: What Debian's nginx has around the settings of a site, in a directory of the test.
+#: What Debian's nginx has around the settings of a site, in a directory of the test, and a common larger buffer.
 #: As root, nginx gives its folders to `user`, and a user namespace has no other one.
 NGINX_MAIN = """
 daemon off;
@@ -25,6 +25,7 @@ events {}
 http {
     access_log off;
     gzip on;
+    client_body_buffer_size 1m;
     client_body_temp_path body;
     proxy_temp_path proxy;
     fastcgi_temp_path fastcgi;
