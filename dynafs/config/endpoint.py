@@ -81,7 +81,11 @@ def read_endpoint(data: Path) -> Endpoint:
     try:
         found = msgspec.json.decode(path.read_bytes(), type=Endpoint)
     except FileNotFoundError:
-        advice = "if it is still starting, try again in a moment. If its files in managed/ were lost, restart it"
+        advice = (
+            "if it is still starting, try again in a moment. If its files in managed/ were lost, restart it. "
+            "A node that runs with --config alone keeps no credentials there: set DYNAFS_URL to its address and "
+            "DYNAFS_TOKEN to its http.token, and make an access key with `dynafs key create`"
+        )
         raise ConfigError([f"no node has run with `dynafs serve --data {data}`; {advice}"]) from None
     except OSError as error:
         raise ConfigError([f"{path} cannot be read: {error.strerror}; run this as the node's user"]) from None

@@ -75,6 +75,12 @@ def test_credentials_without_a_directory_say_what_to_type():
     assert (found.exit_code, "dynafs credentials --data ~/dynafs-data" in " ".join(found.stderr.split())) == (2, True)
 
 
+def test_credentials_name_the_way_into_a_node_that_runs_with_a_settings_file(tmp_path):
+    advice = " ".join(CliRunner().invoke(app, ["credentials", "--data", str(tmp_path)]).stderr.split())
+    assert "http.token" in advice
+    assert "`dynafs key create`" in advice
+
+
 def test_help_all_lists_every_command_under_a_task():
     text = CliRunner().invoke(app, ["--help-all"]).stdout
     tasks = text[text.index("\nFirst steps:\n") :]
