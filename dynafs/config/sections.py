@@ -134,7 +134,7 @@ class PeerSettings(Section, frozen=True):
     """Encrypt and authenticate what nodes send each other. "auto": except on direct connections between loopback
     addresses. "never": needs --insecure unless all addresses are loopback ones; "always" refuses such nodes."""
     allow_wire_version_3: bool = False
-    """Has no effect: no release had wire version 3. It is accepted so that settings that name it still load."""
+    """Has no effect. It is accepted so that settings that name it still load."""
 
 
 class HttpSettings(Section, frozen=True):
@@ -335,7 +335,7 @@ class TimeoutSettings(Section, frozen=True):
     ping_interval_s: Seconds = 1.0
     """Time without traffic on a connection before the node sends a ping."""
     ping_timeout_s: Seconds = 2.0
-    """Time without a reply to the ping before the connection is closed and the peer counts as down."""
+    """Time without a reply to the ping before the peer counts as down. The connection closes four intervals later."""
     reconnect_min_s: Seconds = 0.05
     """First pause before a reconnect. It doubles, with jitter, up to reconnect_max_s."""
     reconnect_max_s: Seconds = 1.0

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import dynafs
-from dynafs.observe.event_risks import IN_STATUS, NO_RISK
 from dynafs.observe.events import CATALOGUE
 from tools.reference.markdown import code, page, sentence, table
 
@@ -20,11 +19,8 @@ INTRODUCTION = """
 A node logs to standard error: lines for people on a terminal, JSON lines otherwise (`log.format`). Each line has the
 time, the level, the node and the event's name; the fields are listed here.
 
-`error` means that data or an invariant is at risk, `warning` that something is degraded and handled, `info` that it
-is worth a line in an operator's diary. `debug` adds a line for each request; `log.level` chooses.
-
-For warnings and errors, the last column has words by which `dynafs status` reports the event or the state that it
-leaves, or else why no stored object is at risk.
+`error` means that data or an invariant is at risk, and `warning` that something is degraded and handled.
+`dynafs status` reports those that put objects at risk. With `log.level = "debug"`, each request adds a line.
 """
 
 
@@ -41,19 +37,10 @@ def events_page() -> str:
             ", ".join(sorted(levels[event], key=HEAVIEST.index)),
             sentence(text.removesuffix(" (debug)")),
             ", ".join(map(code, sorted(fields[event]))),
-            _in_status(event),
         )
         for event, text in sorted(CATALOGUE.items())
     ]
-    return page(
-        "Log events", SOURCE, INTRODUCTION, table(["event", "level", "what happened", "fields", "in the status"], rows)
-    )
-
-
-def _in_status(event: str) -> str:
-    if event in IN_STATUS:
-        return f'"{IN_STATUS[event]}"'
-    return f"no: {NO_RISK[event]}" if event in NO_RISK else ""
+    return page("Log events", SOURCE, INTRODUCTION, table(["event", "level", "what happened", "fields"], rows))
 
 
 def _logged() -> Iterator[tuple[str, str, set[str]]]:

@@ -10,7 +10,7 @@ from tools.reference.errors import errors_page
 from tools.reference.events import events_page
 from tools.reference.metrics import metrics_page
 from tools.reference.picture import put_picture
-from tools.reference.routes import routes_page
+from tools.reference.routes import openapi_file, routes_page
 from tools.reference.settings import settings_page
 from tools.reference.surface_listing import surface_listing
 
@@ -18,6 +18,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PAGES: Mapping[str, Callable[[], str]] = {
     "dynafs/docs/reference/settings.md": settings_page,
     "dynafs/docs/reference/routes.md": routes_page,
+    "dynafs/docs/reference/openapi.json": openapi_file,
     "dynafs/docs/reference/commands.md": commands_page,
     "dynafs/docs/reference/events.md": events_page,
     "dynafs/docs/reference/metrics.md": metrics_page,

@@ -14,15 +14,23 @@ from tools.reference.markdown import code, page, prose, table
 
 SOURCE = "dynafs/config/sections.py"
 UNITS = ((1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB"))
+#: Upper limits from here on only keep numbers within what programs can represent.
+UNLIMITED = 1 << 40
 INTRODUCTION = """
-A node reads one TOML file: `dynafs serve --config node.toml`. Every table below is a table of that file, and
-[configs/node.toml](../../../configs/node.toml) is a complete example. Names end in their unit. Unknown settings and
-values outside their range stop the node at its start, and the message names each of them.
+A node takes its settings from three sources, of which later ones override earlier ones:
 
-A size, rate or duration is a number in that unit, or [text with any unit](command-line.md#sizes-durations-and-times):
+1. A TOML file: `DIR/settings.toml` with `dynafs serve --data DIR`, or the file in `--config`.
+   [configs/node.toml](../../../configs/node.toml) is a complete example.
+2. Variables `DYNAFS_SECTION_FIELD`, such as `DYNAFS_CLUSTER_SECRET`.
+3. `--set section.field=value`, except for secrets.
+
+The defaults below are those of `--config` alone. **With `--data`, nothing is required:** S3 is on, a store on one disk
+has N = 1, the name and the zone are the host name, and secrets are generated. `dynafs config show` prints what is in
+effect. An unknown setting or a value out of range stops the node at its start, with a message that names it.
+
+A size, rate or duration is a number in the unit that ends its name, or
+[text with any unit](command-line.md#sizes-durations-and-times):
 `cache_size_bytes = "1GiB"`, `--set healing.hint_age_s=6h`.
-
-The secret and the token may come from the environment instead: `DYNAFS_CLUSTER_SECRET`, `DYNAFS_HTTP_TOKEN`.
 """
 
 
@@ -37,11 +45,11 @@ def settings_page() -> str:
 def _section(name: str, kind: type[Section]) -> str:
     texts = dict(_field_texts(kind))
     rows = [
-        (code(one.name), _default(one), _values(one), prose(texts[one.name]))
+        (code(one.name), _default(one) + _values(one), prose(texts[one.name]))
         for one in types.type_info(kind).fields  # type: ignore[attr-defined]
     ]
     return f"## `{name}`\n\n{prose(inspect.getdoc(kind) or '')}\n\n" + table(
-        ["setting", "default", "values", "meaning"], rows
+        ["setting", "default (values)", "meaning"], rows
     )
 
 
@@ -74,10 +82,13 @@ def number(value: Any, name: str) -> str:
 
 
 def _values(field: types.Field) -> str:
+    """Return in brackets what the default does not tell about the allowed values."""
     kind = field.type
     if isinstance(kind, types.LiteralType):
-        return ", ".join(code(f'"{one}"') for one in kind.values)
+        return f" ({', '.join(map(code, kind.values))})"
     if isinstance(kind, types.IntType | types.FloatType):
-        return f"{number(kind.ge, field.name)} to {number(kind.le, field.name)}"
-    names = {types.StrType: "text", types.BoolType: "`true`, `false`", types.VarTupleType: "list"}
-    return names[type(kind)]
+        lowest = number(kind.ge, field.name)
+        if kind.le is not None and kind.le < UNLIMITED:
+            return f" ({lowest} to {number(kind.le, field.name)})"
+        return f" (from {lowest})" if kind.ge else ""
+    return " (list)" if isinstance(kind, types.VarTupleType) else ""
