@@ -53,6 +53,7 @@ def test_chart_has_the_slowest_request_of_each_second():
 
 def test_saved_run_gives_table_details_and_chart(tmp_path):
     turns = [Turn("dynafs", "freeze", 1, REQUESTS), Turn("minio", "freeze", 1, REQUESTS[:1])]
+    turns.append(Turn("garage", "freeze", 1, REQUESTS[:1]))
     (tmp_path / "run.json").write_bytes(msgspec.json.encode(Results({}, 4, 1, turns)))
     options = ["--load", tmp_path / "run.json", "--details", "--chart", tmp_path / "chart.svg"]
     command = [sys.executable, "-m", "tools.bench.failures", *options]
@@ -64,3 +65,4 @@ def test_saved_run_gives_table_details_and_chart(tmp_path):
     assert "GET /quick" not in done.stdout
     image = (tmp_path / "chart.svg").read_text(encoding="utf-8")
     assert all(f">{name}<" in image for name in ("dynafs", "MinIO", "failed request"))
+    assert "garage" not in image.lower()

@@ -13,10 +13,9 @@ from tools.faults.setup.hosts import ISOLATED
 #: What the reader waits for before going on in a second terminal.
 WAIT_FOR_CLUSTER = "until grep -qs 'to restart a node' ~/log; do kill -0 $!; sleep 0.2; done\n"
 WAIT_FOR_NODE = "curl -fs --retry 60 --retry-delay 1 --retry-all-errors http://127.0.0.1:{port}/readyz\n"
-#: Kills n3, and runs the printed command in another directory and without dynafs on the PATH.
+#: Runs the printed command for n3 in another directory and without dynafs on the PATH.
 RESTART = """
 cluster=$!
-kill -9 $(awk '$1 == "n3" && $3 == "pid" {print $4}' ~/log)
 until grep -q 'to restart it' ~/log; do sleep 0.2; done
 (cd / && PATH=/usr/bin:/bin && eval "exec $(sed -n 's/.*to restart it: //p' ~/log)") &
 """
@@ -27,11 +26,12 @@ def pasted(readme: str) -> str:
     section = readme.partition("## Quick start")[2].partition("\n## In containers")[0]
     script = "ip link set lo up\n"
     for line in re.findall(r"^    (.+)", section, re.MULTILINE):
-        if line == "tools/dev cluster":
-            script += "dynafs dev > ~/log 2>&1 &\n" + WAIT_FOR_CLUSTER
-        elif line.startswith("dynafs serve"):
-            script += RESTART + WAIT_FOR_NODE.format(port=8082) + "kill $cluster $! && wait $cluster $!\n"
-            script += f"{line} &\n" + WAIT_FOR_NODE.format(port=8080)
+        if line.startswith("tools/dev cluster"):
+            script += line.replace("tools/dev cluster", "dynafs dev") + " > ~/log 2>&1 &\n" + WAIT_FOR_CLUSTER
+        elif line.startswith(".venv/bin/dynafs serve"):
+            script += RESTART + WAIT_FOR_NODE.format(port=8082) + "dynafs hints wait\n"
+            script += "kill $cluster $! && wait $cluster $!\n"
+            script += line.removeprefix(".venv/bin/") + " &\n" + WAIT_FOR_NODE.format(port=8080)
         elif "bin/activate" not in line:
             script += f"{line}\n"
     return script + "kill $! && wait $!"
@@ -56,3 +56,4 @@ def test_quick_start_stores_files_and_reads_them_back(pytestconfig, tmp_path):
     )
     assert (done.returncode, re.findall("equal$", done.stdout, re.MULTILINE)) == (0, ["equal", "equal"]), done
     assert len(re.findall("^owner +up", done.stdout, re.MULTILINE)) == 3
+    assert re.search(r"^n4 +n3 +\d+ .*^no node stores hints", done.stdout, re.MULTILINE | re.DOTALL), done.stdout

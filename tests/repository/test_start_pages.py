@@ -100,21 +100,14 @@ def test_one_node_stores_an_object_and_takes_a_setting(tmp_path):
     assert "\nhello\n" in follow(script, tmp_path, "aws")
 
 
-def test_tutorial_grows_breaks_and_heals_a_cluster(tmp_path):
-    output = follow(commands("tutorial.md"), tmp_path)
-    results = re.findall("(equal|degraded|refused)$", output, re.MULTILINE)
-    assert results == ["equal", "equal", "degraded", "refused", "equal"]
-    assert re.search(r"^record +(\w current +){2}\w current", output, re.MULTILINE)
-
-
 def test_rehearsal_of_a_cluster_joins_by_tokens_and_keeps_three_replicas(tmp_path):
-    start_nodes = commands("tutorial.md", "1. Start a node", "3. Grow to three nodes").partition("dynafs ring")[0]
+    start_nodes = commands("tutorial.md", "7. Grow one node to three").partition("dynafs put")[0]
     script = start_nodes + commands("operating/cluster.md", "Keep three replicas")
     assert "3 of 3" in follow(script, tmp_path)
 
 
-def test_watch_it_survive_shows_a_hint_its_handoff_and_a_read_repair(tmp_path):
-    output = follow(commands("watch-it-survive.md"), tmp_path)
+def test_tutorial_shows_a_hinted_handoff_a_read_repair_and_growth(tmp_path):
+    output = follow(commands("tutorial.md"), tmp_path)
     down = re.search(r"^(n\d) does not respond", output, re.MULTILINE)[1]
     steps = (
         "^equal$",
@@ -126,5 +119,6 @@ def test_watch_it_survive_shows_a_hint_its_handoff_and_a_read_repair(tmp_path):
         "^equal$",
         r"chunk\.quarantined",
         r"chunk\.repaired",
+        r"^record +(\w current +){2}\w current",
     )
     assert re.search(".*".join(steps), output, re.MULTILINE | re.DOTALL), output

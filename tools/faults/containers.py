@@ -49,7 +49,8 @@ PACKAGES = {
     "slirp4netns": "slirp4netns",
 }
 [BASE] = re.findall(r"^ARG BASE=(\S+)", (ROOT / "Dockerfile").read_text(), re.MULTILINE)
-SECRETS = WORK / "secrets"
+CLONE = WORK / "clone"
+SECRETS = CLONE / "configs/secrets"
 PROJECT = "dynafs-test"
 NODES = {"n1": 8081, "n2": 8082, "n3": 8083}
 PARTS = ("cluster", "minio")
@@ -77,7 +78,7 @@ class Docker:
         return done.stdout
 
     def compose(self, *command: str, ok: bool = True) -> str:
-        return self.run("docker-compose", "-p", PROJECT, "-f", str(ROOT / "configs/compose.yaml"), *command, ok=ok)
+        return self.run("docker-compose", "-p", PROJECT, "-f", str(CLONE / "configs/compose.yaml"), *command, ok=ok)
 
     def start(self) -> None:
         log = (WORK / "dockerd.log").open("wb")
@@ -301,14 +302,37 @@ def stop_drains(docker: Docker) -> None:
     check("it closed its data last", "node.stopped" in log.strip().rpartition("\n")[2])
 
 
+def copy_configs() -> None:
+    """Copy what the README's lines need, so that they make their secrets outside the checkout."""
+    shutil.rmtree(CLONE, ignore_errors=True)
+    shutil.copytree(ROOT / "configs", CLONE / "configs", ignore=shutil.ignore_patterns("secrets"))
+    shutil.copy(ROOT / "README.md", CLONE)
+
+
+def follow_readme(docker: Docker) -> None:
+    """Start and use the cluster by the README's lines.
+
+    The image is not built again, because on this daemon only a build in the host's network reaches a package index.
+    """
+    section = (ROOT / "README.md").read_text().partition("\n## In containers")[2].partition("\n## ")[0]
+    script = "\n".join(re.findall(r"^    (.+)", section, re.MULTILINE))
+    script = script.replace("docker compose", f"docker-compose -p {PROJECT}")
+    script = script.replace(" --build", " --no-build")
+    script = script.replace(" exec ", " exec -T ")  # there is no terminal
+    output = docker.run("bash", "-exo", "pipefail", "-c", f'cd "$0"\n{script}', str(CLONE))
+    check("the README's lines store a file and read it back", "equal\n" in output)
+    check("they print a key with the published S3 address", "https://127.0.0.1:8481" in output)
+
+
 def check_cluster(docker: Docker) -> None:
     docker.run("docker", "build", "--network", "host", "-t", "dynafs:latest", str(ROOT))
     user = docker.run("docker", "inspect", "-f", "{{.Config.User}}", "dynafs:latest").strip()
     check("docker build of the unmodified Dockerfile gives the unprivileged image", user == "dynafs")
+    copy_configs()
     # A run that was killed leaves its containers and volumes.
     docker.compose("--profile", "more", "down", "-v", "-t", "0")
-    docker.compose("up", "-d", "--no-build")
     try:
+        follow_readme(docker)
         exercise(docker)
         grow(docker)
     finally:
@@ -356,8 +380,6 @@ def main() -> None:
     if minio_checks(arguments.only):
         real_programs()  # if they cannot be installed, say so before the builds
     WORK.mkdir(parents=True, exist_ok=True)
-    if not SECRETS.exists():
-        subprocess.run([ROOT / "configs/make-secrets.sh", "--containers", SECRETS], check=True)
     try:
         sys.exit(run_in_private_network([sys.executable, "-m", "tools.faults.containers", "--inside", *sys.argv[1:]]))
     finally:

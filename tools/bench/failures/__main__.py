@@ -58,10 +58,10 @@ def main() -> int:
 
 
 def _draw(results: Results, path: Path) -> None:
-    if any(results.requests(store, chart.FAULT) for store in results.stores):
+    if chart.drawn(results):
         path.write_text(chart.chart(results), encoding="utf-8")
     else:
-        results.failures.append(f"--chart: the run has no turn of the fault {chart.FAULT}")
+        results.failures.append(f"--chart: the run has no turn of the fault {chart.FAULT} for dynafs or MinIO")
 
 
 def _loaded(path: Path) -> Results:
@@ -105,7 +105,7 @@ def _arguments() -> argparse.Namespace:
     add("--rounds", type=int, default=1, help="the table covers the requests of all; default: 1")
     add("--seconds", type=float, default=20.0, help="how long each fault lasts; default: 20")
     add("--after", type=float, default=8.0, help="for how many seconds requests go on after it; default: 8")
-    add("--chart", type=Path, metavar="FILE.svg", help="draw the request times around the freeze")
+    add("--chart", type=Path, metavar="FILE.svg", help="draw the request times around the freeze, without Garage's")
     add("--details", action="store_true", help=f"list each request that failed or took over {SLOW_MS} ms")
     add("--load", type=Path, metavar="FILE", help="measure nothing, and report on what --json has written")
     chosen = parser.parse_args()

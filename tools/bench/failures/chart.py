@@ -12,16 +12,24 @@ from pygal.style import Style
 from tools.bench.failures.results import Request, Results
 
 FAULT = "freeze"
-NAMES = {"minio": "MinIO", "garage": "Garage"}
+NAMES = {"minio": "MinIO"}
+#: Garage stalls only if it was reading from the node that freezes, so one line would misrepresent it.
+LEFT_OUT = "garage"
 #: Readers who are colour-blind can tell these apart.
 COLOURS = ("#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9")
 TEXT_COLOUR = "#1f2328"
 FONT_PX = 13
 
 
+def drawn(results: Results) -> dict[str, Sequence[Request]]:
+    """Return the requests around the freeze, for each store that gets a line."""
+    stores = [store for store in results.stores if store != LEFT_OUT]
+    return {store: requests for store in stores if (requests := results.requests(store, FAULT))}
+
+
 def chart(results: Results) -> str:
     """Return a chart with a line for each store, and a dot for each failed request. The run must include a freeze."""
-    by_store = {store: requests for store in results.stores if (requests := results.requests(store, FAULT))}
+    by_store = drawn(results)
     lines = {NAMES.get(store, store): slowest_by_second(requests) for store, requests in by_store.items()}
     failed = [(one.start_s, one.time_ms) for requests in by_store.values() for one in requests if one.error]
     plot = _empty_plot(results, len(lines))
