@@ -1,12 +1,14 @@
-"""Runs of chunks that a download finds in this node's page cache, and can leave to a thread.
+"""Finds runs: consecutive chunks that a thread can send straight from this node's page cache.
 
-New data is cold. So a run may end early at a chunk on this node's disk, and the next one begins when that is loaded.
+A chunk is cold if it is on this node's disk but not in the page cache, as all new data is. A run ends before a cold
+chunk, and the next one begins when that chunk has been loaded.
 """
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from itertools import islice
 
+from dynafs.contents.download_plan import IdPage
 from dynafs.files.layout import Layout
 from dynafs.ports.rows import CachedRange, ColdRange
 
@@ -19,28 +21,37 @@ LOAD_S_MAX = 0.1
 
 
 class CachedRuns:
-    """Of one range of a file, which ends at `stop`."""
+    """The runs in one byte range of an object."""
 
     def __init__(self, find: Callable[[bytes, int, int], CachedRange | None], layout: Layout, stop: int) -> None:
-        """find: takes a chunk's id, and a start and a stop in it."""
+        """Create the finder.
+
+        find: `ChunkSource.cached_range`.
+        stop: where the range ends in the object.
+        """
         self._find = find
         self._layout = layout
         self._stop = stop
-        #: no run begins before it: the end of the last chunk that no thread can read, or of a run that failed
+        #: no run begins before this offset: the end of the last chunk that no thread can read, or of a failed run
         self._barred_until = 0
 
-    def at(self, start: int, ids: Sequence[bytes], ids_first: int) -> list[CachedRange]:
-        """Return the run that begins at a byte of the file, if any: cached ranges, or one that has to be loaded first.
-        ids: those that are known, from the chunk `ids_first` on."""
+    def at(self, start: int, page: IdPage) -> list[CachedRange]:
+        """Return the run that begins at an offset of the object: cached ranges, a single cold range, or nothing.
+
+        page: the chunk ids that are known. A run does not go beyond them.
+        """
         run: list[CachedRange] = []
         if start < self._barred_until:
             return run
-        for span in islice(self._layout.spans(start, min(start + RUN_SIZE_BYTES, self._stop)), RUN_CHUNKS):
-            if not 0 <= span.number - ids_first < len(ids):
+        spans = self._layout.spans(start, min(start + RUN_SIZE_BYTES, self._stop))
+        end = start
+        for span in islice(spans, RUN_CHUNKS):
+            if not page.has(span.number):
                 break
-            start += span.stop - span.start
-            if (cached := self._find(ids[span.number - ids_first], span.start, span.stop)) is None:
-                self._barred_until = start
+            end += span.stop - span.start
+            cached = self._find(page.id_of(span.number), span.start, span.stop)
+            if cached is None:
+                self._barred_until = end
                 return []
             if isinstance(cached, ColdRange):
                 return run or [cached]
@@ -48,7 +59,7 @@ class CachedRuns:
         return run
 
     def give_up(self, start: int) -> None:
-        """Do without the run that begins here: looking cached is no promise that a read need not wait."""
+        """Skip the run at this offset, which could not be sent. Bytes that look cached may still need the disk."""
         self._barred_until = start + RUN_SIZE_BYTES
 
 

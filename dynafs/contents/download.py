@@ -1,19 +1,23 @@
 """Downloads: byte ranges of one version as a stream of verified pieces.
 
 This is the last step of a GET on the entry node, after the quorum read has chosen a version. Its contents are inline in
-the record, or in the chunks that its manifest lists. A span is a byte range within one chunk. Each read needs a
-reservation, a share of the node's memory budget. A run is a series of chunks that a thread sends straight from this
-node's page cache; a cold run must be loaded there first. A pin tells garbage collection not to free the chunks early.
+the record, or in the chunks that its manifest lists. A download has three helpers:
+
+- `ReadPlan` lists its reads. A fetch is a read that has started. It has a reservation, a share of the memory budget.
+- `CachedRuns` finds runs: chunks that need no fetch, because a thread can send them from this node's page cache.
+- `Lookahead` asks disks to load the coming chunks into their page caches.
+
+A span is a byte range within one chunk. A pin tells garbage collection not to free the chunks early.
 """
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Sequence
-from functools import partial
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from typing import NamedTuple, Protocol
 
 from dynafs.admission.reservation import Client, Reservation
 from dynafs.contents.cached_runs import CachedRuns, load_in_time
+from dynafs.contents.download_plan import IdPage, Read, ReadPlan
 from dynafs.contents.lookahead import Lookahead
 from dynafs.contents.pins import Pin
 from dynafs.coordinator.prefetch import Prefetcher
@@ -88,11 +92,8 @@ class Piece(NamedTuple):
 class _Fetch(NamedTuple):
     """A read of one chunk that has started, and the memory reserved for it."""
 
-    #: (range number, span) of all parts of one chunk to send
-    spans: list[tuple[int, Span]]
-    #: the bytes of the chunk that cover all spans, and where they begin in it
+    read: Read
     body: "asyncio.Future[memoryview]"
-    start: int
     reservation: Reservation
 
     def drop(self) -> None:
@@ -133,26 +134,21 @@ class Download:
         self._ranges = ranges
         self._client = client
         self._prefetcher = prefetcher
-        manifest = version.manifest
-        self._ahead: Iterator[list[tuple[int, Span]]] = iter(())
+        layout = version.manifest.layout(version.size_bytes) if version.manifest else None
+        keeps_whole = layout is not None and len(ranges) == 1 and source.prefers_whole_reads
+        self._plan = ReadPlan(layout, ranges, keeps_whole=keeps_whole)
         self._lookahead: Lookahead | None = None
         self._runs: CachedRuns | None = None
-        if manifest:
-            keeps_whole = len(ranges) == 1 and source.prefers_whole_reads
-            layout = manifest.layout(version.size_bytes)
-            self._spans_of = partial(layout.shared_spans, keeps_whole=keeps_whole)
-            self._ahead = self._spans_of(ranges)
-            if len(ranges) == 1 and ranges[0][1] - ranges[0][0] > SLICE_SIZE_BYTES:
-                self._runs = CachedRuns(source.cached_range, layout, ranges[0][1])
-                if prefetcher is not None:
-                    self._lookahead = Lookahead(prefetcher, layout.spans(*ranges[0]), is_whole=keeps_whole)
-        self._next_spans = next(self._ahead, None)
-        #: where `_next_spans` begin in the object, if there is one range
-        self._next_start = ranges[0][0] if ranges else 0
+        if layout is not None and _is_large(ranges):
+            start, stop = ranges[0]
+            self._runs = CachedRuns(source.cached_range, layout, stop)
+            if prefetcher is not None:
+                self._lookahead = Lookahead(prefetcher, layout.spans(start, stop), is_whole=keeps_whole)
         self._fetches: deque[_Fetch] = deque()
-        #: chunk ids of the current manifest page, and the number of its first chunk
-        self._ids: Sequence[bytes] = ()
-        self._ids_first = 0
+        #: The reservation of the fetch that was sent last, if no other is open. It covers the unsent bytes of runs,
+        #: and then goes to the next fetch, so that a download that has started need not queue for memory again.
+        self._spare: Reservation | None = None
+        self._page = IdPage()
         self._is_paced = False
         #: whether any read so far had to wait for a disk or a peer
         self._has_waited = False
@@ -182,17 +178,16 @@ class Download:
         Raises ChunkUnavailable, Overloaded.
         """
         download = self._of_ranges(ranges)
-        await download._follow(self._ids, self._ids_first, is_paced=is_paced)  # noqa: SLF001  of this class
+        await download._follow(self._page, is_paced=is_paced)  # noqa: SLF001  of this class
         return download
 
     def _of_ranges(self, ranges: Sequence[tuple[int, int]]) -> "Download":
         """Return an unstarted download of other ranges of this version. `DecryptingDownload` overrides this."""
         return Download(self._source, self._name, self._version, ranges, self._client, self._prefetcher)
 
-    async def _follow(self, ids: Sequence[bytes], ids_first: int, *, is_paced: bool) -> None:
+    async def _follow(self, page: IdPage, *, is_paced: bool) -> None:
         """Begin with the page of chunk ids that the previous download has loaded."""
-        self._ids = ids
-        self._ids_first = ids_first
+        self._page = page
         self._is_paced = is_paced
         await self._read_first(has_begun=True)
 
@@ -203,16 +198,15 @@ class Download:
 
     async def _read_first(self, *, has_begun: bool) -> None:
         """Reserve memory for the first chunk and wait for its bytes. A failure closes the download."""
-        if self._next_spans is not None:
-            try:
-                size_bytes = self._size_bytes(self._next_spans)
-                reservation = await self._source.take(size_bytes, self._client, has_begun=has_begun)
-                await self._fetch_next(reservation)
-                await self._note_wait()
-                await asyncio.shield(self._fetches[0].body)
-            except BaseException:
-                self.close()
-                raise
+        if self._plan.next is None:
+            return
+        try:
+            await self._fetch_next(has_begun=has_begun)
+            await self._note_wait()
+            await asyncio.shield(self._fetches[0].body)
+        except BaseException:
+            self.close()
+            raise
 
     async def pieces(self, send_cached: SendCached | None = None) -> AsyncGenerator[Piece, None]:
         """Yield the bytes in order, and close the download at the end.
@@ -234,130 +228,135 @@ class Download:
                     await self._fetch_ahead()
                 fetch = self._fetches[0]
                 body = await asyncio.shield(fetch.body)
-                for index, span in fetch.spans:
-                    yield Piece(index, body[span.start - fetch.start : span.stop - fetch.start])
-                reservation = self._fetches.popleft().reservation
+                offset = fetch.read.span.start
+                for index, span in fetch.read.parts:
+                    yield Piece(index, body[span.start - offset : span.stop - offset])
                 del body, fetch
-                if send_cached is not None and not self._fetches:
-                    await self._send_runs(send_cached, reservation)
-                await self._keep_one(reservation)
+                await self._move_on(send_cached)
         finally:
             self.close()
 
+    async def _move_on(self, send_cached: SendCached | None) -> None:
+        """End the fetch that was just sent. If it was the only one, send any runs, and start the fetch after them."""
+        reservation = self._fetches.popleft().reservation
+        if self._fetches:
+            reservation.release()
+            return
+        self._spare = reservation
+        while send_cached is not None and self._plan.next is not None and not reservation.should_yield:
+            reservation.restart()
+            if not await self._send_run(send_cached):
+                break
+        await self._fetch_next(has_begun=True)
+
     def _next_run(self) -> Sequence[CachedRange]:
         """Return the run that begins at the first byte not fetched yet, empty if there is none."""
-        return () if self._runs is None else self._runs.at(self._next_start, self._ids, self._ids_first)
+        return () if self._runs is None else self._runs.at(self._plan.position, self._page)
 
-    async def _send_runs(self, send: SendCached, reservation: Reservation) -> None:
-        """Send runs until there are no more, one cannot be sent, or another request should get the memory.
-
-        reservation: that of the previous fetch, kept for the bytes that the thread has read but a slow client has not
-            taken yet. It is released here only on an error.
-        """
-        try:
-            while self._next_spans is not None and not reservation.should_yield and (run := self._next_run()):
-                self._has_waited |= isinstance(run[0], ColdRange)
-                self._look_ahead(self._next_spans[0][1].number)
-                is_ready = True
-                if isinstance(run[0], ColdRange):
-                    is_ready = await load_in_time(run[0])
-                reservation.restart()
-                sent_bytes = 0
-                if is_ready:
-                    sent_bytes = await send(run)
-                if not sent_bytes:
-                    assert self._runs is not None
-                    self._runs.give_up(self._next_start)
-                    return
-                self._next_start += sent_bytes
-                self._ahead = self._spans_of([(self._next_start, self._ranges[0][1])])
-                self._next_spans = next(self._ahead, None)
-        except BaseException:
-            reservation.release()
-            raise
+    async def _send_run(self, send: SendCached) -> bool:
+        """Send the next run, after loading it if it is cold. Return False if there is none, or it cannot be sent."""
+        run = self._next_run()
+        if not run:
+            return False
+        assert self._runs is not None
+        assert self._plan.next is not None
+        cold = run[0] if isinstance(run[0], ColdRange) else None
+        self._has_waited |= cold is not None
+        self._look_ahead(self._plan.next)
+        is_ready = cold is None or await load_in_time(cold)
+        sent_bytes = await send(run) if is_ready else 0
+        if not sent_bytes:
+            self._runs.give_up(self._plan.position)
+            return False
+        self._plan.skip(sent_bytes)
+        return True
 
     async def _note_wait(self) -> None:
         """Note whether the oldest fetch waits for a disk or a peer. Once any has, ask disks to load the next chunks."""
         if not self._has_waited:
             await asyncio.sleep(0)  # a read from the page cache ends in its first step
             self._has_waited = not self._fetches[0].body.done()
-        self._look_ahead(self._fetches[0].spans[0][1].number)
+        self._look_ahead(self._fetches[0].read)
 
-    def _look_ahead(self, number: int) -> None:
-        """Ask disks to load the chunks that follow chunk `number`, if any read has had to wait."""
+    def _look_ahead(self, read: Read) -> None:
+        """Ask disks to load the chunks from this read on, if any read has had to wait."""
         if self._has_waited and self._lookahead is not None:
-            self._lookahead.advance(number, self._ids, self._ids_first)
+            self._lookahead.advance(read.span.number, self._page)
+
+    async def _fetch_next(self, *, has_begun: bool) -> None:
+        """Start the next fetch, if there is one, and wait for its memory if necessary.
+
+        It gets the spare reservation, unless that is too small or a waiting request has priority.
+        """
+        read = self._plan.next
+        if read is None:
+            return
+        size_bytes = self._reserved_bytes(read)
+        reservation = self._spare
+        self._spare = None
+        if reservation is not None and (reservation.lacks(size_bytes) or reservation.should_yield):
+            reservation.release()
+            reservation = None
+        if reservation is None:
+            reservation = await self._source.take(size_bytes, self._client, has_begun=has_begun)
+        reservation.restart()
+        await self._start_fetch(read, reservation)
 
     async def _fetch_ahead(self) -> None:
         """Start up to `chunks_ahead` further fetches, as long as memory is free without waiting."""
-        while self._next_spans is not None and len(self._fetches) <= self._source.chunks_ahead:
-            reservation = self._source.try_take(self._size_bytes(self._next_spans), self._client)
+        while self._plan.next is not None and len(self._fetches) <= self._source.chunks_ahead:
+            read = self._plan.next
+            reservation = self._source.try_take(self._reserved_bytes(read), self._client)
             if reservation is None:
                 return
-            await self._fetch_next(reservation)
+            await self._start_fetch(read, reservation)
 
-    def _size_bytes(self, spans: list[tuple[int, Span]]) -> int:
-        """Return how much memory to reserve for reading these spans of one chunk.
+    def _reserved_bytes(self, read: Read) -> int:
+        """Return how much memory to reserve for a read.
 
         A paced read, or one of the entire chunk, reserves its own length. Any other reserves the chunk's size, or that
         of a slice if the chunk is large.
         """
-        span = _cover(spans)
-        return span.stop - span.start if spans[0][1].is_whole or self._is_paced else read_size_bytes(span.size_bytes)
+        span = read.span
+        if span.is_whole or self._is_paced:
+            return span.stop - span.start
+        return read_size_bytes(span.size_bytes)
 
-    async def _keep_one(self, reservation: Reservation) -> None:
-        """Keep at least one fetch open, so that a download that has started continues.
-
-        reservation: that of the chunk just sent, which the next fetch reuses. It is exchanged for a new one if it is
-            too small or a waiting request has priority, and released if no fetch has to start.
-        """
-        if self._next_spans is None or self._fetches:
-            reservation.release()
-            return
-        size_bytes = self._size_bytes(self._next_spans)
-        if reservation.lacks(size_bytes) or reservation.should_yield:
-            reservation.release()
-            reservation = await self._source.take(size_bytes, self._client, has_begun=True)
-        reservation.restart()
-        await self._fetch_next(reservation)
-
-    async def _fetch_next(self, reservation: Reservation) -> None:
-        """Start reading the next chunk in a task. The fetch takes over the reservation."""
-        spans = self._next_spans
-        assert spans is not None
+    async def _start_fetch(self, read: Read, reservation: Reservation) -> None:
+        """Start the plan's next read in a task. The fetch takes over the reservation."""
         try:
-            chunk_id = await self._id_of(spans[0][1].number)
+            chunk_id = await self._id_of(read.span.number)
         except BaseException:
             reservation.release()
             raise
-        self._next_spans = next(self._ahead, None)
-        cover = _cover(spans)
-        self._next_start += cover.stop - cover.start
-        task = asyncio.ensure_future(self._source.read_span(self._name, self._version, chunk_id, cover))
-        self._fetches.append(_Fetch(spans, task, cover.start, reservation))
+        self._plan.advance()
+        task = asyncio.ensure_future(self._source.read_span(self._name, self._version, chunk_id, read.span))
+        self._fetches.append(_Fetch(read, task, reservation))
 
-    async def _id_of(self, index: int) -> bytes:
+    async def _id_of(self, number: int) -> bytes:
         """Return the id of a chunk by its number, loading its page of the manifest if necessary."""
-        if not self._ids_first <= index < self._ids_first + len(self._ids):
-            self._ids_first = index - index % PAGE_CHUNKS
-            stop = self._ids_first + PAGE_CHUNKS
-            self._ids = await self._source.chunk_ids(self._name, self._version, self._ids_first, stop)
-        return self._ids[index - self._ids_first]
+        if not self._page.has(number):
+            first = number - number % PAGE_CHUNKS
+            ids = await self._source.chunk_ids(self._name, self._version, first, first + PAGE_CHUNKS)
+            self._page = IdPage(first, ids)
+        return self._page.id_of(number)
 
     def close(self) -> None:
         """Cancel all fetches and prefetching, and release the memory and the pin."""
         for fetch in self._fetches:
             fetch.drop()
         self._fetches.clear()
+        if self._spare is not None:
+            self._spare.release()
         if self._lookahead is not None:
             self._lookahead.close()
         if self._pin is not None:
             self._pin.release()
 
 
-def _cover(spans: list[tuple[int, Span]]) -> Span:
-    """Return the smallest span that contains these spans of one chunk."""
-    first = spans[0][1]
-    if len(spans) == 1:
-        return first
-    return first._replace(start=min(span.start for _, span in spans), stop=max(span.stop for _, span in spans))
+def _is_large(ranges: Sequence[tuple[int, int]]) -> bool:
+    """Return whether this is a single range of more than a slice. Only then are runs and prefetching worthwhile."""
+    if len(ranges) != 1:
+        return False
+    start, stop = ranges[0]
+    return stop - start > SLICE_SIZE_BYTES

@@ -1,10 +1,15 @@
-"""How far ahead of a download the disks load its chunks; see `coordinator.prefetch`."""
+"""Decides how far ahead of a download the disks load its chunks.
+
+To announce a chunk is to ask the nodes that store it to load it into their page caches; see `coordinator.prefetch`.
+Several chunks are announced together, in a step, so that a hard disk can read them in one pass.
+"""
 
 import asyncio
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Any
 
+from dynafs.contents.download_plan import IdPage
 from dynafs.coordinator.prefetch import Prefetcher
 from dynafs.files.layout import Span
 
@@ -18,47 +23,63 @@ class Lookahead:
     """The chunks of one download that were announced, and those that follow."""
 
     def __init__(self, prefetcher: Prefetcher, spans: Iterator[Span], *, is_whole: bool) -> None:
-        """spans: one for each chunk. is_whole: the download asks for whole chunks."""
+        """Create the lookahead without announcing anything.
+
+        spans: the byte range that the download needs of each chunk.
+        is_whole: the download reads whole chunks instead of slices.
+        """
         self._prefetcher = prefetcher
         self._spans = spans
         self._is_whole = is_whole
         self._next = next(spans, None)
         #: the number of the chunk at which the next step is announced
         self._due = 0
+        #: {node: bytes of this download that it was asked to load}
         self._shares = Counter[str]()
         self._calls: list[asyncio.Future[Any]] = []
         self._announced: list[tuple[bytes, Span]] = []
 
-    def advance(self, number: int, ids: Sequence[bytes], ids_first: int) -> None:
-        """Announce more chunks if that is due. number: of the chunk that is being read. ids: those that are known, from
-        the chunk `ids_first` on."""
-        if number < self._due or not (step := self._take_step(number, ids, ids_first)):
+    def advance(self, number: int, page: IdPage) -> None:
+        """Announce the next step if the download has passed the first chunk of the previous one.
+
+        number: the chunk that is being read.
+        page: the chunk ids that are known. A step does not go beyond them.
+        """
+        if number < self._due:
             return
-        self._due = step[0][1].number + 1
-        self._forget([one for one in self._announced if one[1].number < number])
+        step = self._take_step(number, page)
+        if not step:
+            return
+        _, first_span = step[0]
+        self._due = first_span.number + 1
+        self._forget([(chunk_id, span) for chunk_id, span in self._announced if span.number < number])
         self._announced += step
         self._calls = [call for call in self._calls if not call.done()]
         self._calls += self._prefetcher.begin(step, self._shares, is_whole=self._is_whole)
 
-    def _take_step(self, number: int, ids: Sequence[bytes], ids_first: int) -> list[tuple[bytes, Span]]:
+    def _take_step(self, number: int, page: IdPage) -> list[tuple[bytes, Span]]:
+        """Return the ids and spans of the next step, without the chunks before chunk `number`."""
         step: list[tuple[bytes, Span]] = []
         size_bytes = 0
-        while (span := self._next) is not None and span.number < ids_first + len(ids):
-            if len(step) > 1 and (size_bytes >= STEP_BYTES or len(step) >= STEP_CHUNKS):
+        while self._next is not None and self._next.number < page.stop:
+            is_full = size_bytes >= STEP_BYTES or len(step) >= STEP_CHUNKS
+            if is_full and len(step) > 1:
                 break
-            if span.number >= max(number, ids_first):
-                step.append((ids[span.number - ids_first], span))
+            span = self._next
+            if span.number >= max(number, page.first):
+                step.append((page.id_of(span.number), span))
                 size_bytes += span.stop - span.start
             self._next = next(self._spans, None)
         return step
 
     def _forget(self, oldest: list[tuple[bytes, Span]]) -> None:
+        """Forget the oldest announced chunks, and which peers were chosen to serve them."""
         for chunk_id, _ in oldest:
             self._prefetcher.chosen.pop(chunk_id, None)
         del self._announced[: len(oldest)]
 
     def close(self) -> None:
-        """Spare the disks what they have not loaded yet."""
+        """Cancel the loads that have not begun."""
         self._forget(self._announced)
         for call in self._calls:
             call.cancel()
