@@ -1,4 +1,4 @@
-"""The memory and disk space of one node, for docs/reference/sizing.md: `tools/dev bench sizing`.
+"""The memory and disk space of one node, for docs/operating/sizing.md: `tools/dev bench sizing`.
 
 With --start: the time from a first start to the first stored object, and the idle memory, of `dynafs minio server`
 beside MinIO. That needs ip, unshare and the right to create user namespaces. MinIO is taken from PATH, or installed

@@ -17,7 +17,7 @@ DYNAFS = (sys.executable, "-P", "-m", "dynafs")
 #: Before --port-offset.
 DYNAFS_HTTP_PORT = 8080
 FAST_REQUESTS, ALL_REQUESTS = "dynafs_http_fast_path_requests_total", "dynafs_http_requests_total"
-#: From "Behind a TLS proxy" in tls.md.
+#: From "Behind a proxy" in networks.md.
 BEHIND_PROXY = (
     "--plain-http",
     *("--set", "http.connections_per_address_max=0"),
