@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from dynafs.errors import BucketStateInvalid, RequestInvalid
 from dynafs.files.history.locks import RetentionMode as RetentionMode  # noqa: PLC0414  a re-export
+from dynafs.files.version import Version
 
 #: Its name among the settings of a bucket.
 VERSIONING = "history"
@@ -66,6 +67,10 @@ class Versioning(msgspec.Struct, frozen=True, omit_defaults=True):
     def is_versioned(self) -> bool:
         """Whether versioning was ever enabled."""
         return self.mode is not VersioningMode.OFF
+
+    def needs_history(self, draft: Version) -> bool:
+        """Return whether a write must be versioned: the bucket is, or the draft carries an Object Lock."""
+        return self.mode is not VersioningMode.OFF or draft.history is not None
 
     @property
     def is_enabled(self) -> bool:
