@@ -63,6 +63,38 @@ def test_functions_are_short(modules: list[Module]) -> None:
     assert [(name, node.name) for name, node in functions if node.end_lineno - node.lineno > FUNCTION_LINES_MAX] == []
 
 
+def test_assignments_are_not_packed(modules: list[Module]) -> None:
+    """`a, b = x, y` makes the reader match names and values by position. Only a swap needs that form."""
+    assert [f"{one.name}:{node.lineno}" for one in modules for node in one.nodes if _is_packed(node)] == []
+
+
+def _is_packed(node: ast.AST) -> bool:
+    """Return whether a statement assigns several values, none of which reads the target of another one."""
+    match node:
+        case ast.Assign(targets=[ast.Tuple(elts=targets), *_], value=ast.Tuple(elts=values)):
+            for index, value in enumerate(values):
+                other_targets = {ast.unparse(target) for target in targets[:index] + targets[index + 1 :]}
+                if other_targets.intersection(map(ast.unparse, ast.walk(value))):
+                    return False
+            return True
+    return False
+
+
+@pytest.mark.parametrize(
+    ("statement", "is_packed"),
+    [
+        ("a, b = 1, 2", True),
+        ("self.a, self.b = a, b", True),
+        ("a, b = a + 1, b + 1", True),
+        ("a, b = b, a", False),
+        ("batch, self.queue = self.queue, []", False),
+        ("a, b = pair", False),
+    ],
+)
+def test_swaps_and_unpacking_do_not_count_as_packed(statement: str, is_packed: bool) -> None:
+    assert _is_packed(ast.parse(statement).body[0]) == is_packed
+
+
 def test_public_functions_have_docstrings(modules: list[Module]) -> None:
     functions = [(one.name, node) for one in modules for node in _public_functions(one.tree)]
     missing = [(name, node.name) for name, node in functions if not ast.get_docstring(node)]
