@@ -31,7 +31,8 @@ def http_url(settings: Settings, host: str) -> str:
     """Return the URL of the console and the native API. host: as for `client_address`."""
     address = settings.http.advertise or client_address(settings, _listener(settings, settings.http), host)
     # A node without TLS that advertises this port is behind a TLS proxy.
-    is_proxied = address == settings.http.advertise != settings.http.listen and split_address(address)[1] == HTTPS_PORT
+    is_advertised_only = address == settings.http.advertise and address != settings.http.listen
+    is_proxied = is_advertised_only and split_address(address)[1] == HTTPS_PORT
     return f"{'https' if is_proxied else settings.http.scheme}://{address}"
 
 

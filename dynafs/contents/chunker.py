@@ -291,7 +291,8 @@ class Chunker:
         plan = self._plan
         if plan.body.size_bytes is not None and self._size_bytes != plan.body.size_bytes:
             raise size_mismatch(self._size_bytes, plan.body.size_bytes)
-        is_inline = self._buffer.size_bytes == self._size_bytes <= self._services.inline_limit_bytes
+        is_all_buffered = self._buffer.size_bytes == self._size_bytes
+        is_inline = is_all_buffered and self._size_bytes <= self._services.inline_limit_bytes
         rest = self._buffer.take_pieces()
         await self._digests.add(*rest)
         await self._digests.check()

@@ -195,7 +195,9 @@ class _Attempt:
             if self._omissions.add_unreadable(gaps, self._listed):
                 self._originals = self._omissions.without(self._originals)
                 pairs = pair(self._originals)
-        if len(pairs) < len(self._originals) > len(fewer := without_idle_markers(self._originals)):
+        has_unpaired = len(pairs) < len(self._originals)
+        fewer = without_idle_markers(self._originals) if has_unpaired else self._originals
+        if len(fewer) < len(self._originals):
             others = pair(fewer)
             if (len(others), has_gaps(pairs)) > (len(pairs), has_gaps(others)):
                 self._context.note(self._key, _IDLE_MARKERS)

@@ -34,7 +34,7 @@ def updates(context: Context, wanted: Attributes, found: Attributes) -> Iterator
         yield Update(TAGS, "delete_object_tagging", {})
     if not context.target.has_lock:
         return
-    if wanted.hold == "ON" != found.hold:
+    if wanted.hold == "ON" and found.hold != "ON":
         yield Update("legal hold", "put_object_legal_hold", {"LegalHold": {"Status": "ON"}})
     now_s = context.now_s()
     ours = wanted.retention_at(now_s)
@@ -58,7 +58,7 @@ def is_outranked(wanted: Attributes, found: Attributes, now_s: float) -> bool:
 
 def stricter_locks(wanted: Attributes, found: Attributes, now_s: float) -> Iterator[str]:
     """Yield a note for each lock of a copy that goes beyond its original's."""
-    if found.hold == "ON" != wanted.hold:
+    if found.hold == "ON" and wanted.hold != "ON":
         yield "kept: a legal hold that only the target has"
     if (theirs := found.retention_at(now_s)) and not _covers(wanted.retention, theirs):
         yield "kept: a retention that is stricter on the target"

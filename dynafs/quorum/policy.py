@@ -155,7 +155,7 @@ class QuorumPolicy:
         one becomes a sloppy quorum of two. Without the check, this node's own Paxos promise of a future timestamp would
         block the object until the other clocks have caught up.
         """
-        return replace(self, r=2, is_available=True) if self.readers == 1 < self.n else self
+        return replace(self, r=2, is_available=True) if self.readers == 1 and self.n > 1 else self
 
     def check(self) -> None:
         """Raise PolicyRefused unless 1 <= r, w <= n and, in strong mode, the quorums overlap (r + w > n)."""

@@ -58,7 +58,7 @@ def _check(members: tuple[Member, ...], partition_count: int, n: int, previous: 
     if len({m.node for m in members}) != len(members):
         raise RingError("two members share a name")
     # Nodes may turn out to share disks after their data was placed. Such a ring must still be able to change.
-    was_short = previous is not None and disk_count(previous.members) < previous.n == n
+    was_short = previous is not None and previous.n == n and disk_count(previous.members) < n
     if disk_count(members) < n and not was_short:
         raise RingError(f"{n} replicas need {n} disks, but the {len(members)} nodes share {disk_count(members)}")
     if any(not 0 < m.weight < math.inf for m in members):

@@ -22,12 +22,13 @@ def copy_into(room: memoryview, pieces: Iterable[bytes | bytearray | memoryview]
     filled = 0
     for piece in pieces:
         source = memoryview(piece)
-        target = room[filled : filled + len(source)]
-        if len(target) == len(source) >= UNCLEARED_SIZE_BYTES_MIN and not source.readonly:
-            ctypes.memmove(_address_of(target), _address_of(source), len(source))
+        size_bytes = len(source)
+        target = room[filled : filled + size_bytes]
+        if len(target) == size_bytes and size_bytes >= UNCLEARED_SIZE_BYTES_MIN and not source.readonly:
+            ctypes.memmove(_address_of(target), _address_of(source), size_bytes)
         else:
             target[:] = source
-        filled += len(source)
+        filled += size_bytes
     return filled
 
 

@@ -186,7 +186,7 @@ class NodeTrust:
         """Return whether the ring has decided nothing about the member's key since an order was given."""
         state = self._consensus.state
         is_member = order.node in state.nodes and not state.keys.is_expelled(order.node)
-        return is_member and state.keys.pinned.get(order.node) == order.replaces != order.key
+        return is_member and state.keys.pinned.get(order.node) == order.replaces and order.replaces != order.key
 
     async def _accept_everywhere(self, order: AcceptKey) -> None:
         async def send(node: str) -> None:

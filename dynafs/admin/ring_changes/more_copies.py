@@ -26,7 +26,7 @@ def as_requested(change: Change, state: RingState, first: FirstCopies) -> Change
         return change
     if change.copies == n and not state.has_raised_n:
         raise ChangeRefused(str(change), f"the number of replicas is {n} already")
-    is_exceeded = state.has_raised_n and 1 < change.copies < n == first.n
+    is_exceeded = state.has_raised_n and 1 < change.copies < n and n == first.n
     return replace(change, copies=n) if is_exceeded else change
 
 

@@ -202,7 +202,7 @@ class RecordStream:
         later = [leaf for leaf in leaves if leaf > first and _is_wanted(request.leaves, leaf)]
         keys = [key for key, _ in await self._store.scan_leaves("records", [first, *later], after, limit)]
         rows = await self._look_up(keys)
-        is_end = len(rows) == len(keys) < limit
+        is_end = len(rows) == len(keys) and len(keys) < limit
         return RecordScan([row for row in rows if row[1]], None if is_end else _IN_TREE + rows[-1][0])
 
     def _wants_little(self, peer: str, leaves: bytes) -> bool:

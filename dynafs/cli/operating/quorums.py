@@ -59,7 +59,7 @@ def _failure_lines(policy: BucketPolicy, tolerance: QuorumTolerance) -> Iterator
     yield f"failed nodes tolerated with {replicas}: {tolerance.reads} for reads, {tolerance.writes} for writes"
     if policy.is_available:
         yield "each node beyond the replicas can stand in for one more, except in listings"
-    if tolerance.w_min == 1 < tolerance.n:
+    if tolerance.w_min == 1 and tolerance.n > 1:
         yield "what was written with W = 1 can be lost with a single node"
         if not policy.is_available:
             yield "while this bucket exists, no dead node is rebuilt automatically; its R can never be lowered"

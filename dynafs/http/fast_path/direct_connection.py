@@ -160,7 +160,8 @@ class DirectConnection(ClientConnection):
             body_end = _head_end(self._last_bytes, data) + payload.total_bytes
         self._last_bytes = data[-len(_HEAD_END) + 1 :]
         # Outside a body, an empty line ends the headers, ends the trailers, or precedes a request.
-        self._is_between_requests = payload.is_eof() and (body_end == len(data) > 0 or data.endswith(_HEAD_END))
+        ends_with_body = body_end == len(data) and body_end > 0
+        self._is_between_requests = payload.is_eof() and (ends_with_body or data.endswith(_HEAD_END))
 
     def parse_after_body(self, data: bytes) -> Parsed:
         """Restart the parser after a thread has read a body directly from the socket, unseen by `_parse`.
